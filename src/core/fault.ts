@@ -51,6 +51,10 @@ export const FAULTS = {
     retry: 'person',
     help: 'move the folder back in git, or move what the message names by hand: stop the stack first, a running service would go on in the old place',
   },
+  DATA_NOT_ADOPTED: {
+    retry: 'person',
+    help: 'a relative path means the folder of the stack in the state directory. To leave the data where it is, mount it by its absolute path. To take it along, `docker compose stop` in the old folder and move it to the new place. To do without it, `docker compose down` there',
+  },
   NETWORK_CONFLICT: { retry: 'person', help: 'remove the network that was made by hand, or declare it as external' },
   PROJECT_CONFLICT: {
     retry: 'person',
@@ -77,7 +81,10 @@ export const FAULTS = {
   HISTORY_REWRITTEN: { retry: 'person', help: 'check who rewrote the branch, then `windlass trust accept TIP`' },
   TREE_REFUSED: { retry: 'person', help: 'rename or remove the file that the message names' },
   FILES_FAILED: { retry: 'retry', help: 'check free space and permissions of the state directory' },
-  STATE_CORRUPT: { retry: 'person', help: 'restore the state directory from its copy, or move it away and start anew' },
+  STATE_CORRUPT: {
+    retry: 'person',
+    help: 'put that file back from a copy, or move it away with its -wal and -shm files and start anew; never put an older ledger.db back. Keep the rest of the state directory: it holds the vault, archives and mounted folders',
+  },
   STATE_TOO_NEW: { retry: 'person', help: 'the state directory was written by a newer Windlass; use that version' },
   LOCK_HELD: { retry: 'retry', help: 'wait for the other run, or `windlass unlock` when its process is gone' },
   PLAN_STALE: { retry: 'person', help: 'make a new plan: what the saved one saw has changed' },
@@ -103,6 +110,10 @@ export const FAULTS = {
   SECRET_MISSING: {
     retry: 'person',
     help: 'put the value where the reference names it: into the environment of the controller, its file, or the SOPS file in git',
+  },
+  VAULT_SECRET_LOST: {
+    retry: 'person',
+    help: 'give the vault the value that the stack runs with: `windlass vault import FILE`, or `windlass vault set KEY --scope SCOPE` (`docker inspect` of a container may still show it). A restore from an archive brings secrets back too',
   },
   VAULT_SECRET_MISSING: { retry: 'person', help: 'set it with `windlass vault set`' },
   ARCHIVE_MISSING: {

@@ -40,7 +40,7 @@ export interface Files {
     readonly mounted: readonly string[];
   }): Promise<readonly string[]>;
   /** Files below `folder`, and not below `except`, that are not in `written`, relative to `folder`: what others wrote there. At most `most`;
-   * none when it is not there. */
+   * none when it is not there, and its own name when it is itself such a file. */
   others(input: {
     readonly directory: string;
     readonly written: Written;

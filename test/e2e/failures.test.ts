@@ -1,4 +1,6 @@
 // What goes wrong is told in its own words and disturbs nothing else.
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect, until } from './fleet.ts';
 
@@ -109,6 +111,31 @@ describe('what fails', () => {
     expect(plan.out).toMatch(/adopts project/);
     expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+  });
+
+  it('a project with data beside its Compose file is adopted only once that has moved', async () => {
+    const name = 'wlt-fail-beside';
+    const mounts = '    volumes: ["./data:/data", "./acme.json:/acme.json", "./motd:/motd"]\n';
+    fleet.push({
+      [`stacks/${name}/compose.yaml`]: web(undefined, undefined, mounts),
+      [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nadopt: true\n',
+      [`stacks/${name}/motd`]: 'of git',
+    });
+    const [from, to] = [join(fleet.clone, 'stacks', name), join(fleet.state, 'stacks', name, 'tree/stacks', name)];
+    mkdirSync(join(from, 'data'));
+    writeFileSync(join(from, 'data/db'), 'rows, ');
+    writeFileSync(join(from, 'acme.json'), 'keys, ');
+    docker('compose', '--project-directory', from, 'up', '-d');
+    const before = containersOf(name);
+    const refused = await fleet.windlass('apply', '--yes');
+    expect(refused.out).toContain(`${from}/data (not in git: db) would be looked for in ${to}/data`);
+    expect(refused.out).toContain(`${from}/acme.json (not in git: acme.json)`);
+    expect(refused.out).not.toContain(`${from}/motd`);
+    expect([refused.code, containersOf(name)]).toEqual([1, before]);
+    mkdirSync(to, { recursive: true });
+    for (const one of ['data', 'acme.json']) renameSync(join(from, one), join(to, one));
+    expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
+    expect(docker('exec', `${name}-web-1`, 'cat', '/data/db', '/acme.json', '/motd')).toBe('rows, keys, of git');
   });
 
   it('a port that another stack or a stranger has is named with its holder', async () => {

@@ -1,6 +1,6 @@
 // Restores on the simulated world: what is planned, what is replaced, what comes back after a failure, and a crash at every call.
 
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { readManifest } from '../../src/core/archive/manifest.ts';
@@ -586,6 +586,76 @@ describe('a restore to another name', () => {
     const fault = await faultOf(planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }));
     expect(fault.code).toBe('PORT_TAKEN');
   });
+});
+
+describe('a restore that the state store does not know', () => {
+  async function restored(): Promise<{ world: RestoreWorld; archive: string }> {
+    const { world, archive } = await shop();
+    await run(world, await planned(world, { archive }));
+    await world.sim.apply();
+    world.data.set('shop_data_g1', 'written since');
+    return { world, archive };
+  }
+  function loseState(world: RestoreWorld): void {
+    for (const ending of ['', '-wal', '-shm']) rmSync(join(world.sim.dir, `windlass.db${ending}`), { force: true });
+    world.restart();
+    expect(world.sim.house.store.applied('shop')).toBeNull();
+  }
+
+  it('keeps its volumes and folders through the next deploy when the store was lost', async () => {
+    const { world } = await restored();
+    loseState(world);
+    world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE });
+    await world.sim.apply();
+    expect(environment(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
+    expect([world.sees('shop-web-1', '/data'), world.sees('shop-web-1', '/conf')]).toEqual([
+      'written since',
+      'old conf',
+    ]);
+  });
+
+  it('keeps its newest volumes when the containers are gone too', async () => {
+    const { world, archive } = await restored();
+    await run(world, await planned(world, { archive }), 'r2');
+    await world.sim.apply();
+    world.data.set('shop_data_g2', 'newest');
+    world.sim.world.remove('shop-web-1');
+    loseState(world);
+    await world.sim.apply();
+    expect(world.sees('shop-web-1', '/data')).toBe('newest');
+  });
+
+  it('is not written over by the next restore', async () => {
+    const { world } = await shop();
+    const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
+    await run(world, await planned(world, { archive }));
+    loseState(world);
+    expect((await planned(world, { archive })).folders).toMatchObject([{ to: '.generation-2/stacks/shop/conf' }]);
+  });
+
+  it('is none when a volume only bears such a name', async () => {
+    const { world } = await shop();
+    for (const name of ['shop_data_g1', 'another']) {
+      world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('data: {}', `data: { name: ${name} }`) });
+      await world.sim.apply();
+    }
+    expect(volumes(world)).toContain('another');
+  });
+
+  it.each(['container shop-web-1', 'volume shop_'])(
+    'gets no new password beside its %s when the vault is lost too',
+    async (older) => {
+      const { world } = await restored();
+      if (older.startsWith('volume')) world.sim.world.remove('shop-web-1');
+      loseState(world);
+      world.secrets.clear();
+      expect(await world.sim.survey()).toMatchObject([
+        { kind: 'refused', fault: { code: 'VAULT_SECRET_LOST', message: expect.stringContaining(older) } },
+      ]);
+      world.secrets.set('stack/shop PASSWORD', 'old secret');
+      expect([...(await world.sim.apply())!.failures.values()].map(String)).toEqual([]);
+    },
+  );
 });
 
 const APPS = {

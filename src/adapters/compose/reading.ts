@@ -1,5 +1,6 @@
 // Reading: the engine's lists as Observed. Pure mapping; fields that an engine leaves out get their neutral value.
 import type { Resources } from '../../core/state/desired.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import type {
   ContainerDetail,
   ContainerState,
@@ -149,6 +150,7 @@ export function volumeOf(api: ApiVolume): ObservedVolume {
     project: labels[composeLabel.project] ?? '',
     key: labels[composeLabel.volume] ?? '',
     configHash: labels[composeLabel.configHash] ?? '',
+    ...(LABELS.restore in labels ? { isRestored: true } : {}),
   };
 }
 

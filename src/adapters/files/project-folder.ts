@@ -124,8 +124,9 @@ export class ProjectFolders implements Files {
       for (let at = open.pop(); at !== undefined && found.length < most; at = open.pop()) {
         if (at === except) continue;
         const entries = await opendir(at).catch((error: NodeJS.ErrnoException) => {
-          if (error.code === 'ENOENT') return null;
-          throw error;
+          if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
+          if (error.code === 'ENOTDIR' && written[relative(directory, at)] === undefined) found.push(nameOf(at));
+          return null;
         });
         if (entries === null) continue;
         for await (const entry of entries) {

@@ -8,7 +8,7 @@ import type { ContainerDetail, EngineEvent } from '../../core/state/observed.ts'
 import type { LogLine, Runtime } from '../../ports/runtime.ts';
 import { aborted } from '../compose/api-client.ts';
 import { Memory } from '../compose/memory.ts';
-import { composeLabel } from '../compose/reading.ts';
+import { composeLabel, volumeOf } from '../compose/reading.ts';
 import { readScript } from './behaviour.ts';
 import { simulateDown, simulateStop, simulateUp } from './converge.ts';
 import { isAlive, type SimContainer, type SimEvent } from './engine.ts';
@@ -206,12 +206,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
             configHash: labels[composeLabel.configHash] ?? '',
             internal,
           })),
-          volumes: [...engine.volumes.values()].map(({ name, labels }) => ({
-            name,
-            project: labels[composeLabel.project] ?? '',
-            key: labels[composeLabel.volume] ?? '',
-            configHash: labels[composeLabel.configHash] ?? '',
-          })),
+          volumes: [...engine.volumes.values()].map(({ name, labels }) => volumeOf({ Name: name, Labels: labels })),
           images: [...engine.images.values()].map(({ id, digests, labels }) => ({
             id,
             tags: tags.get(id) ?? [],

@@ -7,4 +7,6 @@ export const LABELS = {
   build: 'dev.windlass.build',
   /** The definition before Compose put container ids into it. */
   definition: 'dev.windlass.definition',
+  /** On a volume: id of the restore that made it. */
+  restore: 'dev.windlass.restore',
 } as const;

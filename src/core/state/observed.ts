@@ -71,6 +71,8 @@ export interface ObservedVolume {
   readonly project: string;
   readonly key: string;
   readonly configHash: string;
+  /** A restore made it. */
+  readonly isRestored?: true;
 }
 
 export interface ObservedImage {

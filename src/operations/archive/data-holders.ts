@@ -1,6 +1,7 @@
 // Data holders: what of a stack holds data, volumes and folders of its project that it mounts, under the names by which globs mean them
 // whichever generation is live; and the globs that mean none of them. Reads only.
 import { isAbsolute, relative } from 'node:path';
+import { declaredMounts } from '../../core/render/mount-targets.ts';
 import { backupOf as readBackup } from '../../core/render/render.ts';
 import { type Backup, globOf, type Holder, type IdleGlob, idleGlobs } from '../../core/spec/backup.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
@@ -22,12 +23,6 @@ export interface MountedFolder {
   readonly isOfGit: boolean;
 }
 
-interface Mount {
-  readonly type: string;
-  readonly source?: string;
-  readonly target: string;
-}
-
 /** `text`: of the model. `elsewhere`: what holds data that cannot be captured, in words. */
 export function mountsOf(
   stateDir: string,
@@ -35,18 +30,16 @@ export function mountsOf(
   text: string,
 ): { readonly folders: readonly MountedFolder[]; readonly elsewhere: readonly string[] } {
   const tree = treeDirOf(stateDir, stack.name);
-  const { services } = JSON.parse(text) as { services: Record<string, { volumes?: readonly Mount[] }> };
   const elsewhere: string[] = [];
   const users = new Map<string, string[]>();
-  for (const [service, { volumes = [] }] of Object.entries(services))
-    for (const { type, source = '', target } of volumes) {
-      if (type === 'volume' && source === '') elsewhere.push(`the anonymous volume at ${target} of ${service}`);
-      if (type !== 'bind') continue;
-      const path = relative(tree, source);
-      if (path === '' || path.startsWith('..') || isAbsolute(path))
-        elsewhere.push(`${source} of ${service} lies outside of the project`);
-      else users.set(path, [...(users.get(path) ?? []), service]);
-    }
+  for (const { service, type, source, target } of declaredMounts(text)) {
+    if (type === 'volume' && source === '') elsewhere.push(`the anonymous volume at ${target} of ${service}`);
+    if (type !== 'bind') continue;
+    const path = relative(tree, source);
+    if (path === '' || path.startsWith('..') || isAbsolute(path))
+      elsewhere.push(`${source} of ${service} lies outside of the project`);
+    else users.set(path, [...(users.get(path) ?? []), service]);
+  }
   const folder = projectDirOf(stateDir, stack);
   const folders = [...users].map(([path, by]): MountedFolder => {
     const name = originalFolder(path);

@@ -1,6 +1,7 @@
 // Generations: which volumes and folders a stack's data lies in since it was restored, and which of before are still kept. Live data is
 // never written into: the reference is switched by one write, and the next deploy follows it.
 import { projectContainers } from '../../core/diff/diff.ts';
+import type { ObservedIndex } from '../../core/diff/index-observed.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Store } from '../../ports/store.ts';
 import type { Workbench } from '../workbench.ts';
@@ -51,8 +52,51 @@ export function newestGeneration(store: Store, stack: string): number {
       .filter((one) => one.stack === stack)
       .map((one) => one.name),
   ];
-  const numbers = names.flatMap((name) => /(?:_g|\.generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? []);
-  return Math.max(0, ...numbers.map(Number));
+  return Math.max(0, ...names.map(numberOf));
+}
+
+/** Of a volume or folder; 0 = it is of no generation. */
+const numberOf = (name = ''): number => Number(/(?:_g|\.generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? 0);
+
+/**
+ * Puts on record where the data of a stack lies, when the engine shows a restore that the store does not know: after the state was lost, or
+ * put back from an older copy. The next deploy would else return to the data of before that restore, or to an empty volume.
+ */
+export function recallGeneration(store: Store, stack: string, treeDir: string, index: ObservedIndex): void {
+  const seen = restoredData(stack, treeDir, index);
+  if (seen.length === 0) return;
+  const known = generationOf(store, stack) ?? NO_GENERATION;
+  const newer = seen.filter(({ kind, key, name }) => numberOf(name) > numberOf(known[kind][key]));
+  if (newer.length === 0) return;
+  // One that is on record says itself what counts: it may be staging, or on its way back.
+  const restores = [...store.values('restore/').values()] as { plan: { target: string; generation: Generation } }[];
+  const unknown = newer
+    .filter(
+      ({ kind, key, name }) =>
+        !restores.some(({ plan }) => plan.target === stack && plan.generation[kind][key] === name),
+    )
+    .sort((a, b) => numberOf(a.name) - numberOf(b.name));
+  const newest = (kind: keyof Generation) =>
+    Object.fromEntries(unknown.filter((one) => one.kind === kind).map(({ key, name }) => [key, name]));
+  if (unknown.length > 0)
+    putGeneration(store, stack, mergeGenerations(known, { volumes: newest('volumes'), folders: newest('folders') }));
+}
+
+/** What the containers of a stack mount of it; while it has none, all such volumes of its project. */
+function restoredData(stack: string, treeDir: string, index: ObservedIndex) {
+  const containers = projectContainers(index, stack);
+  const mounts = containers.flatMap((one) => one.mounts);
+  const volumes =
+    containers.length === 0 ? index.observed.volumes : mounts.flatMap(({ name }) => index.volumes.get(name) ?? []);
+  return [
+    ...volumes
+      .filter((one) => one.isRestored && one.project === stack)
+      .map(({ key, name }) => ({ kind: 'volumes' as const, key, name })),
+    ...mounts
+      .flatMap(({ source }) => (source.startsWith(`${treeDir}/`) ? [source.slice(treeDir.length + 1)] : []))
+      .filter((path) => GENERATION_FOLDER.test(path))
+      .map((name) => ({ kind: 'folders' as const, key: originalFolder(name), name })),
+  ];
 }
 
 /** Where the files of a stack are to lie: those below a mounted folder of another generation in that one too. */

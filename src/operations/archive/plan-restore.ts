@@ -29,6 +29,7 @@ import {
   mergeGenerations,
   newestGeneration,
   originalFolder,
+  recallGeneration,
 } from './generations.ts';
 import { madeStack, type Overrides, refuseBarePorts, scopeFor } from './made-stack.ts';
 import { putWrongWithOthers } from './proof.ts';
@@ -183,6 +184,7 @@ export async function planRestore(
   if (waiting !== undefined) return { kind: 'wait', why: `its provider ${waiting} is not deployed yet` };
 
   const applied = store.applied(target);
+  recallGeneration(store, target, treeDirOf(house.settings.stateDir, target), await bench.look.fresh('known'));
   const staged = await stagedOf(payloads, manifest, target, newestGeneration(house.store, target), signal);
   const generation: Generation = {
     volumes: Object.fromEntries(staged.volumes.map(({ key, name }) => [key, name])),

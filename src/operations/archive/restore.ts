@@ -3,6 +3,7 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import type { Store } from '../../ports/store.ts';
 import { restoredHold } from '../by-request.ts';
 import { forgetInstalling } from '../gone.ts';
@@ -68,7 +69,6 @@ export interface RestoreRecord {
 }
 
 export const recordKey = (id: string): string => `restore/${id}`;
-const RESTORE_LABEL = 'dev.windlass.restore';
 const pinKey = (archive: string): string => `archive-pin/${archive}`;
 /** Why an archive is kept that a stack runs from. */
 export const restorePin = (target: string): string => `the stack ${target} is restored from it`;
@@ -349,7 +349,7 @@ class Restoring {
           'com.docker.compose.project': target,
           'com.docker.compose.volume': one.key,
           'com.docker.compose.config-hash': one.hash,
-          [RESTORE_LABEL]: this.#record.id,
+          [LABELS.restore]: this.#record.id,
         },
       };
       if (one.payload === null) await payloads.createVolume(volume, signal);
@@ -390,9 +390,9 @@ class Restoring {
   async #dropVolume(name: string, signal: AbortSignal): Promise<void> {
     const { payloads } = toolsOf(this.#house);
     const found = await payloads.inspectVolume(name, signal);
-    if (found?.labels[RESTORE_LABEL] === this.#record.id) await payloads.removeVolume(name, signal);
+    if (found?.labels[LABELS.restore] === this.#record.id) await payloads.removeVolume(name, signal);
     // Its next namesake gets its owner anew.
-    if (found === null || found.labels[RESTORE_LABEL] === this.#record.id)
+    if (found === null || found.labels[LABELS.restore] === this.#record.id)
       this.#house.store.deleteValue(`owned/${name}`);
   }
 
