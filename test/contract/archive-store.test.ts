@@ -372,7 +372,7 @@ describe.each(Object.entries(STORES))('the archive store %s', (name, make) => {
   it('takes no manifest that is none, or that nobody signed', async () => {
     const { store } = await begin();
     expect(await codeOf(store.putManifest(Buffer.from('{}'), 'signed'))).toBe('ARCHIVE_INVALID');
-    expect(await codeOf(store.putManifest(canonicalBytes({ ...sampleManifest(), version: 3 }), 'signed'))).toBe(
+    expect(await codeOf(store.putManifest(canonicalBytes({ ...sampleManifest(), version: 4 }), 'signed'))).toBe(
       'ARCHIVE_TOO_NEW',
     );
     await putSample(store, { madeAtMs: 1 });

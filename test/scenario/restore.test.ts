@@ -573,6 +573,22 @@ describe('a restore to another name', () => {
     expect(world.sim.house.store.applied('shop2')?.prune).toBe(false);
   });
 
+  it('comes back from its own archive on the ports that its request gave it', async () => {
+    const { world, archive: first } = await shop();
+    await run(world, await planned(world, { archive: first, target: 'shop2', ports: { web: ['127.0.0.1:8081:80'] } }));
+    const { archive } = await world.sim.run(backup(world.bench, 'shop2', { signal: never }));
+    const portsOf = (stack: string) => world.sim.world.container(`${stack}-web-1`).spec.ports;
+    await run(world, await planned(world, { archive, stack: 'shop2' }), 'r2');
+    expect(portsOf('shop2')).toMatchObject([{ hostIp: '127.0.0.1', published: 8081, target: 80 }]);
+    expect(restoreRecord(world.sim.house, 'r2')?.items['beside its archive']).toMatch(/none differs/);
+    await run(
+      world,
+      await planned(world, { archive, stack: 'shop2', target: 'shop3', ports: { web: ['8082'] } }),
+      'r3',
+    );
+    expect(portsOf('shop3')).toMatchObject([{ hostIp: '127.0.0.1', published: 8082, target: 80 }]);
+  });
+
   it('needs its providers, or to be told otherwise', async () => {
     const { world, archive } = await shop({ integrate: { db: { provider: 'pg', app: 'postgres' } } });
     const fault = await faultOf(planned(world, { archive }));

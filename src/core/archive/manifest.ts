@@ -3,7 +3,7 @@
 import { type Static, type TSchema, Type } from 'typebox';
 import { Fault } from '../fault.ts';
 import { BOOTS, QUIESCE } from '../spec/backup.ts';
-import { mapOf, oneOf, strict } from '../spec/scalar.ts';
+import { mapOf, oneOf, Port, strict } from '../spec/scalar.ts';
 import { canonicalBytes, depthOf, MAX_DEPTH, sha256Hex } from './canonical.ts';
 import type { InRepository, PayloadRecord } from './payload.ts';
 import { pathMistake } from './safe-path.ts';
@@ -11,8 +11,8 @@ import { mistakeOf } from './schema-check.ts';
 
 export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
-/** 2: payloads in a restic repository. A manifest has the lowest version that can say what it says. */
-export const MANIFEST_VERSION = 2;
+/** 2: payloads in a restic repository. 3: `requestedPorts`. A manifest has the lowest version that can say what it says. */
+export const MANIFEST_VERSION = 3;
 /** More is none of ours: payloads and files are blobs, not text of the manifest. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -162,7 +162,18 @@ const inputs = {
   windlass: Line,
 };
 
-const Manifest = Type.Object({ ...identity, ...inputs }, strict);
+/** Fields that only some archives have; where one is absent nothing is derived. */
+const rare = {
+  requestedPorts: Type.Optional(
+    mapOf(
+      Service,
+      Type.Array(Port, { maxItems: 10_000 }),
+      'service → what a request had it publish in the place of its own ports',
+    ),
+  ),
+};
+
+const Manifest = Type.Object({ ...identity, ...inputs, ...rare }, strict);
 export type Manifest = Readonly<Omit<Static<typeof Manifest>, 'payloads'>> & {
   readonly payloads: readonly PayloadRecord[];
 };
@@ -217,6 +228,7 @@ export type GroupManifest = Readonly<Static<typeof Group>>;
 const Read = Type.Object(
   {
     ...identity,
+    ...rare,
     ...(Object.fromEntries(
       Object.entries(inputs).map(([key, schema]) => [key, Type.Optional(schema as TSchema)]),
     ) as Record<string, TSchema>),

@@ -408,10 +408,11 @@ async function manifestOf(
     });
   }
   const minted = mintedAnew(house, at, stack);
+  const requested = madeCommit(house.store, at.revision.commit)?.ports;
   const boot = bootOf({ backup: said, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
-    version: records.some((one) => one.format === 'tar') ? 2 : 1,
+    version: requested ? 3 : records.some((one) => one.format === 'tar') ? 2 : 1,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],
@@ -435,7 +436,8 @@ async function manifestOf(
     vars: Object.fromEntries(
       Object.entries(stack.vars).map(([name, value]) => [name, varOf(stack, name, minted.get(name) ?? value)]),
     ),
-    ports: Object.fromEntries(Object.entries(stack.ports).map(([service, list]) => [service, [...list]])),
+    ports: portLists(stack.ports),
+    ...(requested ? { requestedPorts: portLists(requested) } : {}),
     replicas: { ...stack.replicas },
     integrate: Object.fromEntries(
       Object.entries(stack.integrate).map(([plug, provider]) => {
@@ -464,6 +466,9 @@ async function manifestOf(
     windlass: settings.version,
   };
 }
+
+const portLists = (ports: LoadedStack['ports']): Manifest['ports'] =>
+  Object.fromEntries(Object.entries(ports).map(([service, list]) => [service, [...list]]));
 
 /** The stack's own document as it stands in the commit; {} when it has none. */
 async function documentOf(house: House, at: FleetAt, stack: LoadedStack): Promise<Record<string, unknown>> {

@@ -19,7 +19,7 @@ import type { Workbench } from '../workbench.ts';
 import { madeCommit } from './archive-source.ts';
 import { around } from './around.ts';
 import { allStopped } from './backup.ts';
-import { refuseBarePorts } from './made-stack.ts';
+import { portsOver, refuseBarePorts } from './made-stack.ts';
 import {
   liveFleet,
   planRestore,
@@ -83,9 +83,9 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
     const consumer = await consumerOf(bench, stack);
     if (consumer !== null) return wait(`the stack ${consumer} integrates ${stack}: let it go first`);
   }
-  // Those that the source was given in the place of what its files publish stand in no archive of it.
+  // Those that the source has now, also where the archive that is named is older.
   const given = operation === 'move' && applied ? madeCommit(store, applied.revision)?.ports : undefined;
-  const ports = given || request.ports ? { ...given, ...request.ports } : undefined;
+  const ports = given || request.ports ? portsOver(given, request.ports) : undefined;
   const overrides = {
     ...(vars ? { vars } : {}),
     ...(ports ? { ports } : {}),

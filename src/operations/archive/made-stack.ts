@@ -77,14 +77,15 @@ export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
   byPath.set(docPath, textFile(docPath, stringifyDocument(document)));
   byPath.delete('fleet.yml');
   byPath.set('fleet.yaml', textFile('fleet.yaml', stringifyDocument(await fleetDocument(input, folders))));
-  const { ports, enclosed } = overrides;
+  const { enclosed } = overrides;
+  const ports = portsOver(manifest.requestedPorts, overrides.ports);
   const made: MadeCommit = {
     archive: input.archive,
     stack: target,
     subject: `archive ${input.archive.slice(0, 12)} of ${manifest.stack}`,
     madeAtMs: manifest.madeAtMs,
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
-    ...(ports && Object.keys(ports).length > 0 ? { ports } : {}),
+    ...(Object.keys(ports).length > 0 ? { ports } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
     ...mintedOf(manifest, overrides),
   };
@@ -247,6 +248,22 @@ export function varOf(one: ManifestVar, manifest: Manifest, target: string): unk
   if (one.kind === 'plain') return one.value;
   if (one.kind === 'secret') return `ref+vault://${scopeFor(one.scope, manifest.stack, target)}/${one.key}`;
   return one.ref.replace(`ref+vault://stack/${manifest.stack}/`, `ref+vault://stack/${target}/`);
+}
+
+/** What a request says over what an earlier one gave the stack. A host port alone keeps the address that was given then, which the files of
+ * the stack do not know. Throws USAGE. */
+export function portsOver(
+  earlier: Overrides['ports'] = {},
+  asked: Overrides['ports'] = {},
+): NonNullable<Overrides['ports']> {
+  const ports = { ...earlier, ...asked };
+  for (const [service, before] of Object.entries(earlier)) {
+    const now = asked[service] ?? [];
+    if (!isHostPort(now) || isHostPort(before)) continue;
+    refuseBarePorts({ [service]: now }, () => before.length === 1);
+    ports[service] = before.map((one) => one.replace(/(?:[\d-]*:)?([^:]+)$/, `${now[0]}:$1`));
+  }
+  return ports;
 }
 
 /** Throws USAGE for a number alone where it does not say which port it is for. `found`: the service's published ports as they would be. */

@@ -40,11 +40,16 @@ export async function reportRestore(
       compare(`${what} ${key}`, before[key], now[key]);
   };
   // A host port alone keeps the address and the container's port of its original, which nobody reads in it.
-  const published = Object.keys(plan.made.ports ?? {}).map((service) => {
+  const published = Object.entries(plan.made.ports ?? {}).map(([service, asked]) => {
+    if (asked.join() === manifest.requestedPorts?.[service]?.join()) return [service, asked] as const;
     const { ports = [] } = resolved.desired.services.find(({ name }) => name === service) ?? {};
     return [service, ports.map(formatPort)] as const;
   });
-  each('ports', manifest.ports, { ...stack.ports, ...Object.fromEntries(published) });
+  each(
+    'ports',
+    { ...manifest.ports, ...manifest.requestedPorts },
+    { ...stack.ports, ...Object.fromEntries(published) },
+  );
   each('replicas', manifest.replicas, stack.replicas);
   each(
     'plug',

@@ -136,7 +136,7 @@ describe('a payload in a restic repository', () => {
 describe('a manifest from a stranger', () => {
   const sample = () => sampleManifest();
   it.each<[string, unknown, string]>([
-    ['that a newer version made', { ...sample(), version: 3 }, 'ARCHIVE_TOO_NEW'],
+    ['that a newer version made', { ...sample(), version: 4 }, 'ARCHIVE_TOO_NEW'],
     ['with version 0', { ...sample(), version: 0 }, 'ARCHIVE_INVALID'],
     ['with a field that nobody knows', { ...sample(), extra: 1 }, 'ARCHIVE_INVALID'],
     ['of another program', { format: 'restic' }, 'ARCHIVE_INVALID'],
