@@ -2,7 +2,7 @@
 // Order: what is in the way goes first, then what Compose must make, then what only needs starting.
 import type { Cause, Change } from '../core/diff/change.ts';
 import { CAUSES } from '../core/diff/change.ts';
-import { containerName, hasComposeHooks, projectContainers } from '../core/diff/diff.ts';
+import { anonymousMounts, containerName, hasComposeHooks, projectContainers } from '../core/diff/diff.ts';
 import { Fault, type FaultCode } from '../core/fault.ts';
 import type { DesiredService } from '../core/state/desired.ts';
 import type { House } from './house.ts';
@@ -170,7 +170,7 @@ async function throughCompose(
     say(change);
     const several = (byName.get(change.service)?.replicas ?? 1) > 1;
     if (change.repair === 'recreate' && FORCED.has(change.cause)) {
-      if (several && SINGLE.has(change.cause) && change.id) {
+      if (several && SINGLE.has(change.cause) && change.id && !hasAnonymousVolume(judged, change.id)) {
         ctx.signal.throwIfAborted();
         await remove(change.id);
         services.add(change.service);
@@ -194,6 +194,10 @@ async function throughCompose(
   }
   return { services, forced, first: [...first].filter((name) => !forced.has(name)) };
 }
+
+/** Only a container that Compose replaces itself hands such a volume on to the next. */
+const hasAnonymousVolume = ({ index, resolved: { desired } }: Judged, id: string): boolean =>
+  projectContainers(index, desired.project).some((one) => one.id === id && anonymousMounts(one).length > 0);
 
 /** Stopped services whose start must wait for another one that is started too: Compose knows how to wait for health and completion. */
 function startsThatWait(judged: Judged, byName: ReadonlyMap<string, DesiredService>): string[] {
@@ -267,6 +271,8 @@ async function ownVolumes(house: House, judged: Judged, services: ReadonlySet<st
     const key = `owned/${owner.volume}`;
     const users = desired.services.filter((service) => service.volumes.includes(owner.volume));
     const user = users.find((service) => services.has(service.name));
+    // A namesake of one that was purged has its owner no more.
+    if (!judged.index.volumes.has(owner.volume)) store.deleteValue(key);
     if (!user || store.value(key) !== undefined) continue;
     await runtime.up({ ...up, services: [user.name], forceRecreate: false, noStart: true });
     await runtime.chownVolume(owner.volume, owner, user.image, up.signal);

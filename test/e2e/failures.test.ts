@@ -138,6 +138,21 @@ describe('what fails', () => {
     expect(docker('exec', `${name}-web-1`, 'cat', '/data/db', '/acme.json', '/motd')).toBe('rows, keys, of git');
   });
 
+  it('a volume that only the image asks for outlives a repair, and a backup says that it lacks it', async () => {
+    const name = 'wlt-fail-anonymous';
+    const built = '    build: .\n    deploy: { replicas: 2 }\n';
+    fleet.push({
+      [`stacks/${name}/compose.yaml`]: web(name, undefined, built),
+      [`stacks/${name}/Dockerfile`]: 'FROM windlass-test/busybox:1\nVOLUME /data\n',
+    });
+    expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
+    docker('exec', '-u', '0', `${name}-web-2`, 'touch', '/data/rows');
+    docker('update', '--cpu-shares', '512', `${name}-web-2`);
+    expect((await fleet.windlass('apply', '--yes')).out).toContain(`recreate web (${name}-web-2)`);
+    expect(docker('exec', `${name}-web-2`, 'ls', '/data')).toBe('rows');
+    expect((await fleet.windlass('backup', name)).err).toContain('not in it: the anonymous volume at /data of web');
+  });
+
   it('a port that another stack or a stranger has is named with its holder', async () => {
     const stranger = 'wlt-fail-stranger';
     // Quiet when a killed run left none.

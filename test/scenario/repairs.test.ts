@@ -37,6 +37,20 @@ describe('one apply', () => {
     return isOf && inner.state === 'running' && outer.state === 'running' && inner.startOrder > outer.startOrder;
   }
 
+  it('gives a volume its declared owner also when it is made a second time', async () => {
+    sim = new SimHouse();
+    sim.source.push({
+      'apps/db/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
+      'apps/db/compose.yaml': `services: { db: { ${image}, volumes: ["data:/data:rw:0700:26:26"] } }\nvolumes: { data: {} }\n`,
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: db\n',
+    });
+    await applied();
+    sim.world.remove('shop-db-1');
+    sim.world.engine.removeVolume('shop_data');
+    await applied();
+    expect(sim.world.engine.volumes.get('shop_data')?.owner).toMatchObject({ uid: 26, gid: 26 });
+  });
+
   const shared = (kind: string, v = 1) => `services:
   vpn: {${image}, environment: {V: "${v}"}}
   app: {${image}, ${kind}}

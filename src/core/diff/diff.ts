@@ -28,6 +28,10 @@ export function projectContainers(index: ObservedIndex, project: string): readon
   );
 }
 
+/** Where it has volumes that the engine named: of `- /path` in the Compose file, or of VOLUME in its image. */
+export const anonymousMounts = ({ mounts }: ObservedContainer): readonly string[] =>
+  mounts.filter(({ kind, name }) => kind === 'volume' && /^[0-9a-f]{64}$/.test(name)).map((one) => one.destination);
+
 /** Windlass made a project when its containers name the stack's project folder, or when it is on record. */
 export function isOurs(input: Pick<DiffInput, 'desired' | 'applied' | 'attempted' | 'index'>): boolean {
   if (input.applied || input.attempted) return true;

@@ -2,6 +2,7 @@
 // failed; what could not be captured by design is named in it.
 import { encodeManifest, type FileRecord, type Manifest, type ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { anonymousMounts } from '../../core/diff/diff.ts';
 import { imageNamed } from '../../core/diff/index-observed.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { operationPhases } from '../../core/hook/situation.ts';
@@ -36,7 +37,8 @@ import { InvalidStack, treeDirOf } from '../resolve.ts';
 import { takeUpHooks, withHooks } from '../steps/run-hook.ts';
 import type { Workbench } from '../workbench.ts';
 import { madeCommit } from './archive-source.ts';
-import { holdersOf, idleWords, mountsOf } from './data-holders.ts';
+import { anonymousWords, holdersOf, idleWords, mountsOf } from './data-holders.ts';
+import { containersOf } from './generations.ts';
 import { liveFleet } from './plan-restore.ts';
 import { movedBy, rest, wake } from './quiesce.ts';
 
@@ -176,7 +178,7 @@ async function capture(
   // All of it is stopped and goes on from there: its files are whole, and newer than any dump.
   const said = move === undefined ? backupOf(stack) : null;
   const settings = await settingsOf(bench, stack);
-  const { captured, notCaptured } = await sourcesOf(house, subject, said, settings, signal);
+  const { captured, notCaptured } = await sourcesOf(bench, subject, said, settings, signal);
   for (const one of notCaptured) note(`not in it: ${one}`);
   const inRestic = forRestic(settings, captured);
   // Before anything rests: who waits for its turn, or is refused, keeps no service from its work.
@@ -296,14 +298,14 @@ interface Captured {
 
 /** Volumes and folders of the project that hold data; what lies elsewhere or is left out is named, and what was meant to name something. */
 async function sourcesOf(
-  house: House,
+  bench: Workbench,
   { stack, resolved }: HookSubject,
   said: Backup | null,
   settings: Settings,
   signal: AbortSignal,
 ): Promise<{ captured: readonly Captured[]; notCaptured: readonly string[] }> {
   const { desired } = resolved;
-  const { stateDir } = house.settings;
+  const { stateDir } = bench.house.settings;
   const { folders, elsewhere } = mountsOf(stateDir, stack, (await resolved.model(signal)).text);
   const captured: Captured[] = [];
   const notCaptured: string[] = [];
@@ -321,7 +323,11 @@ async function sourcesOf(
         services: desired.services.filter((one) => one.volumes.includes(volume.name)).map((one) => one.name),
       });
   }
-  notCaptured.push(...elsewhere);
+  // Those that an image asks for stand in no Compose file: a database without `volumes:` keeps all it has in one.
+  const anonymous = (await containersOf(bench, desired.project)).flatMap((one) =>
+    anonymousMounts(one).map((target) => anonymousWords(one.service, target)),
+  );
+  notCaptured.push(...new Set([...elsewhere, ...anonymous]));
   const tree = treeDirOf(stateDir, stack.name);
   for (const { holder, path, services, isOfGit } of folders) {
     if (isOfGit) continue;

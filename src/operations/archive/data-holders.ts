@@ -23,6 +23,9 @@ export interface MountedFolder {
   readonly isOfGit: boolean;
 }
 
+export const anonymousWords = (service: string, target: string): string =>
+  `the anonymous volume at ${target} of ${service}`;
+
 /** `text`: of the model. `elsewhere`: what holds data that cannot be captured, in words. */
 export function mountsOf(
   stateDir: string,
@@ -33,7 +36,7 @@ export function mountsOf(
   const elsewhere: string[] = [];
   const users = new Map<string, string[]>();
   for (const { service, type, source, target } of declaredMounts(text)) {
-    if (type === 'volume' && source === '') elsewhere.push(`the anonymous volume at ${target} of ${service}`);
+    if (type === 'volume' && source === '') elsewhere.push(anonymousWords(service, target));
     if (type !== 'bind') continue;
     const path = relative(tree, source);
     if (path === '' || path.startsWith('..') || isAbsolute(path))
