@@ -1,10 +1,11 @@
 // By hand: start, stop and restart of a whole stack by a person. Operations without hooks; the lease keeps the controller out meanwhile.
 
-import { hasComposeHooks, inParentOrder, projectContainers } from '../core/diff/diff.ts';
+import { hasComposeHooks, projectContainers } from '../core/diff/diff.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { neverDeployed } from '../core/spec/unknown-stack.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
+import { inStartOrder } from '../core/state/start-order.ts';
 import type { UpInput } from '../ports/runtime.ts';
 import { throughRest, wake } from './archive/quiesce.ts';
 import { unfinishedRestores } from './archive/restore.ts';
@@ -85,7 +86,7 @@ function ordered(
   applied: Applied | null,
   act: ByHand,
 ): readonly ObservedContainer[] {
-  const names = inParentOrder(applied?.desired.services ?? []).map((service) => service.name);
+  const names = inStartOrder(applied?.desired.services ?? []).map((service) => service.name);
   const sorted = [...containers].sort((a, b) => names.indexOf(a.service) - names.indexOf(b.service));
   return act === 'stop' ? sorted.reverse() : sorted;
 }

@@ -204,6 +204,16 @@ describe('a restore', () => {
     ).toBe('new');
   }, 180_000);
 
+  it('can be undone by its safety archive, which holds a new dump, or the files where none can be made', async () => {
+    const undo = async (id: string) => {
+      await run(`undo-${id}`, { stack: APP, archive: restoreRecord(house, id)!.safetyArchive! });
+      return exec(`${APP}-db`, 'sh', '-c', 'ls /data; cat /data/*');
+    };
+    exec(`${APP}-db`, 'mv', '/data/file', '/data/beyond-dumping');
+    expect(await undo('double')).toBe('file\nnew');
+    expect(await undo('undo-double')).toBe('beyond-dumping\nold');
+  }, 180_000);
+
   it('replays a PostgreSQL server over its newer self, and beside it with the same password', async () => {
     fleet.push({
       [`stacks/${PG}.yaml`]:

@@ -119,6 +119,25 @@ describe('a backup', () => {
     expect(await listed(sim)).toMatchObject([{ stack: 'shop', purpose: 'safety' }]);
   });
 
+  it('by the hook action dumps anew, and fires no hook', async () => {
+    const { sim } = await desk({
+      'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ sleep: 1s }], post_backup: [{ sleep: 1s }] }\n`,
+    });
+    await sim.run(archiveMaker(sim.bench)('shop', new AbortController().signal));
+    expect(newest(sim).hooks).toMatchObject([{ outcome: 'succeeded', actions: [{ name: 'job dump' }] }]);
+  });
+
+  it('stops a service before the one that it depends on, and starts it after that', async () => {
+    const { sim } = await desk({
+      'apps/shop/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\n',
+      'apps/shop/compose.yaml': APP['apps/shop/compose.yaml'].replace('  cache:\n', '  cache:\n    depends_on: [db]\n'),
+    });
+    await run(sim);
+    expect(
+      sim.world.mutatingCalls().map(({ method, target }) => `${method} ${sim.world.container(target).name}`),
+    ).toEqual(['stop shop-cache-1', 'stop shop-db-1', 'start shop-db-1', 'start shop-cache-1']);
+  });
+
   it('reads each volume while those who write it rest, and lists one whole archive', async () => {
     const { sim, archives } = await desk();
     const during: (readonly string[])[] = [];

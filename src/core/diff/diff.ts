@@ -5,6 +5,7 @@ import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService, Resources } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { inParentOrder } from '../state/start-order.ts';
 import type { Cause, Change, FieldChange, Repair, Situation, StackDiff } from './change.ts';
 import { imageNamed, type ObservedIndex } from './index-observed.ts';
 
@@ -266,24 +267,6 @@ function judgeNetworks(
 /** Does it declare what Compose, and nobody else, runs in it after a start or before a stop? */
 export const hasComposeHooks = (service: DesiredService): boolean =>
   Object.keys(service.fields).some((path) => /^(post_start|pre_stop)\./.test(path));
-
-/** Parents before those that share their namespaces. */
-export function inParentOrder(services: readonly DesiredService[]): readonly DesiredService[] {
-  const byName = new Map(services.map((service) => [service.name, service]));
-  const done = new Set<string>();
-  const order: DesiredService[] = [];
-  const visit = (service: DesiredService): void => {
-    if (done.has(service.name)) return;
-    done.add(service.name);
-    for (const parent of service.parents) {
-      const found = byName.get(parent);
-      if (found) visit(found);
-    }
-    order.push(service);
-  };
-  services.forEach(visit);
-  return order;
-}
 
 interface ServiceContext extends DiffInput {
   readonly containers: readonly ObservedContainer[];

@@ -24,6 +24,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { inStartOrder } from '../../core/state/start-order.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { ArchiveHouse } from '../../ports/archive-house.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
@@ -134,9 +135,9 @@ async function backupLeased(bench: Workbench, applied: Applied, options: BackupO
     const subject = await deployedSubject(bench, applied, signal);
     // Also before the first hook: a password that is wrong is found out before a dump is made, not after it.
     if (!options.within) await tryRepository(bench, subject.stack, signal);
-    const work = () => capture(bench, subject, purpose, options);
+    const work = (isCold = options.move !== undefined) => capture(bench, subject, isCold, options);
     const done = options.within
-      ? await work()
+      ? await work(!(await dumpAnew(bench, subject, options, (hook) => void hooks.push(hook))))
       : await withHooks(
           bench,
           { ...subject, runs: 'this' },
@@ -164,19 +165,43 @@ async function backupLeased(bench: Workbench, applied: Applied, options: BackupO
   }
 }
 
+/**
+ * Where no hooks fire the `dump` jobs run by themselves, or the archive would hold the dump of the backup before it. False when there is no
+ * dump of now: hooks write it, or the server is too broken for one, which must keep no restore from mending it.
+ */
+async function dumpAnew(
+  bench: Workbench,
+  subject: HookSubject,
+  options: BackupOptions,
+  ended: (hook: HookRecord) => void,
+): Promise<boolean> {
+  const { dump = [], restore = [] } = backupOf(subject.stack) ?? {};
+  if (dump.length === 0) return restore.length === 0;
+  const bare = { ...subject, stack: { ...subject.stack, hooks: {} } };
+  try {
+    await withHooks(bench, bare, 'backup', { ...options, attempt: bench.house.clock.nowMs(), ended }, async () => {});
+    return true;
+  } catch (error) {
+    if (options.purpose !== 'safety' || options.signal.aborted || !(error instanceof Fault)) throw error;
+    options.note?.(`no dump could be made (${error.message}): all volumes are archived as they are, at rest`);
+    return false;
+  }
+}
+
+/** `isCold`: all volumes as they are, whatever backup.yaml says. */
 async function capture(
   bench: Workbench,
   subject: HookSubject,
-  purpose: 'backup' | 'safety',
-  { signal, note = () => {}, move }: BackupOptions,
+  isCold: boolean,
+  { signal, note = () => {}, move, purpose = 'backup' }: BackupOptions,
 ): Promise<BackedUp> {
   const { house } = bench;
   const { archives, payloads, clock } = house;
   if (!archives || !payloads) throw new Fault('USAGE', 'there is no archive store here');
   const { stack, resolved } = subject;
   const { desired } = resolved;
-  // All of it is stopped and goes on from there: its files are whole, and newer than any dump.
-  const said = move === undefined ? backupOf(stack) : null;
+  // Whoever mounts them is stopped then: its files are whole, and newer than any dump.
+  const said = isCold ? null : backupOf(stack);
   const settings = await settingsOf(bench, stack);
   const { captured, notCaptured } = await sourcesOf(bench, subject, said, settings, signal);
   for (const one of notCaptured) note(`not in it: ${one}`);
@@ -362,7 +387,7 @@ function restOf(
 ): ReadonlyMap<string, Quiesce> {
   const users = new Set(captured.flatMap((one) => one.services));
   return new Map(
-    resolved.desired.services.map((one) => [
+    inStartOrder(resolved.desired.services).map((one) => [
       one.name,
       said?.quiesce?.[one.name] ?? (users.has(one.name) ? 'stop' : 'none'),
     ]),
@@ -371,7 +396,7 @@ function restOf(
 
 /** For a move: not only those that mount data. */
 export const allStopped = ({ services }: Desired): ReadonlyMap<string, Quiesce> =>
-  new Map(services.map(({ name }) => [name, 'stop']));
+  new Map(inStartOrder(services).map(({ name }) => [name, 'stop']));
 
 async function manifestOf(
   bench: Workbench,

@@ -4,6 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { inStartOrder } from '../../core/state/start-order.ts';
 import { deploy } from '../deploy.ts';
 import { treeDirOf } from '../resolve.ts';
 import { forget, runPhase } from '../steps/run-hook.ts';
@@ -90,17 +91,10 @@ export async function dropFirstBoot(bench: Workbench, plan: RestorePlan, signal:
 
 /** Those that others wait for go last, each within its own grace period. */
 async function stopCleanly(bench: Workbench, desired: Desired, signal: AbortSignal): Promise<void> {
-  const left = new Map(desired.services.map((service) => [service.name, service]));
   const containers = await containersOf(bench, desired.project);
-  while (left.size > 0) {
-    const needed = new Set([...left.values()].flatMap((one) => one.dependsOn.map(({ service }) => service)));
-    const free = [...left.keys()].filter((service) => !needed.has(service));
-    for (const service of free.length > 0 ? free : [...left.keys()]) {
-      left.delete(service);
-      for (const one of containers)
-        if (one.service === service && one.state === 'running') await bench.house.runtime.stop(one.id, signal);
-    }
-  }
+  for (const { name } of inStartOrder(desired.services).toReversed())
+    for (const one of containers)
+      if (one.service === name && one.state === 'running') await bench.house.runtime.stop(one.id, signal);
 }
 
 /** One deploy of one stack whose hooks are those of `operation`; a try at the same state that was begun so goes on. Throws its Fault. */

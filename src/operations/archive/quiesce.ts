@@ -58,7 +58,7 @@ export async function hasStarted(
 /** Nobody goes on with the move: what rests for it is woken by whoever looks after what rests. */
 export const forgetMove = ({ house: { store } }: Workbench, stack: string): void => store.deleteValue(movingKey(stack));
 
-/** `how`: service → what is done with its running containers. `move`: they rest until that is over. */
+/** `how`: service → what is done with its running containers, in the order in which they start again. `move`: they rest until that is over. */
 export async function rest(
   bench: Workbench,
   stack: string,
@@ -71,11 +71,12 @@ export async function rest(
   const containers = projectContainers(await bench.look.fresh(move === undefined ? 'known' : [project]), project);
   const running = containers.filter((one) => one.state === 'running' || one.state === 'restarting');
   const rested: Rested[] = [];
-  for (const one of running) {
-    const way = how.get(one.service) ?? 'none';
-    // One that crashes and comes up again would write at its next start; it cannot be paused.
-    if (way !== 'none') rested.push({ id: one.id, how: one.state === 'restarting' ? 'stop' : way });
-  }
+  for (const [service, way] of how)
+    for (const one of running) {
+      // One that crashes and comes up again would write at its next start; it cannot be paused.
+      if (one.service === service && way !== 'none')
+        rested.push({ id: one.id, how: one.state === 'restarting' ? 'stop' : way });
+    }
   // Taken up again, there are those that rest already.
   const before =
     move === undefined ? [] : restedOf(bench, stack).filter((one) => !rested.some(({ id }) => id === one.id));
@@ -84,7 +85,7 @@ export async function rest(
     const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
     store.putValue(movingKey(stack), { move, starts } satisfies Moving);
   }
-  for (const one of rested) {
+  for (const one of rested.toReversed()) {
     signal.throwIfAborted();
     await runtime[one.how](one.id, signal);
   }
