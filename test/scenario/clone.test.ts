@@ -775,3 +775,38 @@ volumes: { include: [dump] }
     240_000,
   );
 });
+
+describe('data that is in no archive', () => {
+  const mounting = (mount: string) =>
+    shop({
+      ...FILES,
+      'stacks/shop/compose.yaml': COMPOSE.replace('[data:/data]', `[data:/data, "${mount}"]`),
+    });
+  const waits = { kind: 'wait', why: expect.stringMatching(/^\/srv\/pg is in no archive.*beside shop-web-1/) };
+
+  it('is written by no clone beside its running original', async () => {
+    const world = await mounting('/srv/pg:/pg');
+    const archive = await archiveOf(world);
+    expect([await answerOf(world, {}), await answerOf(world, { archive })]).toEqual([waits, waits]);
+    expect((await answerOf(world, { kind: 'Move', archive })).kind).toBe('plan');
+    world.sim.world.stop('shop-web-1');
+    expect((await answerOf(world, { archive })).kind).toBe('plan');
+  });
+
+  it('is written by no first boot beside the stack that is restored', async () => {
+    const world = await mounting('/srv/pg:/pg');
+    const answer = async (kind: 'single' | 'double') => {
+      const content = { volumes: { data: 'old' }, secrets: { PASSWORD: 'its secret' } };
+      const archive = await world.archive('shop', { ...content, change: { boot: { kind, why: 'so' } } });
+      return world.sim.run(planRestore(world.bench, { stack: 'shop', archive }, never));
+    };
+    expect([await answer('double'), (await answer('single')).kind]).toEqual([waits, 'plan']);
+  });
+
+  it.each(['/srv/media:/media:ro', '/var/run/docker.sock:/var/run/docker.sock'])(
+    'may be shared as %s',
+    async (mount) => {
+      expect((await answerOf(await mounting(mount), {})).kind).toBe('plan');
+    },
+  );
+});

@@ -9,15 +9,24 @@ export interface DeclaredMount {
   /** An absolute path, or the key of a volume; '' for an anonymous one. */
   readonly source: string;
   readonly target: string;
+  readonly isReadOnly: boolean;
 }
+
+type Written = Partial<DeclaredMount> & { readonly read_only?: boolean };
 
 /** `text`: what `docker compose config --format json` says. */
 export function declaredMounts(text: string): readonly DeclaredMount[] {
   const { services = {} } = JSON.parse(text) as {
-    services?: Readonly<Record<string, { readonly volumes?: readonly Partial<DeclaredMount>[] | null } | null>>;
+    services?: Readonly<Record<string, { readonly volumes?: readonly Written[] | null } | null>>;
   };
   return Object.entries(services).flatMap(([service, said]) =>
-    (said?.volumes ?? []).map(({ type = '', source = '', target = '' }) => ({ service, type, source, target })),
+    (said?.volumes ?? []).map(({ type = '', source = '', target = '', read_only: isReadOnly = false }) => ({
+      service,
+      type,
+      source,
+      target,
+      isReadOnly,
+    })),
   );
 }
 

@@ -31,6 +31,7 @@ import {
 import { hasStarted, leaveAtRest, movedBy, rest, wake } from './quiesce.ts';
 import { type RestoreOptions, unfinishedRestores } from './restore.ts';
 import { isPassing, restoreToEnd } from './restore-to-end.ts';
+import { sharedData } from './shared-data.ts';
 
 export type CloneRequest = Pick<
   Clone,
@@ -116,6 +117,11 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
       return wait(
         `${stack} publishes the port ${port.one.published} of ${port.service.name}, and both run side by side: name others for ${port.service.name} with \`ports\``,
       );
+    // Other variables may name other places: that shows once there is an archive.
+    if (running && !vars) {
+      const shared = await sharedData(bench, stack, (await deployedSubject(bench, running, signal)).resolved, signal);
+      if (shared !== null) return wait(shared);
+    }
     const named = applied ? await writtenName(bench, applied) : null;
     if (named !== null)
       return wait(

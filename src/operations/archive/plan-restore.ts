@@ -35,6 +35,7 @@ import { madeStack, type Overrides, refuseBarePorts, scopeFor } from './made-sta
 import { putWrongWithOthers } from './proof.ts';
 import { stacksAtRest } from './quiesce.ts';
 import { checkRoom } from './room.ts';
+import { sharedData } from './shared-data.ts';
 import { copiesTold, openVaultValues, vaultWith, vaultWrites } from './vault-values.ts';
 
 export interface RestoreRequest extends Overrides {
@@ -212,6 +213,17 @@ export async function planRestore(
         'ARCHIVE_INVALID',
         `its Compose files would be read as ${read.join(', ')}, not as ${layout.files.join(', ')}`,
       );
+  }
+  // Its original runs on beside it, and what it replaces beside its first boot.
+  const others = [
+    ...(target === manifest.stack ? [] : [manifest.stack]),
+    ...(manifest.boot.kind === 'double' ? [target] : []),
+  ];
+  for (const other of others) {
+    const why = stopped.some(({ stack }) => stack === other)
+      ? null
+      : await sharedData(bench, other, judged.resolved, signal);
+    if (why !== null) return { kind: 'wait', why };
   }
   const { desired, unminted } = judged.resolved;
   if (unminted.length > 0) await vault?.check();
