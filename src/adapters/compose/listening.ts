@@ -19,13 +19,13 @@ export async function deafPorts(
   const none = new Map<string, readonly number[]>();
   const published = publishedBy(containers);
   if (published.size === 0 || !isHere(networks)) return none;
-  const heard = await listeningPorts();
-  if (heard === null) return none;
   const ports = [...published.values()].flat();
+  const heard = await listeningPorts(ports);
+  if (heard === null) return none;
   if (ports.every((port) => heard.has(port)) || !ports.some((port) => heard.has(port))) return none;
   // What ended or began between the list and the look is no case: it is so on the second look too, or it is not.
   const still = publishedBy(await listAgain());
-  const now = (await listeningPorts()) ?? heard;
+  const now = (await listeningPorts(ports)) ?? heard;
   const deaf = [...published].flatMap(([id, of]): [string, readonly number[]][] => {
     const lost = of.filter((port) => still.get(id)?.includes(port) && !heard.has(port) && !now.has(port));
     return lost.length > 0 ? [[id, lost]] : [];
@@ -51,11 +51,14 @@ function isHere(networks: readonly ApiNetwork[]): boolean {
   );
 }
 
-/** Null where the system has no such tables. */
-async function listeningPorts(): Promise<ReadonlySet<number> | null> {
+/** Null where the system has no such tables. No more of them than it takes to hear `wanted`: for each the kernel walks all its sockets. */
+async function listeningPorts(wanted: readonly number[]): Promise<ReadonlySet<number> | null> {
+  const heard = new Set<number>();
   try {
-    const tables = await Promise.all(TABLES.map((table) => readFile(table, 'latin1')));
-    return new Set(tables.flatMap(portsIn));
+    for (const table of TABLES)
+      if (!wanted.every((port) => heard.has(port)))
+        for (const port of portsIn(await readFile(table, 'latin1'))) heard.add(port);
+    return heard;
   } catch {
     return null;
   }

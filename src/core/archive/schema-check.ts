@@ -1,6 +1,7 @@
 // Schema check: a value out of an archive against its schema. Stops at the first mistake: the input may be hostile, and nobody corrects it.
-import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
+import type { ValidateFunction } from 'ajv/dist/2020.js';
 import type { TSchema } from 'typebox';
+import { compileValidator } from '../spec/validator.ts';
 
 const compiled = new WeakMap<TSchema, ValidateFunction>();
 
@@ -8,7 +9,7 @@ const compiled = new WeakMap<TSchema, ValidateFunction>();
 export function mistakeOf(schema: TSchema, value: unknown): string | null {
   let validate = compiled.get(schema);
   if (!validate) {
-    validate = new Ajv2020({ strict: true, strictRequired: false, ownProperties: true }).compile(schema);
+    validate = compileValidator(schema);
     compiled.set(schema, validate);
   }
   if (validate(value)) return null;

@@ -1,6 +1,7 @@
 // Check: a parsed document against the schema of its kind. Every mistake becomes one diagnostic at its place, with what was expected,
 // what was found and what was probably meant. All are collected.
-import { Ajv2020, type ErrorObject, type ValidateFunction } from 'ajv/dist/2020.js';
+
+import type { ErrorObject, ValidateFunction } from 'ajv/dist/2020.js';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import { type Parsed, type Path, parseDocument } from './document.ts';
 import { ACTIONS } from './hooks.ts';
@@ -8,6 +9,7 @@ import { jobMistakes } from './job.ts';
 import { API_VERSION, type Declared, KINDS, type Kind, schemaOf } from './kind.ts';
 import { parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES, unknownPath } from './ref.ts';
 import { didYouMean, listed } from './suggest.ts';
+import { compileValidator } from './validator.ts';
 
 export interface Checked<K extends Kind> {
   /** Null when there are errors. */
@@ -26,15 +28,7 @@ const compiled = new Map<Kind, ValidateFunction>();
 function validatorOf(kind: Kind): ValidateFunction {
   let validator = compiled.get(kind);
   if (!validator) {
-    const ajv = new Ajv2020({
-      allErrors: true,
-      strict: true,
-      strictRequired: false,
-      allowUnionTypes: true,
-      verbose: true,
-      ownProperties: true,
-    });
-    validator = ajv.compile(schemaOf(kind));
+    validator = compileValidator(schemaOf(kind), { allErrors: true, allowUnionTypes: true, verbose: true });
     compiled.set(kind, validator);
   }
   return validator;
