@@ -1,6 +1,8 @@
 // `npm run build`: src/ as JavaScript in dist/, made anew, with dist/main.js an executable of its own.
-import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { main, root, run, say } from './set-up.mjs';
 
 const dist = path.join(root, 'dist');
@@ -22,6 +24,10 @@ await main(async () => {
   const text = readFileSync(entry, 'utf8');
   if (!text.startsWith('#!')) writeFileSync(entry, firstLine + text);
   chmodSync(entry, 0o755);
+  // The suites run the sources; that the compiler made of them something that runs shows only here.
+  for (const file of readdirSync(dist, { recursive: true }))
+    if (file.endsWith('.js') && file !== 'main.js') await import(pathToFileURL(path.join(dist, file)).href);
+  execFileSync(process.execPath, [entry, 'catalog', 'show', 'postgres']);
   say(`build: dist/main.js (${((performance.now() - since) / 1000).toFixed(1)} s)`);
   return 0;
 });

@@ -21,6 +21,9 @@ if (argv[0] === '--version' || argv[0] === 'version') {
     version: string;
   };
   process.stdout.write(`windlass ${version}\n`);
+} else if (Number.parseInt(process.versions.node, 10) < 24) {
+  process.stderr.write(`windlass needs Node.js 24 or newer, and ${process.execPath} is ${process.version}\n`);
+  process.exitCode = 1;
 } else process.exitCode = await main();
 
 async function main(): Promise<number> {
