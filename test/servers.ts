@@ -12,7 +12,7 @@ const SCRIPT = resolve(import.meta.dirname, '../scripts/servers');
 const READY_MS = 30_000;
 const NOBODY = 65_534;
 
-export type ServerName = 'minio' | 'vault' | 'sshd';
+export type ServerName = 'minio' | 'vault' | 'sops' | 'sshd' | 'docker-registry';
 
 /** A program, or why there is none. */
 export type Program = { readonly path: string } | { readonly missing: string };
@@ -51,13 +51,13 @@ interface Start {
   readonly uid?: number;
   /** Rejects until it is ready. */
   readonly probe: (port: number) => Promise<unknown>;
-  readonly prepare?: (folder: string) => void;
+  readonly prepare?: (folder: string, port: number) => void;
 }
 
 async function start({ path, args, env = {}, uid, probe, prepare }: Start): Promise<Running> {
   const folder = mkdtempSync(join(tmpdir(), 'wlt-server-'));
-  prepare?.(folder);
   const port = await freePort();
+  prepare?.(folder, port);
   const said: string[] = [];
   const child = spawn(path, args(port, folder), {
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -120,6 +120,27 @@ export const startVault = (path: string): Promise<Running> =>
     args: (port) => ['server', '-dev', '-dev-no-store-token', `-dev-listen-address=127.0.0.1:${port}`],
     env: { VAULT_DEV_ROOT_TOKEN_ID: VAULT_TOKEN },
     probe: answers('/v1/sys/health'),
+  });
+
+export const REGISTRY_PASSWORD = 'a-test-password';
+const REGISTRY_BCRYPT = '$2b$04$pq4zIHgTl6fAf1SBdA6J0ugZ05xjsWoCfvZ6yxX..Y5VjwZoz/cuS';
+
+/** Empty, and closed to all but `users`. */
+export const startRegistry = (path: string, users: readonly string[]): Promise<Running> =>
+  start({
+    path,
+    args: (_port, folder) => ['serve', join(folder, 'config')],
+    prepare: (folder, port) => {
+      const config = {
+        version: 0.1,
+        http: { addr: `127.0.0.1:${port}` },
+        storage: { inmemory: {} },
+        auth: { htpasswd: { realm: 'tests', path: join(folder, 'users') } },
+      };
+      writeFileSync(join(folder, 'config'), JSON.stringify(config));
+      writeFileSync(join(folder, 'users'), users.map((user) => `${user}:${REGISTRY_BCRYPT}\n`).join(''));
+    },
+    probe: answers('/'),
   });
 
 export interface Sshd extends Running {

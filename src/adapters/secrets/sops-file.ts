@@ -1,4 +1,4 @@
-// SOPS file: the format of SOPS (YAML or JSON with values sealed by AES-256-GCM) read without the program. Values are authentic only
+// SOPS file: the format of SOPS (YAML, JSON or dotenv with values sealed by AES-256-GCM) read without the program. Values are authentic only
 // together: the MAC over all of them is verified before the first is given out. Format: getsops/sops, aes/cipher.go and sops.go.
 import { createDecipheriv, createHash, timingSafeEqual } from 'node:crypto';
 import { type Document, isAlias, isMap, isScalar, isSeq, type Node, parseAllDocuments, type Scalar } from 'yaml';
@@ -35,7 +35,11 @@ const SEALED =
   /^ENC\[AES256_GCM,data:([A-Za-z0-9+/]*={0,2}),iv:([A-Za-z0-9+/]+={0,2}),tag:([A-Za-z0-9+/]+={0,2}),type:([a-z0-9]+)\]$/;
 
 export function readSops(text: string): SopsFile {
-  const documents = parseAllDocuments(text, { intAsBigInt: true, uniqueKeys: true, logLevel: 'silent' });
+  const documents = parseAllDocuments(/^sops_mac=/m.test(text) ? dotenvAsYaml(text) : text, {
+    intAsBigInt: true,
+    uniqueKeys: true,
+    logLevel: 'silent',
+  });
   const [document, more] = Array.isArray(documents) ? documents : [];
   if (!document || document.errors.length > 0) throw new SopsError('it is no valid YAML or JSON');
   if (more) throw new SopsError('it holds several YAML documents, which is not supported');
@@ -81,6 +85,25 @@ export function readSops(text: string): SopsFile {
   };
 }
 
+/** The same values in the same order. There the `sops` part is flat: `sops_age__list_0__map_enc=…`. */
+function dotenvAsYaml(text: string): string {
+  const lines: string[] = [];
+  const about = new Map<string, string>();
+  for (const [, name = '', written = ''] of text.matchAll(/^([^#=\r\n][^=\r\n]*)=(.*)$/gm)) {
+    const value = written.replaceAll('\\n', '\n');
+    if (name.startsWith('sops_')) about.set(name.slice('sops_'.length), value);
+    else lines.push(`${JSON.stringify(name)}: ${JSON.stringify(value)}`);
+  }
+  const age = [...about]
+    .filter(([name]) => /^age__list_\d+__map_enc$/.test(name))
+    .map(([name, enc]) => ({ enc, recipient: about.get(name.replace(/enc$/, 'recipient')) }));
+  const sops = { ...Object.fromEntries(about), age, mac_only_encrypted: about.get('mac_only_encrypted') === 'true' };
+  return [...lines, `sops: ${JSON.stringify(sops)}`].join('\n');
+}
+
+/** In a list SOPS writes a comment as an item; it counts neither for the MAC nor for the places of the others. */
+const isComment = (node: unknown): boolean => isScalar(node) && SEALED.exec(String(node.value))?.[4] === 'comment';
+
 function aboutOf(document: Document.Parsed): unknown {
   try {
     return (document.toJS({ maxAliasCount: 0 }) as Record<string, unknown>)['sops'];
@@ -112,7 +135,8 @@ function leavesOf(root: Node): readonly Leaf[] {
         walk(value, [...path, name], `${pointer}/${escapeStep(name)}`, depth + 1);
       }
     else if (isSeq(node))
-      for (const [at, item] of node.items.entries()) walk(item, path, `${pointer}/${at}`, depth + 1);
+      for (const [at, item] of node.items.filter((one) => !isComment(one)).entries())
+        walk(item, path, `${pointer}/${at}`, depth + 1);
     else if (isScalar(node) && node.value !== null) leaves.push({ path, pointer, node });
   };
   walk(root, [], '', 0);
@@ -147,7 +171,7 @@ function openValue(
     const yes = /^(1|t|true)$/i.test(text);
     return { text: String(yes), forMac: Buffer.from(yes ? 'True' : 'False') };
   }
-  if (!['str', 'int', 'int64', 'float', 'bytes'].includes(parts[4] ?? ''))
+  if (!['str', 'int', 'int64', 'float', 'bytes', 'time'].includes(parts[4] ?? ''))
     throw new SopsError(`${what} is of the unknown type ${parts[4]}`);
   if (!Buffer.from(text, 'utf8').equals(clear)) throw new SopsError(`${what} is not UTF-8 text`);
   return { text, forMac: clear };
