@@ -81,8 +81,8 @@ export interface Runtime {
   /** Removes all containers and networks of a project by label, volumes never. */
   down(project: string, signal: AbortSignal): Promise<void>;
   build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;
-  /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. */
-  pull(image: string, signal: AbortSignal): Promise<void>;
+  /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. `platform`: such as `linux/amd64`; default: the engine's own. */
+  pull(image: string, signal: AbortSignal, platform?: string): Promise<void>;
 
   start(id: string, signal: AbortSignal): Promise<void>;
   /** Stops within the container's own grace period. */

@@ -4,33 +4,27 @@ import { type ApiClient, aborted } from './api-client.ts';
 import { LineCutter } from './lines.ts';
 import { refusal } from './refusal.ts';
 
-/** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. `note` gets one line per change of a layer, not per megabyte. */
+/** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. */
 export async function pullImage(
   client: ApiClient,
   image: string,
   auth: string | null,
   signal: AbortSignal,
-  note?: (line: string) => void,
+  platform?: string,
 ): Promise<void> {
   const { name, tag } = splitImage(image);
   const cutter = new LineCutter();
-  const told = new Map<string, string>();
   let failure: string | null = null;
   const take = (text: string): void => {
     const line = parseLine(text);
     if (line === null) return;
     if (typeof line['error'] === 'string') failure = line['error'];
-    const id = String(line['id'] ?? '');
-    const status = String(line['status'] ?? '');
-    if (status === '' || told.get(id) === status) return;
-    told.set(id, status);
-    note?.(id === '' ? status : `${id} ${status}`);
   };
   try {
     const body = await client.stream({
       method: 'POST',
       path: '/images/create',
-      query: { fromImage: name, tag },
+      query: { fromImage: name, tag, ...(platform === undefined ? {} : { platform }) },
       headers: auth === null ? {} : { 'x-registry-auth': auth },
       signal,
       // The head comes only when the registry has answered.

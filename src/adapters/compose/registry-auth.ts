@@ -24,7 +24,10 @@ export async function registryAuth(
   const config = readDockerConfig(dockerConfigFolder(environment));
   const registry = registryOf(image);
   const found = (await fromHelper(config, registry, environment, run, signal)) ?? fromFile(config, registry);
-  return found === null ? null : Buffer.from(JSON.stringify(found)).toString('base64url');
+  if (found === null) return null;
+  // With its padding, which Node leaves out: the engine would take it for no credentials at all.
+  const encoded = Buffer.from(JSON.stringify(found)).toString('base64url');
+  return encoded.padEnd(Math.ceil(encoded.length / 4) * 4, '=');
 }
 
 /** The docker client's rule: a first part with a dot, a colon or `localhost` is a registry. */

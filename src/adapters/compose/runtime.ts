@@ -374,8 +374,8 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     stopServices: (input) => composed(input, () => compose.stop(input)),
     down,
     build: (input) => compose.build(input),
-    async pull(image, signal) {
-      await pullImage(client, image, await registryAuth(image, environment, run, signal), signal);
+    async pull(image, signal, platform) {
+      await pullImage(client, image, await registryAuth(image, environment, run, signal), signal, platform);
     },
     start: (id, signal) =>
       change(id, { method: 'POST', path: path(id, '/start'), accept: [304], deadlineMs: limits.stopMs, signal }),

@@ -21,11 +21,11 @@ function group<T>(items: readonly T[], key: (item: T) => string): Map<string, T[
   return groups;
 }
 
-/** `busybox` and `docker.io/library/busybox:latest` name the same image for the engine. */
+/** `busybox` and `docker.io/library/busybox:latest` name the same image for the engine; beside a digest it forgets the tag. */
 export function normalTag(image: string): string {
-  let name = image.replace(/^docker\.io\//, '').replace(/^library\//, '');
-  if (!name.includes('@') && !/:[^/]*$/.test(name)) name += ':latest';
-  return name;
+  const name = image.replace(/^(?:index\.)?docker\.io\//, '').replace(/^library\//, '');
+  if (name.includes('@')) return name.replace(/:[^:/@]+@/, '@');
+  return /:[^/]*$/.test(name) ? name : `${name}:latest`;
 }
 
 export function indexObserved(observed: Observed): ObservedIndex {

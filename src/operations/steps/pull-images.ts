@@ -1,5 +1,5 @@
 // Steps: every image that a new container needs is on the engine, pulled or built, before any container is touched.
-import { imageNamed, type ObservedIndex } from '../../core/diff/index-observed.ts';
+import { imageNamed, normalTag, type ObservedIndex } from '../../core/diff/index-observed.ts';
 import { Fault } from '../../core/fault.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import { LABELS } from '../../core/state/labels.ts';
@@ -19,14 +19,19 @@ interface Needs {
 function needsOf(judged: Judged, index: ObservedIndex, pulled: ReadonlySet<string>): Needs {
   const pull = new Set<string>();
   const build: DesiredService[] = [];
-  for (const service of judged.resolved.desired.services) {
+  const { services } = judged.resolved.desired;
+  for (const service of services) {
     const changes = judged.diff.changes.filter(
       (change) => change.service === service.name && (change.repair === 'create' || change.repair === 'recreate'),
     );
     if (changes.length === 0) continue;
     const there = imageNamed(index, service.image);
-    if (service.build) {
-      if (there?.labels[LABELS.build] !== service.build.digest) build.push(service);
+    // A worker often runs the image that another service builds.
+    const builder = [service, ...services].find(
+      (one) => one.build && normalTag(one.image) === normalTag(service.image),
+    );
+    if (builder) {
+      if (there?.labels[LABELS.build] !== builder.build?.digest && !build.includes(builder)) build.push(builder);
     } else if (!there) {
       if (service.pullPolicy === 'never')
         throw new Fault('IMAGE_MISSING', `image ${service.image} is not on the engine and its pull_policy is never`, {
@@ -66,12 +71,13 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
       return noteOf(needs.pull.map((image) => `pull ${image}`));
     },
     async execute(ctx, { payload }) {
-      const { needs } = await lookFor(run, ctx, payload.stack);
+      const { judged, needs } = await lookFor(run, ctx, payload.stack);
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (const image of needs.pull) {
           ctx.note(`pull ${image}`);
-          await runtime.pull(image, ctx.signal);
+          const user = judged.resolved.desired.services.find((one) => one.image === image);
+          await runtime.pull(image, ctx.signal, user?.fields['platform']);
         }
         ctx.cache.set(pulledKey.at(payload.stack), new Set(needs.pull));
       } finally {

@@ -1,0 +1,91 @@
+// Where images come from: a real private registry on loopback, or the build of another service.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { programOf, REGISTRY_PASSWORD, type Running, startRegistry } from '../servers.ts';
+import { docker, Fleet } from './fleet.ts';
+
+const STACK = 'wlt-images';
+/** Of three lengths in a row: base64 pads each in another way. */
+const USERS = ['ci', 'bot', 'team'];
+const SERVICE = 'command: sleep 1d, network_mode: none, stop_grace_period: 0s';
+
+let fleet: Fleet;
+beforeAll(() => {
+  fleet = new Fleet();
+});
+afterAll(async () => {
+  await fleet.dispose();
+  const made = docker('images', '-q', '--filter', `label=${STACK}`).split('\n').filter(Boolean);
+  if (made.length > 0) docker('rmi', '-f', ...new Set(made));
+});
+
+function apply(services: Readonly<Record<string, string>>) {
+  const lines = Object.entries(services).map(([name, said]) => `  ${name}: { ${said}, ${SERVICE} }\n`);
+  fleet.push({ [`stacks/${STACK}/compose.yaml`]: `services:\n${lines.join('')}` });
+  return fleet.windlass('apply', '--yes');
+}
+
+/** Gives the mark of the image that `web` runs. */
+async function deployed(services: Readonly<Record<string, string>>): Promise<string> {
+  const { code, out, err } = await apply(services);
+  expect(code, out + err).toBe(0);
+  return docker('inspect', '-f', `{{index .Config.Labels "${STACK}"}}`, `${STACK}-web-1`);
+}
+
+it('an image that one service builds is not pulled for another that runs it too', async () => {
+  for (const mark of ['built', 'rebuilt']) {
+    fleet.push({ [`stacks/${STACK}/Dockerfile`]: `FROM windlass-test/busybox:1\nLABEL ${STACK}=${mark}\n` });
+    const image = 'image: "127.0.0.1:1/wlt-built"';
+    expect(await deployed({ app: `${image}, build: .`, web: image })).toBe(mark);
+  }
+});
+
+describe('an image of a private registry', () => {
+  const program = programOf('docker-registry');
+  let registry: Running | undefined;
+  let address = '';
+  beforeAll(async () => {
+    if ('path' in program) registry = await startRegistry(program.path, USERS);
+    address = `127.0.0.1:${registry?.port}`;
+    vi.stubEnv('DOCKER_CONFIG', fleet.dir);
+  });
+  beforeEach((context) => {
+    if ('missing' in program) context.skip(program.missing);
+    logIn('ci');
+  });
+  afterAll(() => registry?.stop());
+
+  function logIn(user: string): void {
+    const auth = Buffer.from(`${user}:${REGISTRY_PASSWORD}`).toString('base64');
+    writeFileSync(join(fleet.dir, 'config.json'), JSON.stringify({ auths: { [address]: { auth } } }));
+  }
+
+  /** In the registry, and not on the engine. */
+  function publish(mark: string): { readonly image: string; readonly digest: string } {
+    const image = `${address}/app:${mark}`;
+    const container = docker('create', '--label', `${STACK}=${mark}`, 'windlass-test/busybox:1', 'true');
+    docker('commit', container, image);
+    docker('rm', container);
+    const [digest = ''] = /sha256:\w+/.exec(docker('push', image)) ?? [];
+    docker('rmi', image);
+    return { image, digest };
+  }
+
+  it.each(USERS)('is pulled with what `docker login` left of the user %s', async (user) => {
+    logIn(user);
+    expect(await deployed({ web: `image: "${publish(user).image}"` })).toBe(user);
+  });
+
+  it('that is pinned by tag and digest is deployed once', async () => {
+    const { image, digest } = publish('pinned');
+    expect(await deployed({ web: `image: "${image}@${digest}"` })).toBe('pinned');
+    expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+  });
+
+  it('is pulled for the platform that its service names, and what runs stays when there is none', async () => {
+    const { code, out, err } = await apply({ web: `image: "${publish('native').image}", platform: linux/s390x` });
+    expect([code, out + err]).toEqual([1, expect.stringMatching(/cannot be pulled.*s390x/)]);
+    expect(docker('inspect', '-f', '{{.State.Status}}', `${STACK}-web-1`)).toBe('running');
+  });
+});
