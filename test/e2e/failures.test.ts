@@ -34,8 +34,12 @@ describe('what fails', () => {
       1,
     ],
     [
-      'a failing one-shot',
-      web('windlass-test/busybox:1', `sh -c 'echo cannot migrate; exit 3'`, '    x-windlass: {oneShot: true}\n'),
+      'a one-shot that fails after the settle time',
+      web(
+        'windlass-test/busybox:1',
+        `sh -c 'sleep 2; echo cannot migrate; exit 3'`,
+        '    x-windlass: {oneShot: true}\n',
+      ),
       /ONE_SHOT_FAILED.*exit code 3.*cannot migrate/s,
       1,
     ],

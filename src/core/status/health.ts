@@ -75,6 +75,7 @@ export function healthOf(
       else if (one.state !== 'running') problem(service, one, 'SETTLE_TIMEOUT', `is ${one.state}`, false);
       else if (one.health === 'unhealthy') problem(service, one, 'SERVICE_UNHEALTHY', 'is unhealthy', true);
       else if (one.health === 'starting') problem(service, one, 'SERVICE_UNHEALTHY', 'is still starting', false);
+      else if (service.oneShot === true) problem(service, one, 'SETTLE_TIMEOUT', 'has not ended yet', false);
     }
   }
   return { state: failed ? 'failed' : problems.length > 0 ? 'waiting' : 'healthy', problems, roles };

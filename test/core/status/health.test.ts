@@ -24,6 +24,11 @@ describe('the health of a service', () => {
     expect(stateOf([one(1), one(2, ended)], 2)).toBe('failed');
   });
 
+  it('is not known of a one-shot before it has ended', () => {
+    const migration = desired([service({ oneShot: true })]);
+    expect(healthOf(migration, [one(1)], null).state).toBe('waiting');
+  });
+
   it('fails with one that runs and is not well, also where it is one too many', () => {
     expect(stateOf([one(1), one(2, { state: 'restarting' })])).toBe('failed');
   });
