@@ -2,7 +2,7 @@
 // all look at the world through it.
 
 import type { StackDiff } from '../core/diff/change.ts';
-import { type DiffInput, diffStack, projectContainers } from '../core/diff/diff.ts';
+import { type DiffInput, diffStack, projectContainers, type Reloaded, reloadedOf } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
@@ -19,6 +19,7 @@ import { clashesOf, type Leaving, NONE_LEAVING } from './ports-claimed.ts';
 import { InvalidStack, type Resolved, type Resolver, treeDirOf } from './resolve.ts';
 
 export const editedKey = (stack: string): string => `edited/${stack}`;
+export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
 
 export interface Judged {
   readonly kind: 'judged';
@@ -135,6 +136,7 @@ export class Surveyor {
       adopt: stack.adopt,
       attempted: attempt !== null,
       edited: await this.edited(stack.name, resolved),
+      reloaded: reloadedOf(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
     };
     return {
       kind: 'judged',

@@ -51,6 +51,38 @@ describe('one apply', () => {
     expect(sim.world.engine.volumes.get('shop_data')?.owner).toMatchObject({ uid: 26, gid: 26 });
   });
 
+  describe.each([
+    ['restart', 'restart'],
+    ['signal:HUP', 'kill'],
+  ])('with onFileChange: %s', (word, call) => {
+    const text = `services: { web: { ${image}, volumes: ["./a:/a", "./b:/b"], x-windlass: { onFileChange: "${word}" } } }`;
+    const push = (content: string) => sim.source.push({ 'stacks/shop/a': content, 'stacks/shop/b': content });
+
+    it('tells the container once, however many of its files changed', async () => {
+      await deployed(text);
+      for (const content of ['1', '2']) {
+        push(content);
+        await applied();
+        expect(said).toEqual([`${call} shop-web-1`]);
+      }
+    });
+
+    it('tells it again when a change that failed is taken back', async () => {
+      await deployed(text);
+      push('good');
+      await applied();
+      push('bad');
+      sim.source.push({
+        'stacks/shop/stack.yaml':
+          'apiVersion: windlass/v1\nkind: Stack\nhooks: { post_update: [{ http: { url: "http://127.0.0.1:1/" } }] }\n',
+      });
+      expect((await sim.apply())?.failures.get('shop')?.code).toBe('HOOK_FAILED');
+      push('good');
+      await applied();
+      expect(said).toEqual([`${call} shop-web-1`]);
+    });
+  });
+
   const shared = (kind: string, v = 1) => `services:
   vpn: {${image}, environment: {V: "${v}"}}
   app: {${image}, ${kind}}

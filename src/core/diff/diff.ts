@@ -2,7 +2,7 @@
 // apply the diff is empty. Every row of the drift matrix is a rule here.
 import { createHash } from 'node:crypto';
 import type { Applied } from '../state/applied.ts';
-import type { Desired, DesiredService, Resources } from '../state/desired.ts';
+import type { Desired, DesiredService, MountedContent, Resources } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { inParentOrder } from '../state/start-order.ts';
@@ -18,6 +18,21 @@ export interface DiffInput {
   readonly attempted: boolean;
   /** Absolute paths of mounted files that somebody edited since they were written. */
   readonly edited: readonly string[];
+  /** What containers were last told of, also by a deploy that has not ended or that failed; default: what is applied. */
+  readonly reloaded?: Reloaded | undefined;
+}
+
+/** Service → its mounts whose change restarts or signals it: no label of a container can tell which content it knows. */
+export type Reloaded = Readonly<Record<string, readonly Pick<MountedContent, 'target' | 'digest'>[]>>;
+
+const reloads = ({ onChange }: MountedContent): boolean => onChange.kind === 'restart' || onChange.kind === 'signal';
+
+/** Null when the stack has no such mount. */
+export function reloadedOf({ services }: Desired): Reloaded | null {
+  const those = services.filter(({ mounts }) => mounts.some(reloads));
+  return those.length === 0
+    ? null
+    : Object.fromEntries(those.map(({ name, mounts }) => [name, mounts.filter(reloads)]));
 }
 
 const RUNNING = new Set(['running', 'restarting', 'paused']);
@@ -604,12 +619,14 @@ function repair(
     add('restart', 'port-deaf', { ...it, detail: container.deafPorts.join(', ') });
   else if (lost !== undefined) add('restart', 'namespace-lost', { ...it, detail: lost });
   else if (before && before.hash === service.hash) {
-    const old = new Map(before.mounts.map((mount) => [mount.target, mount.digest]));
-    for (const mount of service.mounts) {
-      if (old.get(mount.target) === mount.digest) continue;
-      if (mount.onChange.kind === 'restart') add('restart', 'content-changed', { ...it, detail: mount.target });
-      if (mount.onChange.kind === 'signal')
-        add('signal', 'content-changed', { ...it, detail: mount.target, argument: mount.onChange.signal });
-    }
+    const known = context.reloaded?.[service.name] ?? before.mounts;
+    const changed = service.mounts.filter(
+      (mount) =>
+        reloads(mount) && !known.some(({ target, digest }) => target === mount.target && digest === mount.digest),
+    );
+    const onChange = changed[0]?.onChange;
+    const told = { ...it, detail: changed.map(({ target }) => target).join(', ') };
+    if (onChange?.kind === 'restart') add('restart', 'content-changed', told);
+    if (onChange?.kind === 'signal') add('signal', 'content-changed', { ...told, argument: onChange.signal });
   }
 }

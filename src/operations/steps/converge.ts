@@ -1,11 +1,12 @@
 // Step: the engine has what the stack desires. Its check is the diff itself, so that after an apply the diff is empty.
 import type { Change } from '../../core/diff/change.ts';
+import { reloadedOf } from '../../core/diff/diff.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { Step } from '../../engine/step.ts';
 import { converge as carryOut } from '../converge.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import { editedKey, type Judged } from '../survey.ts';
+import { editedKey, type Judged, reloadedKey } from '../survey.ts';
 
 /** A repair may uncover another (a started container shows its lost alias); more rounds than this is a fight with somebody. */
 const ROUNDS = 3;
@@ -74,6 +75,8 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           }
           await carryOut(run.house, { ...judged, diff: { ...judged.diff, changes } }, ctx);
           store.deleteValue(editedKey(payload.stack));
+          const reloaded = reloadedOf(judged.resolved.desired);
+          if (reloaded) store.putValue(reloadedKey(payload.stack), reloaded);
         }
         const attempt = store.attempt(payload.stack);
         if (attempt) store.putAttempt({ ...attempt, converged: true });
