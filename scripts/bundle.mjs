@@ -5,6 +5,9 @@ import path from 'node:path';
 import { build } from 'vite';
 import { main, root } from './set-up.mjs';
 
+/** Beside the program, what tests start again and again in order to kill it. */
+const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/scenario/replicating-process.ts'];
+
 await main(async () => {
   const folder = path.resolve(process.argv[2]);
   // What the program looks for beside the folder that it is in; and what stays outside, for it brings files of its own.
@@ -16,11 +19,14 @@ await main(async () => {
     publicDir: false,
     logLevel: 'error',
     build: {
-      ssr: 'src/main.ts',
+      ssr: true,
       outDir: path.join(folder, 'bundle'),
       minify: false,
       target: 'node24',
-      rolldownOptions: { output: { entryFileNames: 'main.mjs', chunkFileNames: '[name]-[hash].mjs' } },
+      rolldownOptions: {
+        input: ENTRIES,
+        output: { entryFileNames: '[name].mjs', chunkFileNames: '[name]-[hash].mjs' },
+      },
     },
     ssr: { target: 'node', noExternal: true, external: ['minijinja-js', 'ssh2'] },
   });

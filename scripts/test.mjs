@@ -75,8 +75,7 @@ async function setUpEngine() {
 async function bundle(folder) {
   const to = path.join(folder, 'program');
   mkdirSync(to);
-  if ((await run('node', ['scripts/bundle.mjs', to])) === 0)
-    process.env.WINDLASS_TEST_PROGRAM = path.join(to, 'bundle', 'main.mjs');
+  if ((await run('node', ['scripts/bundle.mjs', to])) === 0) process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
   else say('the program could not be bundled: the suites start it from the sources');
 }
 

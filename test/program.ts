@@ -1,8 +1,13 @@
 // How tests start the CLI as a process of its own, which they do some hundred times.
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 
-/** Under `npm test` a bundle of the sources, made just before, which starts three times as fast; else the sources. */
-export const PROGRAM = process.env['WINDLASS_TEST_PROGRAM'] ?? resolve(import.meta.dirname, '../src/main.ts');
+const bundle = process.env['WINDLASS_TEST_BUNDLE'];
+
+/** Of an entry of scripts/bundle.mjs: under `npm test` its bundle, made just before, which starts three times as fast; else its source. */
+export const entry = (source: string): string =>
+  bundle === undefined ? resolve(import.meta.dirname, '..', source) : resolve(bundle, `${basename(source, '.ts')}.mjs`);
+
+export const PROGRAM = entry('src/main.ts');
 
 const folder = process.env['NODE_COMPILE_CACHE'];
 

@@ -1,18 +1,18 @@
 // kill -9 of a process in the middle of a restore or a recover, at moments from its first call to its last: the live data stays whole meanwhile,
 // and whoever takes it up ends in the old data whole or the new data whole.
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { recoverRecord } from '../../src/operations/archive/recover.ts';
 import { restoreRecord } from '../../src/operations/archive/restore.ts';
 import { openHouse } from '../../src/wire.ts';
+import { entry } from '../program.ts';
 import { docker, Fleet, inspect } from './fleet.ts';
 
 const STACK = 'wlt-rkill';
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 10);
 /** Of a recover. */
 const RECOVERS = Math.ceil(KILLS / 2);
-const PROCESS = join(import.meta.dirname, 'restoring-process.ts');
+const PROCESS = entry('test/e2e/restoring-process.ts');
 const COMPOSE = `services:
   web:
     image: windlass-test/busybox:1

@@ -17,6 +17,7 @@ import type { ArchiveStore } from '../../src/ports/archive.ts';
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3-double.ts';
 import { chunksOf, faultOf, s3PlaceOf } from '../adapters/archive/store-fixture.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '../core/archive/sample.ts';
+import { entry } from '../program.ts';
 import { memoryFolder } from '../sim/memory-folder.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 
@@ -231,7 +232,7 @@ describe('replication', () => {
       const child = spawn(
         process.execPath,
         [
-          join(import.meta.dirname, 'replicating-process.ts'),
+          entry('test/scenario/replicating-process.ts'),
           ...[join(folder, 'main'), double.endpoint, double.bucket, double.region, ACCESS_KEY, SECRET_KEY, id],
         ],
         { stdio: ['ignore', 'pipe', 'inherit'] },

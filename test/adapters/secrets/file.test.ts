@@ -120,8 +120,14 @@ it('an empty file and bytes that are no text are refused', async () => {
   await expect(read('b')).rejects.toThrow(/base64/);
 });
 
-it.skipIf(process.getuid?.() === 0)('a file that may not be read is refused by its name', async () => {
+it('a file that may not be read is refused by its name', async () => {
   writeFileSync(join(secrets, 'a'), 'x');
   chmodSync(join(secrets, 'a'), 0);
-  await expect(read('a')).rejects.toThrow(/ref\+file:\/\/a cannot be read: EACCES/);
+  // Root may read anything.
+  const own = process.geteuid?.() ?? 0;
+  chmodSync(base, 0o755);
+  process.seteuid?.(own || 65_534);
+  await expect(read('a').finally(() => process.seteuid?.(own))).rejects.toThrow(
+    /ref\+file:\/\/a cannot be read: EACCES/,
+  );
 });
