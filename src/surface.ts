@@ -11,7 +11,7 @@ import type { Diagnostic } from './core/spec/diagnostic.ts';
 import type { Request as SignedRequest } from './core/spec/request.ts';
 import { neverDeployed, unknownStack } from './core/spec/unknown-stack.ts';
 import type { Applied, Attempt, Hold } from './core/state/applied.ts';
-import type { Desired } from './core/state/desired.ts';
+import { type Desired, formatUnset } from './core/state/desired.ts';
 import type { RequestEvaluation } from './core/state/trust/evaluate-request.ts';
 import type { Condition, ConditionType } from './core/status/condition.ts';
 import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
@@ -207,6 +207,15 @@ export class Surface {
           const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true });
           const { desired } = resolved;
           claimants.push({ name: stack.name, resolved });
+          const summary = formatUnset(desired);
+          if (summary !== null)
+            diagnostics.push({
+              severity: 'warning',
+              code: 'COMPOSE_VARIABLE_UNSET',
+              summary,
+              place: stack.place,
+              stack: stack.name,
+            });
           diagnostics.push(...(await globMistakes(this.house, stack, at, resolved)));
           // What a plain project's documents name was held against its Compose file when they were loaded.
           const said = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));

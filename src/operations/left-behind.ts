@@ -3,6 +3,7 @@
 import { projectContainers } from '../core/diff/diff.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { declaredMounts } from '../core/render/mount-targets.ts';
+import { formatUnset } from '../core/state/desired.ts';
 import { filesInPlace, generationOf } from './archive/generations.ts';
 import type { House } from './house.ts';
 import { treeDirOf } from './resolve.ts';
@@ -69,7 +70,7 @@ async function ofMovedFolder(
   return null;
 }
 
-/** `./data` of a project that was started in another folder lies there, and not below the state directory. */
+/** `./data` and `.env` of a project that was started in another folder lie there, and not below the state directory. */
 async function ofAdopted(house: House, { name, stack, resolved, index, diff }: Judged): Promise<Fault | null> {
   const tree = treeDirOf(house.settings.stateDir, name);
   const adopted = projectContainers(index, resolved.desired.project).filter(
@@ -77,6 +78,15 @@ async function ofAdopted(house: House, { name, stack, resolved, index, diff }: J
       !isBelow(workingDir, tree) && diff.changes.some((change) => change.repair === 'recreate' && change.id === id),
   );
   if (adopted.length === 0) return null;
+  const unset = formatUnset(resolved.desired);
+  const dotenv = `${adopted[0]?.workingDir}/.env`;
+  if (unset !== null && (await house.files.exists(dotenv)))
+    return new Fault('DATA_NOT_ADOPTED', `${name} was started with ${dotenv}, and here there is ${unset}`, {
+      data: {
+        stack: name,
+        cure: 'give each its value in `vars`, a secret as `ref+vault://KEY` after `windlass vault set KEY`; "" where empty is meant',
+      },
+    });
   const wanted = declaredMounts(await resolved.shown());
   const moves = new Map<string, string>();
   for (const { service, mounts } of adopted)

@@ -22,7 +22,7 @@ import type { House } from './house.ts';
 import { markSecrets, type OpenedSecrets, openSecrets, type SecretMarks } from './secrets.ts';
 
 /** Bumped when the same inputs would be resolved to something else. */
-const RESOLVE_VERSION = 6;
+const RESOLVE_VERSION = 7;
 /** `docker compose config` runs at once at most; more gains nothing on two cores (ENGINE.md D 2.2). */
 const CONFIG_AT_ONCE = 2;
 const MODELS_KEPT = 16;
@@ -236,8 +236,9 @@ export class Resolver {
         environment: prepared.environment,
         salt: this.#saltNow(),
       };
+      const unset = new Set<string>();
       const { text: closed, environment: told } = takeEnvironment(
-        await this.#config(stack, asked, prepared, variant, signal),
+        await this.#config(stack, asked, prepared, variant, (name) => unset.add(name), signal),
       );
       const context = { ...asked, environment: { ...prepared.environment, ...told } };
       const secrets = secretsOf(stack, prepared, closed);
@@ -247,10 +248,10 @@ export class Resolver {
       const opened = (variables: Readonly<Record<string, string>>) =>
         Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
       for (const value of secretValuesOf(JSON.parse(text))) this.#house.hide(value);
-      const desired = desiredOf(
-        { ...context, environment: opened(context.environment), opened: [...values.values()] },
-        text,
-      );
+      const desired = {
+        ...desiredOf({ ...context, environment: opened(context.environment), opened: [...values.values()] }, text),
+        ...(unset.size > 0 ? { unset: [...unset].sort() } : {}),
+      };
       const model = { text, environment: opened(prepared.environment) };
       const minted = secrets.filter(({ policy }) => policy !== null);
       const planDigest = minted.length === 0 ? desired.digest : planDigestOf(context, closed, secrets, marks);
@@ -322,6 +323,7 @@ export class Resolver {
     context: ProjectContext,
     { text, environment, overlay }: Prepared,
     variant: Variant,
+    onUnset: (variable: string) => void,
     signal: AbortSignal | undefined,
   ): Promise<string> {
     const { files, runtime, source } = this.#house;
@@ -350,7 +352,7 @@ export class Resolver {
         ...(signal ? { signal } : {}),
       };
       const stable = (out: string) => out.replaceAll(scratch.directory, context.treeDir);
-      let raw = await runtime.resolve(input);
+      let raw = await runtime.resolve({ ...input, onUnset });
       const { enclosed } = variant;
       const bare = enclosed ? enclose(raw, enclosed, scratch.directory) : withoutPorts(raw, variant);
       if (bare !== null) {

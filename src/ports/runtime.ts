@@ -24,6 +24,8 @@ export interface ResolveInput {
   readonly profiles: readonly string[];
   /** Variables for interpolation; the process environment is never passed on. */
   readonly environment: Readonly<Record<string, string>>;
+  /** Told of each variable that has neither value nor default, and is taken for empty. */
+  readonly onUnset?: (variable: string) => void;
   readonly signal?: AbortSignal;
 }
 

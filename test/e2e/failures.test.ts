@@ -142,6 +142,23 @@ describe('what fails', () => {
     expect(docker('exec', `${name}-web-1`, 'cat', '/data/db', '/acme.json', '/motd')).toBe('rows, keys, of git');
   });
 
+  it('a project whose .env is not in git is not adopted with empty values', async () => {
+    const name = 'wlt-fail-dotenv';
+    const stack = 'apiVersion: windlass/v1\nkind: Stack\nadopt: true\n';
+    fleet.push({
+      [`stacks/${name}/compose.yaml`]: web(undefined, undefined, '    environment: { A: $DOMAIN }\n'),
+      [`stacks/${name}/stack.yaml`]: stack,
+      [`stacks/${name}/.gitignore`]: '.env\n',
+    });
+    writeFileSync(join(fleet.clone, 'stacks', name, '.env'), 'DOMAIN=example.org\n');
+    docker('compose', '--project-directory', join(fleet.clone, 'stacks', name), 'up', '-d');
+    const before = containersOf(name);
+    expect((await fleet.windlass('validate')).out).toMatch(/COMPOSE_VARIABLE_UNSET.*no value for DOMAIN/);
+    expect((await fleet.windlass('apply', '--yes')).out).toMatch(/DATA_NOT_ADOPTED.*DOMAIN.*give each its value/s);
+    fleet.push({ [`stacks/${name}/stack.yaml`]: `${stack}vars: { DOMAIN: example.org }\n` });
+    expect([(await fleet.windlass('apply', '--yes')).code, containersOf(name)]).toEqual([0, before]);
+  });
+
   it('a volume that only the image asks for outlives a repair, and a backup says that it lacks it', async () => {
     const name = 'wlt-fail-anonymous';
     const built = '    build: .\n    deploy: { replicas: 2 }\n';

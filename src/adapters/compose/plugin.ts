@@ -198,6 +198,8 @@ export function openCompose(options: {
           signal: input.signal,
           failure: 'COMPOSE_INVALID',
         });
+        for (const [, name = ''] of output.stderr.matchAll(/The \\?"(\w+)\\?" variable is not set/g))
+          input.onUnset?.(name);
         if (output.exitCode === 0) return output.stdout;
         throw failed(output, 'COMPOSE_INVALID', (line) => withoutFolders(line, folder, input.directory));
       } finally {

@@ -2,7 +2,13 @@
 // apply the diff is empty. Every row of the drift matrix is a rule here.
 import { createHash } from 'node:crypto';
 import type { Applied } from '../state/applied.ts';
-import type { Desired, DesiredService, MountedContent, Resources } from '../state/desired.ts';
+import {
+  type Desired,
+  type DesiredService,
+  formatUnset,
+  type MountedContent,
+  type Resources,
+} from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { inParentOrder } from '../state/start-order.ts';
@@ -124,6 +130,9 @@ export function diffStack(input: DiffInput): StackDiff {
     if (guest) warnings.push(`network ${one.name} is no longer asked for but ${guest.name} is on it`);
     else add('remove-network', 'network-removed', { name: one.name, id: one.id });
   }
+
+  const unset = formatUnset(desired);
+  if (unset !== null && changes.length > 0) warnings.push(unset);
 
   const touched = new Set(changes.map((change) => change.service));
   return {

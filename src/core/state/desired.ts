@@ -119,7 +119,13 @@ export interface Desired {
   readonly networks: readonly DesiredNetwork[];
   readonly volumes: readonly DesiredVolume[];
   readonly owners: readonly VolumeOwner[];
+  /** Variables that Compose took for empty; no part of the digests. Absent: none. */
+  readonly unset?: readonly string[];
 }
+
+/** Mostly those of a `.env` that is kept out of git. Null when there are none. */
+export const formatUnset = ({ unset }: Desired): string | null =>
+  unset ? `no value for ${unset.join(', ')} in \`vars\` of stack.yaml or a .env in git: taken for empty` : null;
 
 /** The resolved project as JSON text for `docker compose -f -`. May hold secrets: memory only, never stored or logged. */
 export interface Model {
