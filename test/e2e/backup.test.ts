@@ -98,7 +98,7 @@ describe('a backup of PostgreSQL', () => {
     const { manifest } = await show(id);
     expect(manifest).toMatchObject({
       payloads: [{ kind: 'volume', name: 'dump' }],
-      notCaptured: ['volume data is excluded by backup.yaml'],
+      notCaptured: ['volume data is excluded'],
       boot: { kind: 'double' },
       restoreJobs: ['postgres-replay'],
       vault: { keys: [{ scope: `stack/${PG}`, key: 'password' }] },

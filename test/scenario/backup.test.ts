@@ -15,6 +15,7 @@ import { holdLeases } from '../../src/operations/leases.ts';
 import { treeDirOf } from '../../src/operations/resolve.ts';
 import { takeUpHooks } from '../../src/operations/steps/run-hook.ts';
 import { restoreOptions } from '../../src/operations/trust/request-work.ts';
+import { Surface } from '../../src/surface.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimHouse } from '../sim/sim-house.ts';
@@ -84,10 +85,7 @@ describe('a backup', () => {
     ]);
     const { read } = await new Archives(sim.house).show(archive);
     expect(read.manifest).toMatchObject({
-      notCaptured: [
-        'cache of volume data is excluded by backup.yaml',
-        'run/*.sock of volume data is excluded by backup.yaml',
-      ],
+      notCaptured: ['cache of volume data is excluded', 'run/*.sock of volume data is excluded'],
     });
   });
 
@@ -117,6 +115,26 @@ describe('a backup', () => {
     leases.release();
     expect(newest(sim)).toMatchObject({ operation: 'backup', trigger: 'request back', outcome: 'succeeded' });
     expect(await listed(sim)).toMatchObject([{ stack: 'shop', purpose: 'safety' }]);
+  });
+
+  it('of a plain project rests and leaves out what its stack says in git now', async () => {
+    const { sim, archives } = await desk();
+    const say = (backup: string) =>
+      sim.source.push({ 'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: ${backup}\n` });
+    sim.source.push({ 'stacks/shop.yaml': null, 'stacks/shop/compose.yaml': APP['apps/shop/compose.yaml'] });
+    await sim.apply();
+    say('{ quiesce: { db: pause }, volumes: { exclude: [spool] }, exclude: { data: [mysql.sock] } }');
+    await sim.source.fetch();
+    sim.world.clearCalls();
+    await run(sim);
+    expect([...archives.excluded]).toEqual([['shop_data', ['mysql.sock']]]);
+    expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['pause', 'unpause']);
+    say('{ quiesce: { bd: none }, exclude: { dta: [x] } }');
+    const { diagnostics } = await sim.run(new Surface(sim.house).validate());
+    expect(diagnostics.map(({ code, place }) => `${code} ${place?.file}:${place?.line}:${place?.column}`)).toEqual([
+      'SPEC_INVALID stacks/shop/stack.yaml:3:45',
+      'SERVICE_UNKNOWN stacks/shop/stack.yaml:3:22',
+    ]);
   });
 
   it('by the hook action dumps anew, and fires no hook', async () => {
@@ -316,23 +334,20 @@ describe('a mounted folder', () => {
       const found = await mounted(`volumes: { include: [data, "${glob}"] }\n`, generation);
       expect(found.read).toEqual(['data', found.place(NAME)]);
       expect(found.notes).toContain(`reading bind ${NAME}`);
-      expect(found.notCaptured).toEqual([
-        'volume spool is excluded by backup.yaml',
-        'bind apps/shop/files/cfg is excluded by backup.yaml',
-      ]);
-      expect(found.notes).toContain('not in it: bind apps/shop/files/cfg is excluded by backup.yaml');
+      expect(found.notCaptured).toEqual(['volume spool is excluded', 'bind apps/shop/files/cfg is excluded']);
+      expect(found.notes).toContain('not in it: bind apps/shop/files/cfg is excluded');
     });
 
     it.each(['./files/up', NAME])('is left out as `%s` says, and the archive says so', async (glob) => {
       const found = await mounted(`volumes: { exclude: ["${glob}"] }\n`, generation);
       expect(found.read).toEqual(['data', 'spool', found.place('apps/shop/files/cfg')]);
-      expect(found.notCaptured).toEqual([`bind ${NAME} is excluded by backup.yaml`]);
+      expect(found.notCaptured).toEqual([`bind ${NAME} is excluded`]);
     });
 
     it.each(['./files/up', NAME])('loses below `%s` what backup.yaml excludes', async (glob) => {
       const found = await mounted(`exclude: { "${glob}": ["cache/*"] }\n`, generation);
       expect(found.excluded).toEqual([[`${found.tree}/${found.place(NAME)}`, ['cache/*']]]);
-      expect(found.notCaptured).toEqual([`cache/* of bind ${NAME} is excluded by backup.yaml`]);
+      expect(found.notCaptured).toEqual([`cache/* of bind ${NAME} is excluded`]);
     });
   });
 

@@ -360,7 +360,7 @@ function refuseForGood(entry: TarEntry, source: PayloadSource): void {
   const { kind } = source;
   const where = kind === 'volume' ? `the volume ${source.name}` : source.path;
   const refuse = (what: string, cure = ''): never => {
-    const exclude = "name it in `exclude:` of the stack's backup.yaml";
+    const exclude = 'name it in `exclude:` under `backup:` of the stack';
     throw new Fault('PAYLOAD_FAILED', `${path} of ${where} is ${what}, which is never restored: ${cure}${exclude}`, {
       data: { path },
     });

@@ -2,8 +2,9 @@
 // captured; read as hostile input. It names payloads by digest and holds no secret: values lie in a blob that is sealed with age.
 import { type Static, type TSchema, Type } from 'typebox';
 import { Fault } from '../fault.ts';
-import { BOOTS, QUIESCE } from '../spec/backup.ts';
+import { BOOTS } from '../spec/backup.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/scalar.ts';
+import { QUIESCE } from '../spec/stack.ts';
 import { canonicalBytes, depthOf, MAX_DEPTH, sha256Hex } from './canonical.ts';
 import type { InRepository, PayloadRecord } from './payload.ts';
 import { pathMistake } from './safe-path.ts';

@@ -4,17 +4,11 @@ import { type Static, Type } from 'typebox';
 import { problemOfSchedule } from '../status/schedule.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import { matchGlob } from './glob.ts';
-import { head, mapOf, Name, oneOf, Service, strict } from './scalar.ts';
-import { BackupSettings, VolumeGlob } from './stack.ts';
+import { head, Name, strict } from './scalar.ts';
+import { BackupSettings, type QUIESCE } from './stack.ts';
 import { didYouMean, listed } from './suggest.ts';
 
-export const QUIESCE = ['stop', 'pause', 'none'] as const;
 export type Quiesce = (typeof QUIESCE)[number];
-
-const PathGlob = Type.String({
-  pattern: '^(?!/)(?!(?:.*/)?\\.\\.(?:/|$))[^\\\\\\u0000-\\u001f]{1,500}$',
-  description: 'a glob below the root of the volume; `*` matches no slash, and a folder leaves with all that is in it',
-});
 
 const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: true, description: 'names of jobs' });
 
@@ -22,29 +16,6 @@ export const Backup = Type.Object(
   {
     ...head('Backup'),
     description: Type.Optional(Type.String()),
-    quiesce: Type.Optional(
-      mapOf(
-        Service,
-        oneOf(QUIESCE, { description: '`stop`, `pause` or `none`' }),
-        'service → what is done with it while its data is read; a service that is not named is stopped when it mounts what is captured',
-      ),
-    ),
-    volumes: Type.Optional(
-      Type.Object(
-        {
-          include: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
-          exclude: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
-        },
-        { ...strict, minProperties: 1, description: 'which volumes are captured; all when nothing is said' },
-      ),
-    ),
-    exclude: Type.Optional(
-      mapOf(
-        VolumeGlob,
-        Type.Array(PathGlob, { minItems: 1, maxItems: 100 }),
-        'volume or mounted folder → what in it is not captured: caches, sockets, device nodes; the archive says so',
-      ),
-    ),
     dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
     restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
     'x-windlass-restore': Type.Optional(
@@ -63,6 +34,9 @@ export const Backup = Type.Object(
 );
 export type Backup = Static<typeof Backup>;
 
+/** What an app and a stack may both say. */
+export type Settings = Static<typeof BackupSettings>;
+
 /** What a glob of volumes and folders may mean. */
 export type Holder =
   /** By its key. */
@@ -80,18 +54,18 @@ const means = (glob: string, one: Holder): boolean =>
     : matchGlob(glob, one.name) || (isWritten(glob) && matchGlob(glob, one.written));
 
 /** Everything is captured, unless the app says otherwise. */
-export function captures(backup: Backup | null, one: Holder): boolean {
+export function captures(backup: Settings | null, one: Holder): boolean {
   const { include, exclude } = backup?.volumes ?? {};
   const isNamed = (globs: readonly string[]): boolean => globs.some((glob) => means(glob, one));
   return (include === undefined || isNamed(include)) && !(exclude !== undefined && isNamed(exclude));
 }
 
 /** What is left out of it, below its root. */
-export const leftOut = (backup: Backup | null, one: Holder): readonly string[] =>
+export const leftOut = (backup: Settings | null, one: Holder): readonly string[] =>
   Object.entries(backup?.exclude ?? {}).flatMap(([glob, paths]) => (means(glob, one) ? paths : []));
 
 /** Does it lie in the restic repository? */
-export const isForRestic = (settings: Pick<Static<typeof BackupSettings>, 'restic'>, one: Holder): boolean =>
+export const isForRestic = (settings: Pick<Settings, 'restic'>, one: Holder): boolean =>
   (settings.restic ?? []).some((glob) => means(glob, one));
 
 export interface IdleGlob {
@@ -173,25 +147,13 @@ export function bootOf(facts: BootFacts): Boot {
 }
 
 /** What the stack says wins over what its app says, key by key. */
-export function effectiveSettings(
-  app: Backup | null,
-  stack: Static<typeof BackupSettings> | null,
-): Static<typeof BackupSettings> {
-  const schedule = stack?.schedule ?? app?.schedule;
-  const keep = stack?.keep ?? app?.keep;
-  const drill = stack?.drill ?? app?.drill;
-  const restic = stack?.restic ?? app?.restic;
-  return {
-    ...(schedule === undefined ? {} : { schedule }),
-    ...(keep === undefined ? {} : { keep }),
-    ...(drill === undefined ? {} : { drill }),
-    ...(restic === undefined ? {} : { restic }),
-  };
+export function effectiveSettings(app: Backup | null, stack: Settings | null): Settings {
+  return Object.fromEntries(Object.entries({ ...app, ...stack }).filter(([key]) => key in BackupSettings.properties));
 }
 
 /** Schedules that croner cannot read, or that never come. */
 export function scheduleMistakes(
-  settings: Static<typeof BackupSettings>,
+  settings: Settings,
   place: (path: readonly (string | number)[]) => Place,
 ): readonly Diagnostic[] {
   const found: Diagnostic[] = [];
@@ -214,7 +176,7 @@ export function scheduleMistakes(
 
 /** What the schema cannot say: jobs and services that there are not, and jobs that cannot work in their place. */
 export function backupMistakes(
-  backup: Backup,
+  backup: Partial<Backup>,
   known: {
     /** Null when they, and the schedules, have been judged. */
     readonly jobs: readonly string[] | null;

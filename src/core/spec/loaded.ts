@@ -1,6 +1,7 @@
 // Loaded: what a commit declares, after reading and checking, before rendering. Plain data; diagnostics say what could not be read.
 import type { OnFileChange } from '../state/desired.ts';
 import type { Listing, TreeEntry } from '../state/listing.ts';
+import type { Settings } from './backup.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { Job } from './job.ts';
 
@@ -65,7 +66,7 @@ export interface LoadedStack {
   readonly hooks: Readonly<Record<string, readonly unknown[]>>;
   /** The checked `<name>.job.yaml` that hooks may name. */
   readonly jobs: Readonly<Record<string, Job>>;
-  readonly backup: unknown;
+  readonly backup: Settings | null;
   /** `x-windlass` of the Compose services, by service; Compose itself drops it. */
   readonly extensions: Readonly<Record<string, { readonly onFileChange?: OnFileChange; readonly oneShot?: boolean }>>;
   readonly warnings: readonly Diagnostic[];

@@ -41,14 +41,44 @@ export const settings = {
 
 const Count = Type.Integer({ minimum: 1, maximum: 100_000, description: 'how many are kept' });
 
-export const VolumeGlob = Type.String({
+const VolumeGlob = Type.String({
   pattern: '^[^\\\\\\u0000-\\u001f]{1,200}$',
   description:
     'a glob of volumes (by their key in the Compose file), or of mounted folders as the Compose file writes them, such as ./data',
 });
 
+export const QUIESCE = ['stop', 'pause', 'none'] as const;
+
+const PathGlob = Type.String({
+  pattern: '^(?!/)(?!(?:.*/)?\\.\\.(?:/|$))[^\\\\\\u0000-\\u001f]{1,500}$',
+  description: 'a glob below the root of the volume; `*` matches no slash, and a folder leaves with all that is in it',
+});
+
 export const BackupSettings = Type.Object(
   {
+    quiesce: Type.Optional(
+      mapOf(
+        Service,
+        oneOf(QUIESCE, { description: '`stop`, `pause` or `none`' }),
+        'service → what is done with it while its data is read; a service that is not named is stopped when it mounts what is captured',
+      ),
+    ),
+    volumes: Type.Optional(
+      Type.Object(
+        {
+          include: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
+          exclude: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
+        },
+        { ...strict, minProperties: 1, description: 'which volumes are captured; all when nothing is said' },
+      ),
+    ),
+    exclude: Type.Optional(
+      mapOf(
+        VolumeGlob,
+        Type.Array(PathGlob, { minItems: 1, maxItems: 100 }),
+        'volume or mounted folder → what in it is not captured: caches, sockets, device nodes; the archive says so',
+      ),
+    ),
     schedule: Type.Optional(Cron),
     keep: Type.Optional(
       Type.Object(
@@ -69,7 +99,7 @@ export const BackupSettings = Type.Object(
       }),
     ),
   },
-  { ...strict, description: 'when archives are made and how many are kept' },
+  { ...strict, description: 'what archives hold, when they are made and how many are kept' },
 );
 
 export const Stack = Type.Object(

@@ -3,7 +3,7 @@ import { type ReadArchive, type ReadGroup, readManifest } from '../../core/archi
 import { type Retained, retain, type Verdict } from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/life.ts';
-import { effectiveSettings } from '../../core/spec/backup.ts';
+import { effectiveSettings, type Settings } from '../../core/spec/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { ArchiveStore, Listed, Verification } from '../../ports/archive.ts';
 import type { ArchiveHouse } from '../../ports/archive-house.ts';
@@ -404,15 +404,13 @@ function afterRemoval(removed: readonly string[], error: unknown): unknown {
   });
 }
 
-type Settings = ReturnType<typeof effectiveSettings>;
 const settings = new WeakMap<LoadedStack, Settings>();
 
 /** When archives of the stack are made and how many are kept: what it says itself wins over its app. Throws InvalidStack. */
 export function backupSettingsOf(stack: LoadedStack): Settings {
   const known = settings.get(stack);
   if (known) return known;
-  const own = stack.backup as Parameters<typeof effectiveSettings>[1];
-  const found = effectiveSettings(backupOf(stack), own);
+  const found = effectiveSettings(backupOf(stack), stack.backup);
   settings.set(stack, found);
   return found;
 }

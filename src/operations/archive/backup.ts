@@ -18,6 +18,7 @@ import {
   isForRestic,
   leftOut,
   type Quiesce,
+  type Settings,
 } from '../../core/spec/backup.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -202,13 +203,13 @@ async function capture(
   const { desired } = resolved;
   // Whoever mounts them is stopped then: its files are whole, and newer than any dump.
   const said = isCold ? null : backupOf(stack);
-  const settings = await settingsOf(bench, stack);
-  const { captured, notCaptured } = await sourcesOf(bench, subject, said, settings, signal);
+  const settings = await settingsOf(bench, stack, isCold);
+  const { captured, notCaptured } = await sourcesOf(bench, subject, settings, signal);
   for (const one of notCaptured) note(`not in it: ${one}`);
   const inRestic = forRestic(settings, captured);
   // Before anything rests: who waits for its turn, or is refused, keeps no service from its work.
   const repository = inRestic.size === 0 ? null : await repositoryOf(archives).open(signal);
-  const how = move === undefined ? restOf(subject, said, captured) : allStopped(desired);
+  const how = move === undefined ? restOf(subject, settings, captured) : allStopped(desired);
   const records: PayloadRecord[] = [];
   const kept: string[] = [];
   try {
@@ -216,7 +217,7 @@ async function capture(
       await rest(bench, stack.name, desired.project, how, signal, move);
       for (const { source, holder, name } of captured) {
         const { kind } = holder;
-        const exclude = leftOut(said, holder);
+        const exclude = leftOut(settings, holder);
         note(`reading ${kind} ${holder.name}`);
         const onStill = (words: string): void => {
           note(`${words}; what rests for it rests as long`);
@@ -293,13 +294,24 @@ async function tryRepository(bench: Workbench, stack: LoadedStack, signal: Abort
   (await repositoryOf(archives).open(signal)).close();
 }
 
-type Settings = ReturnType<typeof effectiveSettings>;
-
 /** As git says now, also while it runs from an older commit or from an archive: `backup:` is about archives, not about what runs. What git
  * does not declare, or nobody can read now, is kept as it is deployed. */
-async function settingsOf(bench: Workbench, deployed: LoadedStack): Promise<Settings> {
-  const of = (stack: LoadedStack): Settings =>
-    effectiveSettings(backupOf(stack), stack.backup as Parameters<typeof effectiveSettings>[1]);
+async function settingsOf(bench: Workbench, deployed: LoadedStack, isCold = false): Promise<Settings> {
+  const of = (stack: LoadedStack): Settings => {
+    const {
+      quiesce: _quiesce,
+      volumes: _volumes,
+      exclude: _exclude,
+      ...rest
+    } = effectiveSettings(backupOf(stack), stack.backup);
+    // What an app captures goes with the jobs of the version that runs. What a stack excludes by name may be what no archive can hold.
+    const {
+      quiesce = {},
+      volumes = {},
+      exclude = {},
+    } = effectiveSettings(isCold ? null : backupOf(deployed), stack.backup);
+    return isCold ? { ...rest, exclude } : { ...rest, quiesce, volumes, exclude };
+  };
   try {
     const declared = (await liveFleet(bench))?.fleet.stacks.get(deployed.name);
     if (declared) return of(declared);
@@ -325,7 +337,6 @@ interface Captured {
 async function sourcesOf(
   bench: Workbench,
   { stack, resolved }: HookSubject,
-  said: Backup | null,
   settings: Settings,
   signal: AbortSignal,
 ): Promise<{ captured: readonly Captured[]; notCaptured: readonly string[] }> {
@@ -334,12 +345,11 @@ async function sourcesOf(
   const { folders, elsewhere } = mountsOf(stateDir, stack, (await resolved.model(signal)).text);
   const captured: Captured[] = [];
   const notCaptured: string[] = [];
-  const excluded = ({ kind, name }: Holder): void =>
-    void notCaptured.push(`${kind} ${name} is excluded by backup.yaml`);
+  const excluded = ({ kind, name }: Holder): void => void notCaptured.push(`${kind} ${name} is excluded`);
   for (const volume of desired.volumes) {
     const holder: Holder = { kind: 'volume', name: volume.key };
     if (volume.external) notCaptured.push(`volume ${volume.name} is external`);
-    else if (!captures(said, holder)) excluded(holder);
+    else if (!captures(settings, holder)) excluded(holder);
     else
       captured.push({
         holder,
@@ -356,7 +366,7 @@ async function sourcesOf(
   const tree = treeDirOf(stateDir, stack.name);
   for (const { holder, path, services, isOfGit } of folders) {
     if (isOfGit) continue;
-    if (!captures(said, holder)) excluded(holder);
+    if (!captures(settings, holder)) excluded(holder);
     else
       captured.push({
         holder,
@@ -366,30 +376,23 @@ async function sourcesOf(
       });
   }
   for (const { holder } of captured)
-    for (const path of leftOut(said, holder))
-      notCaptured.push(`${path} of ${holder.kind} ${holder.name} is excluded by backup.yaml`);
-  const { volumes, exclude } = said ?? {};
-  const { restic } = settings;
-  const globs = {
-    ...(volumes ? { volumes } : {}),
-    ...(exclude ? { exclude } : {}),
-    ...(restic ? { restic } : {}),
-  };
-  notCaptured.push(...idleGlobs(globs, holdersOf(desired, folders)).map(idleWords));
+    for (const path of leftOut(settings, holder))
+      notCaptured.push(`${path} of ${holder.kind} ${holder.name} is excluded`);
+  notCaptured.push(...idleGlobs(settings, holdersOf(desired, folders)).map(idleWords));
   return { captured, notCaptured };
 }
 
 /** What is not named is stopped when it mounts what is captured. */
 function restOf(
   { resolved }: HookSubject,
-  said: Backup | null,
+  { quiesce }: Settings,
   captured: readonly Captured[],
 ): ReadonlyMap<string, Quiesce> {
   const users = new Set(captured.flatMap((one) => one.services));
   return new Map(
     inStartOrder(resolved.desired.services).map((one) => [
       one.name,
-      said?.quiesce?.[one.name] ?? (users.has(one.name) ? 'stop' : 'none'),
+      quiesce?.[one.name] ?? (users.has(one.name) ? 'stop' : 'none'),
     ]),
   );
 }

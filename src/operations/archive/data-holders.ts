@@ -3,7 +3,14 @@
 import { isAbsolute, relative } from 'node:path';
 import { declaredMounts } from '../../core/render/mount-targets.ts';
 import { backupOf as readBackup } from '../../core/render/render.ts';
-import { type Backup, globOf, type Holder, type IdleGlob, idleGlobs } from '../../core/spec/backup.ts';
+import {
+  backupMistakes,
+  effectiveSettings,
+  globOf,
+  type Holder,
+  type IdleGlob,
+  idleGlobs,
+} from '../../core/spec/backup.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -74,14 +81,8 @@ export async function globMistakes(
   resolved: Resolved,
 ): Promise<readonly Diagnostic[]> {
   const ofApp = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
-  const { restic } = (stack.backup ?? {}) as Pick<Backup, 'restic'>;
-  const { volumes, exclude, restic: resticOfApp } = ofApp?.value ?? ({} as Partial<Backup>);
-  const said = {
-    ...(volumes ? { volumes } : {}),
-    ...(exclude ? { exclude } : {}),
-    ...(restic === undefined && resticOfApp ? { restic: resticOfApp } : {}),
-  };
-  if (Object.keys(said).length === 0 && restic === undefined) return [];
+  const own = stack.backup;
+  if (!ofApp && !own) return [];
   const { folders } = mountsOf(settings.stateDir, stack, await resolved.shown());
   const all = holdersOf(resolved.desired, folders);
   const there = [...new Set(all.map(globOf))].sort();
@@ -94,15 +95,16 @@ export async function globMistakes(
     place,
     stack: stack.name,
   });
-  const found = idleGlobs(said, all).map((idle) =>
-    wrong(idle, ofApp?.place(idle.path, idle.path[0] === 'exclude' ? 'key' : 'value') ?? stack.place),
-  );
-  for (const idle of idleGlobs(restic === undefined ? {} : { restic }, all)) {
-    const entry = at.listing.entries.find(({ path }) => path === stack.place.file);
-    const text = entry ? Buffer.from(await source.blob(entry.oid, SPEC_BYTES)).toString('utf8') : '';
-    found.push(
-      wrong(idle, parseDocument(stack.place.file, text).parsed?.place(['backup', ...idle.path]) ?? stack.place),
-    );
-  }
-  return found;
+  const entry = own && at.listing.entries.find(({ path }) => path === stack.place.file);
+  const text = entry ? Buffer.from(await source.blob(entry.oid, SPEC_BYTES)).toString('utf8') : '';
+  const { parsed } = parseDocument(stack.place.file, text);
+  const placeOf = (path: IdleGlob['path'], of?: 'key' | 'value'): Place =>
+    (own && String(path[0]) in own ? parsed?.place(['backup', ...path], of) : ofApp?.place(path, of)) ?? stack.place;
+  const services = resolved.desired.services.map(({ name }) => name);
+  return [
+    ...idleGlobs(effectiveSettings(ofApp?.value ?? null, own), all).map((idle) =>
+      wrong(idle, placeOf(idle.path, idle.path[0] === 'exclude' ? 'key' : 'value')),
+    ),
+    ...backupMistakes(own ?? {}, { jobs: null, services }, placeOf).map((one) => ({ ...one, stack: stack.name })),
+  ];
 }

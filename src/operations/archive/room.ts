@@ -115,11 +115,10 @@ async function archivedVolumes(
   if (!applied) return { names: [], unread: null };
   try {
     const { stack } = await stackAt(bench, applied.revision, target);
-    const said = backupOf(stack);
-    const settings = effectiveSettings(said, stack.backup as Parameters<typeof effectiveSettings>[1]);
+    const settings = effectiveSettings(backupOf(stack), stack.backup);
     const names = applied.desired.volumes.flatMap(({ key, name, external }) => {
       const one = { kind: 'volume', name: key } as const;
-      return external || !captures(said, one) || isForRestic(settings, one) ? [] : [name];
+      return external || !captures(settings, one) || isForRestic(settings, one) ? [] : [name];
     });
     return { names, unread: null };
   } catch (error) {

@@ -192,6 +192,8 @@ describe('settings', () => {
   it('of the stack win over those of its app, key by key', () => {
     expect(effectiveSettings(backup(WHOLE), { keep: { last: 1 } })).toEqual({
       keep: { last: 1 },
+      quiesce: { db: 'stop', web: 'pause', cache: 'none' },
+      volumes: { include: ['*data', './uploads'], exclude: ['cachedata'] },
       schedule: '0 3 * * *',
       drill: { schedule: '0 5 * * 0' },
     });
