@@ -114,6 +114,7 @@ export class Resolver {
     signal?: AbortSignal,
     { mint = false, closed = false }: { readonly mint?: boolean; readonly closed?: boolean } = {},
   ): Promise<Resolved> {
+    refuseElsewhere(stack);
     const inputDigest = await this.#inputDigest(stack, at);
     const use = closed ? 'closed' : mint ? 'mint' : 'open';
     const known = await this.#known(stack.name, at, inputDigest, use);
@@ -396,6 +397,22 @@ export class Resolver {
       await scratch.dispose();
     }
   }
+}
+
+/** What is meant for another engine, or for Swarm, must not come up on this one as a Compose project. */
+function refuseElsewhere({ name, node, runtime, place }: LoadedStack): void {
+  if (node === 'local' && runtime === 'compose') return;
+  throw new InvalidStack([
+    {
+      severity: 'error',
+      code: 'SPEC_INVALID',
+      summary: `\`${node === 'local' ? `runtime: ${runtime}` : `node: ${node}`}\` is not carried out by this version`,
+      detail: 'expected `node: local` and `runtime: compose`',
+      help: 'for another engine run a controller of its own, on another branch or repository',
+      place,
+      stack: name,
+    },
+  ]);
 }
 
 /** What Compose is to be given beside the files; secrets still closed. */

@@ -37,6 +37,17 @@ describe('one apply', () => {
     return isOf && inner.state === 'running' && outer.state === 'running' && inner.startOrder > outer.startOrder;
   }
 
+  it.each(['node: edge-1', 'runtime: swarm'])('deploys nothing here that says %s', async (line) => {
+    sim = new SimHouse();
+    sim.source.push({
+      [FILE]: `services: { web: { ${image} } }`,
+      'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${line}\n`,
+    });
+    expect(await sim.survey()).toMatchObject([
+      { kind: 'invalid', diagnostics: [{ summary: expect.stringContaining(line) }] },
+    ]);
+  });
+
   it('gives a volume its declared owner also when it is made a second time', async () => {
     sim = new SimHouse();
     sim.source.push({
