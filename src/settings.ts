@@ -79,7 +79,7 @@ async function configOf(named: string | undefined): Promise<Controller | null> {
 }
 
 function archivesOf(config: Controller | null): Pick<HouseOptions, 'archives'> {
-  const { recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
+  const { helperImage, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
   const place = storeOf(main, 'archives');
   const names = new Set<string>();
   for (const { name } of replicas) {
@@ -98,6 +98,7 @@ function archivesOf(config: Controller | null): Pick<HouseOptions, 'archives'> {
               place: storeOf(said, `archives.replicas.${name}`),
             })),
           }),
+      ...(helperImage ? { helperImage } : {}),
       ...(recipients ? { recipients } : {}),
       ...(trustedKeys ? { trustedKeys } : {}),
     },

@@ -82,6 +82,7 @@ export interface ArchiveOptions {
   readonly place?: StorePlace;
   /** Get a copy of each archive. */
   readonly replicas?: readonly { readonly name: string; readonly place: StorePlace }[];
+  readonly helperImage?: string;
   readonly recipients?: readonly string[];
   /** Public keys of other controllers whose archives are taken, base64. */
   readonly trustedKeys?: readonly string[];
@@ -155,7 +156,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
   });
   const payloads = openPayloads({
     programs: { run, spawnStream },
-    helperImage: null,
+    helperImage: options.archives?.helperImage ?? null,
     owner: OWNER,
     ...(options.host ? { host: options.host } : {}),
   });

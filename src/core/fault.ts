@@ -213,7 +213,7 @@ export const FAULTS = {
   },
   PAYLOAD_NO_WAY: {
     retry: 'person',
-    help: 'run the controller as root on the host of the engine, or name a helper image with GNU tar',
+    help: 'run the controller as root on the host of the engine, or pull an image with GNU tar and name it as `archives.helperImage` in windlass.yaml',
   },
   SIGNING_FAILED: {
     retry: 'person',

@@ -12,24 +12,27 @@ import {
   mkdtempSync,
   openSync,
   readdirSync,
+  readFileSync,
   rmSync,
   truncateSync,
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import tls from 'node:tls';
 import { zstdDecompressSync } from 'node:zlib';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { addressOf, findHost } from '../../src/adapters/compose/host.ts';
 import { openPayloads, type PayloadsOptions } from '../../src/adapters/payload/payloads.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type TarEntry, TarListing } from '../../src/core/archive/tar-listing.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../../src/ports/payloads.ts';
 import { file, folder, type MadeEntry, tarOf } from '../adapters/payload/made-tar.ts';
-import { docker, sleep, until } from './fleet.ts';
+import { docker, Fleet, sleep, until } from './fleet.ts';
 
 const P = 'wlt-payload';
 const IMAGE = `${P}-tar:1`;
@@ -165,6 +168,51 @@ describe('payloads on the real engine', () => {
     if (left.length > 0) docker('volume', 'rm', '--force', ...left);
   });
   afterAll(() => void docker('image', 'rm', '--force', IMAGE));
+
+  it('are read in the helper image of windlass.yaml where the engine is a docker context behind TLS', async () => {
+    const fleet = new Fleet();
+    const [cert, key] = [join(fleet.dir, 'cert'), join(fleet.dir, 'key')];
+    const made = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=engine -addext subjectAltName=IP:127.0.0.1'.split(' ');
+    execFileSync('openssl', [...made, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+    const own = { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(cert) };
+    const engine = addressOf(findHost(process.env).url);
+    const server = tls.createServer({ ...own, requestCert: true, allowHalfOpen: true }, (client) => {
+      const behind = engine.kind === 'socket' ? connect(engine.path) : connect(engine.port, engine.hostname);
+      pipeline(client, behind, client).catch(() => client.destroy());
+    });
+    await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
+    onTestFinished(() => void server.close());
+    const host = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    docker(
+      '--config',
+      fleet.dir,
+      'context',
+      'create',
+      'far',
+      '--docker',
+      `host=${host},ca=${cert},cert=${cert},key=${key}`,
+    );
+    writeFileSync(
+      join(fleet.dir, 'windlass.yaml'),
+      `apiVersion: windlass/v1\nkind: Controller\narchives: { helperImage: "${IMAGE}" }\n`,
+    );
+    const web = 'image: "windlass-test/busybox:1", command: sleep 1d, network_mode: none, stop_grace_period: 0s';
+    fleet.push({
+      'stacks/wlt-far/compose.yaml': `services: { web: { ${web}, volumes: ["data:/data"] } }\nvolumes: { data: {} }`,
+    });
+    try {
+      vi.stubEnv('DOCKER_CONFIG', fleet.dir).stubEnv('DOCKER_CONTEXT', 'far').stubEnv('DOCKER_HOST', '');
+      const applied = await fleet.windlass('apply', '--yes');
+      expect(applied.code, applied.err).toBe(0);
+      const { out, err } = await fleet.windlass('backup', 'wlt-far');
+      expect((await fleet.windlass('backups', 'show', out.trim(), '-o', 'json')).out, err).toContain(
+        '"helper-container"',
+      );
+    } finally {
+      vi.unstubAllEnvs();
+      await fleet.dispose();
+    }
+  });
 
   it('brings back owners, modes, setuid, links, attributes, ACLs, capabilities, odd names and holes by the host path', async () => {
     const path = filled(`${P}-a`);

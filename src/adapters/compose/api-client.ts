@@ -111,7 +111,8 @@ export function openApiClient(
       method: request.method,
       path: `${prefix}${request.path}${queryOf(request)}`,
       headers: {
-        host: 'docker',
+        // Over TCP it is also the name that the engine's certificate is checked for.
+        ...(address.kind === 'socket' ? { host: 'docker' } : {}),
         ...(type === null ? {} : { 'content-type': type }),
         ...(request.method === 'GET' ? {} : { 'content-length': payload?.length ?? 0 }),
         ...request.headers,

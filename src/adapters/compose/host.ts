@@ -44,6 +44,15 @@ export function findHost(environment: Environment): EngineHost {
   return contextHost(folder, context);
 }
 
+/** For the docker client and its plugins: all that they need to speak to this very engine, and nothing else of ours. */
+export const clientEnvironment = (environment: Environment, host: EngineHost): Readonly<Record<string, string>> => ({
+  PATH: environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
+  HOME: environment['HOME'] ?? '/',
+  DOCKER_HOST: host.url,
+  DOCKER_CONFIG: dockerConfigFolder(environment),
+  ...(host.certificates === null ? {} : { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: host.certificates }),
+});
+
 export function addressOf(url: string): Address {
   if (url.startsWith('unix://')) return { kind: 'socket', path: url.slice('unix://'.length) };
   if (/^(tcp|https?):\/\//.test(url)) {

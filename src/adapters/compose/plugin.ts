@@ -8,7 +8,7 @@ import type { ResolveInput, UpInput } from '../../ports/runtime.ts';
 import { ProcessError } from '../process/process-error.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { aborted } from './api-client.ts';
-import { dockerConfigFolder, type Environment } from './host.ts';
+import { clientEnvironment, dockerConfigFolder, type EngineHost, type Environment } from './host.ts';
 import { refusal } from './refusal.ts';
 
 export interface ComposeLimits {
@@ -46,6 +46,9 @@ const pluginFolders = [
 const reservedNames =
   /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*)$/;
 
+/** Older ones hash `depends_on` and `profiles` into the label by which a container is compared. */
+const OLDEST = '2.30.2';
+
 const keptLines = 12;
 /** Of what is wrong in a file; a circle of includes can be long. */
 const keptWords = 1_000;
@@ -54,7 +57,7 @@ const keptBuildBytes = 256 * 1024;
 export function openCompose(options: {
   readonly run: Run;
   readonly environment: Environment;
-  readonly host: string;
+  readonly host: EngineHost;
   readonly limits: ComposeLimits;
 }): Compose {
   const { run, environment, limits } = options;
@@ -97,14 +100,9 @@ export function openCompose(options: {
     for (const [name, value] of Object.entries(variables)) if (!reservedNames.test(name)) clean[name] = value;
     return {
       ...clean,
-      PATH: environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
-      HOME: environment['HOME'] ?? '/',
-      DOCKER_HOST: options.host,
-      DOCKER_CONFIG: dockerConfigFolder(environment),
+      ...clientEnvironment(environment, options.host),
       // Orphans are ours to judge; Compose's warning about them is noise.
       COMPOSE_IGNORE_ORPHANS: '1',
-      ...(environment['DOCKER_TLS_VERIFY'] ? { DOCKER_TLS_VERIFY: environment['DOCKER_TLS_VERIFY'] } : {}),
-      ...(environment['DOCKER_CERT_PATH'] ? { DOCKER_CERT_PATH: environment['DOCKER_CERT_PATH'] } : {}),
     };
   }
 
@@ -166,6 +164,11 @@ export function openCompose(options: {
       });
       const version = output.stdout.trim().replace(/^v/, '');
       if (output.exitCode !== 0 || version === '') throw failed(output, 'COMPOSE_MISSING');
+      if (version.localeCompare(OLDEST, 'en', { numeric: true }) < 0)
+        throw new Fault(
+          'COMPOSE_MISSING',
+          `Docker Compose ${version} is too old: each look would find drift that is none`,
+        );
       return version;
     },
 
@@ -275,7 +278,7 @@ export function openCompose(options: {
         ],
         cwd: input.projectDir,
         // Without buildx only the engine's classic builder is there.
-        ...(hasBuildx ? {} : { env: { DOCKER_BUILDKIT: '0' } }),
+        env: { ...environmentOf(input.model.environment), ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }) },
         stdin: input.model.text,
         deadlineMs: limits.buildMs,
         signal: input.signal,

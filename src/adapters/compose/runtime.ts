@@ -94,7 +94,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     { deadlineMs: limits.callMs, maxBytes: limits.answerBytes, maxSockets: limits.inspectsAtOnce + 8 },
     redact,
   );
-  const compose = openCompose({ run, environment, host: host.url, limits });
+  const compose = openCompose({ run, environment, host, limits });
   const memory = new Memory(() => clock.nowMs());
   let owners: { readonly network: ReadonlyMap<string, string>; readonly volume: ReadonlyMap<string, string> } = {
     network: new Map(),

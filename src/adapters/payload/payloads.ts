@@ -18,7 +18,7 @@ import type {
   WritePayloadOptions,
 } from '../../ports/payloads.ts';
 import { aborted, openApiClient } from '../compose/api-client.ts';
-import { dockerConfigFolder, type Environment, findHost } from '../compose/host.ts';
+import { clientEnvironment, type Environment, findHost } from '../compose/host.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
 import { diskAt } from './disk.ts';
 import { openEngineArchive } from './engine-archive.ts';
@@ -63,13 +63,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const client = openApiClient(host, limits);
   const volumes = openVolumes(client);
   const { programs, helperImage, owner = '' } = options;
-  const env = {
-    PATH: environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
-    HOME: environment['HOME'] ?? '/',
-    DOCKER_HOST: host.url,
-    DOCKER_CONFIG: dockerConfigFolder(environment),
-    ...(host.certificates === null ? {} : { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: host.certificates }),
-  };
+  const env = clientEnvironment(environment, host);
   const { stallMs = STALL_MS } = options;
   const all: Readonly<Record<(typeof DEFAULT_WAYS)[number], Way>> = {
     'host-path': openHostPath({ programs, client, isRoot: options.isRoot ?? process.getuid?.() === 0, stallMs }),

@@ -207,6 +207,12 @@ const Archives = Type.Object(
       Type.Array(Type.String({ pattern: '^age1[0-9a-z]{20,}$', description: 'an age recipient' })),
     ),
     restic: Type.Optional(Restic),
+    helperImage: Type.Optional(
+      Type.String({
+        pattern: '^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,400}$',
+        description: 'an image on the engine with GNU tar: reads and writes data that this process cannot reach itself',
+      }),
+    ),
   },
   { ...strict, description: 'where archives are kept' },
 );

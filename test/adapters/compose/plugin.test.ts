@@ -31,7 +31,7 @@ function install(...names: string[]): void {
 const open = (environment: Record<string, string> = {}) =>
   openCompose({
     run,
-    host: 'unix:///engine',
+    host: { url: 'unix:///engine', certificates: null },
     limits,
     environment: { PATH: '/bin', HOME: '/home/w', DOCKER_CONFIG: folder, SECRET_OF_OURS: 'x', ...environment },
   });
@@ -250,4 +250,15 @@ describe('what Compose says', () => {
     answer = ended('cancelled');
     await expect(up({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'CANCELLED' });
   });
+});
+
+test.each([
+  ['2.9.0', false],
+  ['2.26.1-4', false],
+  ['2.30.2', true],
+  ['5.5.1', true],
+  ['dev', true],
+])('Compose %s hashes as we do: %s', async (version, isFit) => {
+  answer = { stdout: `${version}\n` };
+  expect(await compose.version().catch(String)).toEqual(isFit ? version : expect.stringContaining('too old'));
 });
