@@ -107,6 +107,7 @@ beforeAll(() => {
 
   gpg['ed'] = m.gpgKey('Ed <ed@example.com>', 'ed25519');
   gpg['rsa'] = m.gpgKey('Rsa <rsa@example.com>', 'rsa2048');
+  for (const curve of ['nistp384', 'brainpoolP256r1']) gpg[curve] = m.gpgKey(`Curve <${curve}@example.com>`, curve);
   gpg['weak'] = m.gpgKey('Weak <weak@example.com>', 'rsa1024');
   gpg['unknown'] = m.gpgKey('Unknown <unknown@example.com>', 'ed25519');
   gpg['expired'] = m.gpgKey('Expired <expired@example.com>', 'ed25519', 'sign', '20240530T000000');
@@ -546,6 +547,14 @@ const CERTIFICATES: readonly Row[] = [
 
 const OPENPGP: readonly Row[] = [
   ['an ed25519 signature', 'ok', () => ({ bytes: pgpCommit }), { git: 'good' }],
+  ['ECDSA on a NIST curve', 'ok', () => ({ bytes: pgp(gpg['nistp384']!, commitPayload()) }), { git: 'good' }],
+  // For these OpenPGP.js loads eckey-utils without declaring it: that is why package.json names it.
+  [
+    'ECDSA on a Brainpool curve',
+    'ok',
+    () => ({ bytes: pgp(gpg['brainpoolP256r1']!, commitPayload()) }),
+    { git: 'good' },
+  ],
   ['an RSA signature', 'ok', () => ({ bytes: pgp(gpg['rsa']!, commitPayload()) }), { git: 'good' }],
   ['a signing subkey', 'ok', () => ({ bytes: pgp(gpg['certify']!, commitPayload()) }), { git: 'good' }],
   [
