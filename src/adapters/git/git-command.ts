@@ -21,7 +21,7 @@ export interface Credentials {
 /** What forges take as the user beside a token. */
 const TOKEN_USER = 'x-access-token';
 
-/** Mistakes of old or odd tools that harm nobody: a wrong date must not stop a fleet. Everything else is refused. */
+/** Mistakes of old or odd tools that harm nobody: a wrong date must not stop a fleet. */
 const HARMLESS = [
   'badDate',
   'badDateOverflow',
@@ -38,6 +38,13 @@ const HARMLESS = [
   'nulInCommit',
   'zeroPaddedDate',
   'zeroPaddedFilemode',
+];
+
+/** What endangers a work tree, and the mirror has none. A tree is refused by whoever reads it, that of the tip before it is taken; one that
+ * only lies in the history, or under a tag, stops nothing. */
+const OF_CHECKOUTS = [
+  ...['hasDot', 'hasDotdot', 'hasDotgit', 'fullPathname', 'duplicateEntries', 'treeNotSorted', 'badFilemode'],
+  ...['gitmodulesName', 'gitmodulesPath', 'gitmodulesUrl', 'gitmodulesUpdate', 'gitmodulesSymlink', 'gitmodulesBlob'],
 ];
 
 const MIB = 1024 * 1024;
@@ -202,7 +209,7 @@ export function fetchArguments(
     '-c',
     'transfer.fsckObjects=true',
     ...(passedOver === null ? [] : ['-c', `fetch.fsck.skipList=${passedOver}`]),
-    ...HARMLESS.flatMap((id) => ['-c', `fetch.fsck.${id}=ignore`]),
+    ...[...HARMLESS, ...OF_CHECKOUTS].flatMap((id) => ['-c', `fetch.fsck.${id}=ignore`]),
     // Always one pack: its size can be watched while it comes in.
     '-c',
     'fetch.unpackLimit=1',

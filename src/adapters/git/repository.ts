@@ -446,6 +446,11 @@ class GitSource implements Source {
       oid = target;
     }
     if (oid === before) return oid;
+    await this.list(oid).catch((error: unknown) => {
+      if (!(error instanceof Fault && error.code === 'GIT_REFUSED')) throw error;
+      const summary = `${this.spec.name}: commit ${oid.slice(0, 12)} is not well formed: ${error.message}`;
+      throw new Fault('GIT_REFUSED', summary, { data: { cure: 'push a commit on top that mends it' }, cause: error });
+    });
     if (before !== null) await writeRef(this.#mirror.dir, PREVIOUS_REF, before);
     await writeRef(this.#mirror.dir, TIP_REF, oid);
     return oid;

@@ -342,12 +342,16 @@ describe('a fetch that fails leaves everything as it was', () => {
           ['100644', 'a', blob],
         ]),
     ],
-  ])('a hostile tree, %s, is refused', async (_what, make) => {
+  ])('a hostile tree, %s, is refused at the tip and stops nothing below it', async (_what, make) => {
     const blob = repository.gitWith('x', 'hash-object', '-w', '--stdin');
-    repository.setMain(repository.store('commit', commitBytes(repository.store('tree', make(blob)), [good])));
+    const hostile = repository.store('commit', commitBytes(repository.store('tree', make(blob)), [good]));
+    repository.setMain(hostile);
     const fault = await faultOf(source.fetch());
     expect([fault.code, fault.message]).toEqual(['GIT_REFUSED', expect.stringContaining('not well formed')]);
     await expectUnharmed();
+    const mended = repository.store('commit', commitBytes((await source.commit(good)).tree, [hostile]));
+    repository.setMain(mended);
+    expect(await source.fetch()).toBe(mended);
   });
 
   test('a tree that git itself cannot pack is a fault of the source', async () => {
