@@ -162,7 +162,9 @@ async function findVersion(desk: CloneDesk, authority: CloneAuthority, number: n
   const committed = authority.policyFiles.find((file) => file.path === path);
   const drafted = await desk.clone.draft(path);
   if (committed === undefined && drafted === null)
-    throw new UsageError(`there is no ${path}\n  help     windlass trust policy new`);
+    throw new UsageError(
+      `version ${number - 1} is in effect and needs no more signatures, and there is no ${path}\n  help     windlass trust policy new`,
+    );
   if (committed !== undefined && (drafted === null || Buffer.compare(committed.bytes, drafted) !== 0))
     throw new UsageError(
       `${path} was changed since it was committed; what is signed is what is committed\n  help     git restore ${path}; or, when nobody signed it yet, git commit ${path}`,
