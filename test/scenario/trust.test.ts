@@ -987,9 +987,14 @@ describe('after a crash', () => {
 
   it('a lost ledger runs nothing again that was signed by a clock which is ahead, and at once what is signed anew', async () => {
     const fleet = await approved(240_000);
+    expect(await fleet.look()).toEqual({ one: 'scheduled dated-ahead' });
+    await fleet.sim.clock.advance(240_000);
+    fleet.aheadMs = 0;
     expect(await fleet.look()).toEqual({ one: 'succeeded done' });
     fleet.remake('shop_data');
     await lose(fleet);
+    // Not even where the new one begins at a commit of before the request.
+    fleet.bench.house.trust!.ledger!.acceptTip(fleet.git('rev-parse', 'HEAD~3'), null, fleet.sim.clock.nowMs());
     expect(await fleet.look()).toEqual({ one: 'verifying request-predates-ledger' });
     expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
     const subject = fleet.request('two');

@@ -22,6 +22,9 @@ export const AUTHORITY = {
     'Approvals are missing; those who may still sign are named, they use `windlass approve ID`.',
   ),
   'delay-running': state('The delay of the rule is running since the last approval that was needed.'),
+  'dated-ahead': state(
+    'The clock of a signer was ahead of this one: it runs once the date of that signature has come.',
+  ),
   'not-before': state('The request itself says that it must not run before a later time.'),
   'rejected-by-approver': state('An approver rejected it; make a new request when the objection is settled.'),
   'withdrawn-by-requester': state('Whoever asked for it has withdrawn it.'),

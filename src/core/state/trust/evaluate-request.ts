@@ -446,10 +446,14 @@ class Evaluation {
     if (lacking.length > 0)
       return this.#say('awaitingApprovals', 'approvals-missing', { ...known, detail: `${known.missing} more` });
     const delayedMs = Math.max(...counts.map(({ untilMs }) => untilMs));
-    const untilMs = Math.max(delayedMs, file.notBeforeMs ?? Number.NEGATIVE_INFINITY);
+    // What ran is then dated before it ran, and so before any ledger that begins later, whatever history that one is shown.
+    const datedMs = Math.max(asked.statement.datedMs, ...signed.map((one) => one.datedMs));
+    const notBeforeMs = file.notBeforeMs ?? Number.NEGATIVE_INFINITY;
+    const untilMs = Math.max(delayedMs, notBeforeMs, datedMs);
     if (nowMs >= untilMs && counts.length > 0) return this.#say('ready', 'authorised', known);
     const detail = Number.isFinite(untilMs) ? `until ${formatInstant(Math.ceil(untilMs / 1000) * 1000)}` : '';
-    return this.#say('scheduled', nowMs < delayedMs ? 'delay-running' : 'not-before', { ...known, untilMs, detail });
+    const reason = nowMs < delayedMs ? 'delay-running' : nowMs < notBeforeMs ? 'not-before' : 'dated-ahead';
+    return this.#say('scheduled', reason, { ...known, untilMs, detail });
   }
 
   #ignore(statement: Statement, reason: IgnoredCode, detail = ''): void {
