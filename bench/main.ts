@@ -38,7 +38,7 @@ const ALL: Record<string, () => Promise<readonly (Row | MemoryRow)[]>> = {
     ];
   },
   noop: async () => {
-    const sizes = stacks === undefined ? [1, 10, 1_000] : [stacks];
+    const sizes = stacks === undefined ? [1, 100, 1_000] : [stacks];
     const rows: Row[] = [];
     for (const size of sizes) rows.push(...(await benchNoop(size)));
     return rows;
