@@ -17,6 +17,7 @@ import type { Condition, ConditionType } from './core/status/condition.ts';
 import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
 import { type Outcome, settle } from './core/status/settle.ts';
 import type { Observer } from './engine/observer.ts';
+import { madeCommit } from './operations/archive/archive-source.ts';
 import { Archives, INTENTS } from './operations/archive/archives.ts';
 import { archiveMaker, type BackedUp, backup } from './operations/archive/backup.ts';
 import { type BackupStatus, backupStatusOf } from './operations/archive/backup-due.ts';
@@ -747,6 +748,7 @@ export class Surface {
     );
     if (found.length === 0)
       throw new Fault('NOT_FOUND', `no container is called ${subject}, and no stack of that name has any`);
+    const { signerNow } = await import('./operations/trust/deploy-gate.ts');
     return Promise.all(
       found.map(async (one) => {
         const applied = this.house.store.allApplied().find((record) => record.project === one.project);
@@ -759,7 +761,8 @@ export class Surface {
           revision: applied?.revision ?? '',
           subject: commit?.subject ?? '',
           author: commit?.author ?? '',
-          signer: null,
+          // What was made from an archive is no object of git.
+          signer: commit && !madeCommit(this.house.store, commit.id) ? await signerNow(this.house, commit.id) : null,
         };
       }),
     );

@@ -26,7 +26,7 @@ import { formatStatement, type StatementType } from '../../src/core/state/trust/
 import type { House } from '../../src/operations/house.ts';
 import { accept, brokenLineage } from '../../src/operations/lineage.ts';
 import { checkTrustDocuments } from '../../src/operations/trust/check-documents.ts';
-import { verifyDeploy } from '../../src/operations/trust/deploy-gate.ts';
+import { signerNow, verifyDeploy } from '../../src/operations/trust/deploy-gate.ts';
 import { lookAtTrust } from '../../src/operations/trust/look.ts';
 import { runRequests } from '../../src/operations/trust/run-requests.ts';
 import { unverified } from '../../src/operations/unverified.ts';
@@ -1746,6 +1746,35 @@ describe('a deploy that needs signatures', () => {
       fleet.commit({ 'trust/policy/v0002.yaml': text }, 'grant it', 'anna');
       fleet.commit(compose, 'use it', 'bert');
       expect(await verdict(fleet)).toBe('ok');
+    });
+
+    it('head: who may deploy one stack changes neither hooks nor settings of another', async () => {
+      const fleet = await begin('head');
+      const text = `${fleet.policy(2)}  - { operation: deploy, stacks: [shop], requesters: [anna, bert] }\n`.replace(
+        DEPLOYERS,
+        'stacks: [bank], requesters: [anna]',
+      );
+      const bank = 'apiVersion: windlass/v1\nkind: Stack\napp: bank\n';
+      const app = {
+        'apps/bank/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
+        'apps/bank/compose.yaml': compose['stacks/shop/compose.yaml'],
+      };
+      fleet.commit({ ...app, 'stacks/bank.yaml': bank, 'trust/policy/v0002.yaml': text }, 'grant', 'anna');
+      sign(fleet, sha(text), fleet.subject('trust/policy/v0001.yaml'));
+      expect(await verdict(fleet)).toBe('ok');
+      fleet.commit(compose, 'his own', 'bert');
+      expect(await verdict(fleet)).toBe('ok');
+      for (const line of ['hooks: { pre_backup: [{ sleep: 1s }] }', 'backup: { keep: { last: 1 } }']) {
+        fleet.commit({ 'stacks/bank.yaml': `${bank}${line}\n` }, 'not his', 'bert');
+        expect(await verdict(fleet)).toMatch(/bert, who may not deploy bank/);
+      }
+    });
+
+    it('the signer of a commit is told by the key, for `trace`', async () => {
+      const fleet = await begin('head');
+      const commits = ['bert', 'mallory', undefined].map((key) => fleet.commit({}, 'change', key));
+      await fleet.look();
+      expect(await Promise.all(commits.map((oid) => signerNow(fleet.bench.house, oid)))).toEqual(['bert', null, null]);
     });
 
     it('all: a right is not used between the file that grants it and the last signature that it needs', async () => {

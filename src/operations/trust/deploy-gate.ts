@@ -65,9 +65,35 @@ async function signedBy(source: House['source'], oid: string, judging: Judging):
 
 function changedStacks(at: FleetAt, before: FleetAt | null): readonly string[] {
   const names = new Set([...at.fleet.stacks.keys(), ...(before?.fleet.stacks.keys() ?? [])]);
-  return [...names].filter(
-    (name) =>
-      before === null || at.fleet.stacks.get(name)?.sourceDigest !== before.fleet.stacks.get(name)?.sourceDigest,
+  const said = (one: FleetAt, name: string): string => {
+    // Hooks and settings are no part of the digest of what is rendered, and a hook runs any command.
+    const {
+      place: _place,
+      layout: _layout,
+      files: _files,
+      warnings: _warnings,
+      ...rest
+    } = one.fleet.stacks.get(name) ?? {};
+    return JSON.stringify(rest);
+  };
+  return [...names].filter((name) => before === null || said(at, name) !== said(before, name));
+}
+
+/** Whose signature a commit carries, by the keys that count now; null when it is nobody's, or no keys are named. Decides nothing. */
+export async function signerNow(house: House, oid: string): Promise<string | null> {
+  const { trust, source, clock } = house;
+  if (!trust) return null;
+  const object = await source.object(oid);
+  if (!trust.anchor) {
+    const found = await (await byFiles(house))(object);
+    return 'name' in found ? found.name : null;
+  }
+  const { chain, anchor } = await lookAtPolicy(house, trust.ledger?.acceptedTip() ?? oid);
+  if (chain.effective === null) return null;
+  const signers = await signersOf(chain.effective, anchor.revoked);
+  return principalOf(
+    signers,
+    await judge(object, signers.roots, new Date(clock.nowMs()), { skewSeconds: SKEW_SECONDS }),
   );
 }
 
