@@ -56,7 +56,7 @@ import { accept, brokenLineage } from './operations/lineage.ts';
 import { maskModel } from './operations/mask-model.ts';
 import { clashesOf, type Succession, successionsOf } from './operations/ports-claimed.ts';
 import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
-import { manualRollback } from './operations/rollback.ts';
+import { manualRollback, rollBack } from './operations/rollback.ts';
 import { type Scaled, scaleStack } from './operations/scale-stack.ts';
 import { settleStack, untouchedOutcome } from './operations/settle-stack.ts';
 import { describeLeft, hookLogs, notBack } from './operations/steps/run-hook.ts';
@@ -164,6 +164,8 @@ export interface Traced {
 
 /** Without a sign of life for this long a controller on another host counts as gone. */
 const BEAT_MS = 15_000;
+/** Who waits is told so often why. Source: SPEC 13. */
+const HEARTBEAT_MS = 10_000;
 /** For what is judged by the declarations alone. */
 const NOTHING_OBSERVED = indexObserved({
   engineId: '',
@@ -452,6 +454,7 @@ export class Surface {
       });
       for (const [name, fault] of outcome.failures) failures.set(name, fault);
       for (const one of work) if (!outcome.notBegun.includes(one.name)) await this.#settle(one, failures.get(one.name));
+      for (const one of work) await this.#rollBack(one, failures.get(one.name), view, note, options);
     }
     await finish((outcome?.notBegun ?? []).filter((name) => view.left.has(name)));
     if (outcome) await this.#settleWaiting(view, outcome, failures);
@@ -477,6 +480,28 @@ export class Surface {
           failures.set(one.stack, asFault(error, 'ENGINE_REFUSED'));
         }
     return { outcome, removed, kept, failures };
+  }
+
+  /** `onFailure: rollback`, as the controller does it. The apply has failed all the same. */
+  async #rollBack(
+    one: Judged,
+    fault: Fault | undefined,
+    view: PlanView,
+    note: (line: string) => void,
+    options: Pick<DeployOptions, 'signal' | 'stop' | 'progress'>,
+  ): Promise<void> {
+    if (!fault || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD' || one.stack.onFailure !== 'rollback')
+      return;
+    const index = await this.bench.look.fresh([one.name]);
+    if (!(await rollBack(this.bench, await this.bench.surveyor.again(one, index), fault))) return;
+    const [back] = await this.bench.survey([one.name], view.at, index);
+    if (back?.kind !== 'judged') return note(`${one.name}: cannot be rolled back; \`windlass plan\` says why`);
+    const { failures } = await deploy({ ...this.#tools(view), ...options, judged: [back], trigger: 'rollback' });
+    const failed = failures.get(one.name);
+    await this.#settle(back, failed, view.at);
+    note(
+      `${one.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${back.at.revision.commit.slice(0, 7)}`}`,
+    );
   }
 
   /** Services go back to their counts also where nothing is to be deployed, as in a suspended stack. */
@@ -596,7 +621,7 @@ export class Surface {
         });
   }
 
-  async #settle(one: Judged, fault: Fault | undefined): Promise<void> {
+  async #settle(one: Judged, fault: Fault | undefined, newest = one.at): Promise<void> {
     if (fault?.code === 'CANCELLED') return;
     const judged = await this.bench.surveyor.again(one, await this.bench.look.fresh('known'));
     const outcome: Outcome = fault
@@ -604,7 +629,7 @@ export class Surface {
       : one.diff.situation === 'drift' && one.diff.changes.length > 0
         ? { kind: 'healed', healsInARow: 1, changes: one.diff.changes.length }
         : { kind: 'deployed' };
-    this.#settleAs(judged, one.at, outcome);
+    this.#settleAs(judged, newest, outcome);
   }
 
   #settleAs(judged: Judged, { revision }: FleetAt, outcome: Outcome): void {
@@ -712,8 +737,10 @@ export class Surface {
     timeoutMs: number,
     revision: string | null,
     signal?: AbortSignal,
+    note?: (line: string) => void,
   ): Promise<Condition | null> {
     const { store, clock } = this.house;
+    let toldMs = clock.nowMs();
     const end = clock.nowMs() + timeoutMs;
     for (;;) {
       const conditions = this.#withDown(stack, store.conditions(stack), notBack(this.bench));
@@ -724,6 +751,10 @@ export class Surface {
       const stalled = revision === null ? undefined : conditions.find((one) => one.type === 'Stalled');
       if (type === 'Ready' && stalled?.status === 'True' && about(stalled)) return null;
       if (clock.nowMs() >= end) return null;
+      if (clock.nowMs() - toldMs >= HEARTBEAT_MS) {
+        toldMs = clock.nowMs();
+        note?.([`still waiting for ${stack}`, found?.reason, found?.message].filter(Boolean).join(': '));
+      }
       await clock.sleep(100, signal);
     }
   }

@@ -123,14 +123,20 @@ export class Workbench {
   }
 
   /** The stack as it was deployed last, if it has drifted since: for the time in which what is asked for now cannot be deployed. Null when
-   * nothing differs, nothing is on record, a try is under way, or that revision cannot be read or judged. */
+   * nothing differs, nothing is on record, a try is under way or has got somewhere, or that revision cannot be read or judged. */
   async drifted(name: string, index: ObservedIndex): Promise<Judged | null> {
     const applied = this.house.store.applied(name);
-    if (!applied || this.house.store.attempt(name)) return null;
+    const attempt = this.house.store.attempt(name);
+    // Nothing is lost by forgetting a try that failed before it did anything, as at an image that is nowhere.
+    const isVoid = !attempt || (attempt.lastFault !== null && !attempt.touched && attempt.completedPhases.length === 0);
+    if (!applied || !isVoid) return null;
     const at = await this.reader.read(applied.revision).catch(() => null);
     if (!at) return null;
     const [one] = await this.surveyor.survey([name], at, index);
-    return one?.kind === 'judged' && one.diff.situation === 'drift' ? one : null;
+    if (one?.kind !== 'judged' || one.diff.situation !== 'drift') return null;
+    // That try may have pulled or built it, for a revision whose hooks have not run.
+    if (attempt && one.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
+    return { ...one, attempt: null };
   }
 }
 

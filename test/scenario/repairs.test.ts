@@ -48,6 +48,38 @@ describe('one apply', () => {
     ]);
   });
 
+  it('goes back at once where the stack says onFailure: rollback, and has failed', async () => {
+    await deployed(`services: { web: { ${image} } }`);
+    sim.source.push({
+      [FILE]: 'services: { web: { image: windlass-test/web:1 } }',
+      'stacks/shop/stack.yaml':
+        'apiVersion: windlass/v1\nkind: Stack\nonFailure: rollback\nhooks: { post_update: [{ http: { url: "http://127.0.0.1:1/" } }] }\n',
+    });
+    expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('shop: rolled back to'),
+    });
+    expect(sim.world.container('shop-web-1')).toMatchObject({
+      state: 'running',
+      spec: { image: 'windlass-test/busybox:1' },
+    });
+    expect(await sim.apply()).toBeNull();
+  });
+
+  it('is kept running by the controller while a newer commit names an image that is nowhere', async () => {
+    await deployed(`services: { web: { ${image} } }`);
+    sim.source.push({ [FILE]: 'services: { web: { image: typo } }' });
+    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    await sim.run(controller.start());
+    await sim.run(sim.clock.sleep(3_000));
+    sim.world.kill('shop-web-1');
+    const { err } = await windlass(sim, ['wait', 'shop', '--revision', 'head', '--timeout', '25s']);
+    await sim.run(controller.stop());
+    expect(err.match(/still waiting for shop/g)).toHaveLength(2);
+    expect(sim.world.container('shop-web-1').state).toBe('running');
+    expect(sim.house.store.conditions('shop').find(({ type }) => type === 'Ready')?.reason).toBe('ImageMissing');
+  });
+
   it('gives a volume its declared owner also when it is made a second time', async () => {
     sim = new SimHouse();
     sim.source.push({

@@ -55,7 +55,8 @@ async function waitForAll(
   const late: string[] = [];
   for (const name of names) {
     const left = Math.max(0, end - desk.house.clock.nowMs());
-    if (!(await desk.wait(name, 'Ready', left, revision.commit, stop))) late.push(name);
+    if (!(await desk.wait(name, 'Ready', left, revision.commit, stop, (line) => io.words(oneLine(line)))))
+      late.push(name);
   }
   const ready = names.filter((name) => !late.includes(name));
   if (json) io.json({ by: 'controller', revision: revision.commit, ready, notReady: late });

@@ -3,6 +3,7 @@ import { CONDITION_TYPES } from '../../core/status/condition.ts';
 import { type Command, durationFlag, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { formatStatus } from '../views/status.ts';
+import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
   words: ['wait'],
@@ -33,7 +34,7 @@ export const command: Command = {
     await desk.statusOf(stack);
     if (!desk.controller()) io.words('no controller runs on this state directory (yet)');
     const revision = wanted === 'head' ? (await desk.fleet()).revision.commit : (wanted ?? null);
-    const found = await desk.wait(stack, type, timeoutMs, revision, stop);
+    const found = await desk.wait(stack, type, timeoutMs, revision, stop, (line) => io.words(oneLine(line)));
     if (found) {
       if (json) io.json(found);
       else io.data(`${stack}: ${type} ${found.reason}`);
