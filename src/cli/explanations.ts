@@ -5,6 +5,8 @@ import type { Reason } from '../core/status/condition.ts';
 export const DIAGNOSTICS: Readonly<Record<string, string>> = {
   API_VERSION_UNKNOWN: 'a document starts with `apiVersion: windlass/v1`',
   APP_UNKNOWN: 'neither the fleet nor the bundled catalog has the app that a stack names; `windlass catalog list`',
+  BACKUP_FILE_UNUSED: 'a backup.yaml lies beside a plain Compose project, which says such things in its stack.yaml',
+  MOUNT_NOT_SHARED: 'a relative mount above the folder of a stack is not the one that other stacks see',
   COMPOSE_VARIABLE_UNSET: 'a Compose file reads a variable that neither `vars` nor a .env in git gives a value',
   COMPOSE_MOUNT_TARGET: 'a service mounts something at what is no absolute path in its container',
   COMPOSE_EMPTY: 'Compose selects no service: there is none, or all of them need a profile',

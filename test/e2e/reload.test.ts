@@ -13,7 +13,7 @@ const COMPOSE = `services:
     x-windlass: { onFileChange: "signal:HUP" }
   restarted:
     <<: *base
-    volumes: ["./restarted:/conf:ro"]
+    volumes: ["$PWD/restarted:/conf:ro"]
     x-windlass: { onFileChange: restart }
 `;
 

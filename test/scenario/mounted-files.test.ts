@@ -30,6 +30,21 @@ describe('the mounted files of a stack', () => {
   });
   afterEach(() => sim.dispose());
 
+  it('that were edited are told to be written over, also where the service changes anyway', async () => {
+    writeFileSync(at('conf/c'), 'edited');
+    push({ 'compose.yaml': compose('    environment: { A: b }\n') });
+    expect(await sim.survey()).toMatchObject([
+      { diff: { warnings: [expect.stringContaining('edited in /conf of web')] } },
+    ]);
+  });
+
+  it('above its folder are told to be its own, and a backup.yaml to be unread', async () => {
+    push({ 'compose.yaml': compose().replace('./data', '../media'), 'stack.yaml': HOOK, 'backup.yaml': '' });
+    expect(await sim.survey()).toMatchObject([
+      { stack: { warnings: [{ code: 'MOUNT_NOT_SHARED' }, { code: 'BACKUP_FILE_UNUSED' }] } },
+    ]);
+  });
+
   it('are what they were after a pull that fails, and were so while it went on', async () => {
     push({ 'compose.yaml': compose('  other: { image: "windlass-test/nothing:1" }\n'), 'conf/c': '2' });
     let seen = '';

@@ -195,7 +195,8 @@ export function openCompose(options: {
             'json',
           ],
           cwd: input.directory,
-          env: environmentOf(input.environment),
+          // As a shell in that folder has it: `$PWD/conf` is a common way to write a mount.
+          env: { PWD: input.directory, ...environmentOf(input.environment) },
           ...(input.text === undefined ? {} : { stdin: input.text }),
           deadlineMs: limits.resolveMs,
           signal: input.signal,

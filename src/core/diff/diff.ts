@@ -131,6 +131,10 @@ export function diffStack(input: DiffInput): StackDiff {
     else add('remove-network', 'network-removed', { name: one.name, id: one.id });
   }
 
+  if (changes.length > 0 && changes.every(({ cause }) => cause !== 'file-edited'))
+    for (const service of desired.services)
+      for (const { target } of editedMounts(service, input.edited))
+        warnings.push(`what was edited in ${target} of ${service.name} is written over by the files of git`);
   const unset = formatUnset(desired);
   if (unset !== null && changes.length > 0) warnings.push(unset);
 
@@ -381,6 +385,12 @@ function hashEquals(service: DesiredService, container: ObservedContainer): bool
   return container.configHash === service.hash;
 }
 
+const editedMounts = ({ mounts }: DesiredService, edited: readonly string[]): readonly MountedContent[] =>
+  mounts.filter(
+    ({ source, onChange }) =>
+      onChange.kind !== 'ignore' && edited.some((path) => path === source || path.startsWith(`${source}/`)),
+  );
+
 function recreateReason(
   context: ServiceContext,
   service: DesiredService,
@@ -407,11 +417,7 @@ function recreateReason(
       return { cause: 'definition-foreign' };
     }
   }
-  const touched = service.mounts.filter(
-    (mount) =>
-      mount.onChange.kind !== 'ignore' &&
-      edited.some((path) => path === mount.source || path.startsWith(`${mount.source}/`)),
-  );
+  const touched = editedMounts(service, edited);
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
   const named = imageNamed(index, service.image);
   if (named && named.id !== container.imageId)

@@ -527,6 +527,15 @@ class Loader {
         if (service !== undefined && project.services && !project.services.includes(service))
           diagnostics.push(unknownService(service, project.services, job.place(['service']), 'error'));
       }
+      const stray = join(project.directory, 'backup.yaml');
+      if (this.#tree.entry(stray) && !project.files.includes(stray) && !project.includes.includes(stray))
+        diagnostics.push({
+          severity: 'warning',
+          code: 'BACKUP_FILE_UNUSED',
+          summary: `${stray} is not read: only an app has such a file`,
+          help: 'write `quiesce`, `volumes` and `exclude` under `backup:` of stack.yaml',
+          place: { file: stray, line: 1, column: 1 },
+        });
       const names = new Set([...jobFiles.keys()].map((path) => basename(path).slice(0, -'.job.yaml'.length)));
       diagnostics.push(
         ...hookMistakes(doc.hooks, names, jobNames, checked, project.services),

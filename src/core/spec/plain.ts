@@ -377,7 +377,16 @@ class PlainReader {
       return [{ path, base: dirname(path), service: reference.service ?? null, from: reference, place }];
     }
     const path = this.#inside(staticPart(reference.text), reference, base);
-    if (path !== null) this.#take(path, place);
+    if (path === null || this.#take(path, place) || kind !== 'bind' || isBelow(path, this.#folder)) return [];
+    this.#diagnostics.push({
+      severity: 'warning',
+      code: 'MOUNT_NOT_SHARED',
+      summary: `${JSON.stringify(reference.text)} is a folder of this stack alone`,
+      detail:
+        'each stack has its own copy of the repository: another one that mounts the same path does not see what is written here',
+      help: 'to share data, mount an absolute path or an external volume',
+      place,
+    });
     return [];
   }
 
