@@ -1,4 +1,6 @@
 // Restore on the real engine: data that was archived comes back in place of newer data, and beside the running original under another name.
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
@@ -245,6 +247,43 @@ describe('a restore', () => {
       if (target !== PG) expect(sql(PG, 'select v from t')).toBe('new');
     }
   }, 300_000);
+
+  it('waits while a container of another project works on a volume that it would replace', async () => {
+    const guest = docker(
+      'run',
+      '-d',
+      '--network',
+      'none',
+      '-v',
+      `${STACK}_data_g2:/d`,
+      'windlass-test/busybox:1',
+      'sleep',
+      '60',
+    );
+    await expect(planned().finally(() => docker('rm', '-f', guest))).rejects.toThrow(`let it mount ${STACK}_data_g3`);
+  });
+
+  it('brings the data of a device into an ordinary volume of another stack, and never onto the device', async () => {
+    const [stack, target] = [`${STACK}-nas`, `${STACK}-nas2`];
+    const device = mkdtempSync(join(fleet.dir, 'nas-'));
+    fleet.owns(target);
+    fleet.push({
+      [`stacks/${stack}/compose.yaml`]: `services:
+  web: { image: "windlass-test/busybox:1", command: sleep 1d, network_mode: none, stop_grace_period: 0s, volumes: ["data:/data", "tmp:/t"] }
+volumes:
+  data: { driver_opts: { type: none, o: bind, device: ${device} } }
+  tmp: { driver_opts: { type: tmpfs, device: tmpfs } }
+`,
+    });
+    expect((await fleet.windlass('apply', '--stack', stack, '--yes')).code).toBe(0);
+    writeFileSync(join(device, 'file'), 'old');
+    const { out, err } = await fleet.windlass('backup', stack);
+    expect(err).toMatch(/_tmp lies in memory.*under another name only/s);
+    writeFileSync(join(device, 'file'), 'new');
+    await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
+    await run('nas', { stack, target, archive: out.trim() });
+    expect([stack, target].map((one) => exec(`${one}-web-1`, 'cat', '/data/file'))).toEqual(['new', 'old']);
+  });
 
   it('brings the live data back when the restored stack does not come up', async () => {
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo live > /data/file');

@@ -22,6 +22,7 @@ import { changesOf, doWork, leasesOf, planWork, stackOf, workDigest } from '../.
 import { itemsOf } from '../../src/operations/trust/work-items.ts';
 import { orphans } from '../../src/operations/uninstall.ts';
 import { Surface } from '../../src/surface.ts';
+import { pluggedApp } from './plugged-app.ts';
 import { never, Process, RestoreWorld } from './restore-world.ts';
 
 const COMPOSE = `services:
@@ -791,6 +792,25 @@ describe('data that is in no archive', () => {
     expect((await answerOf(world, { kind: 'Move', archive })).kind).toBe('plan');
     world.sim.world.stop('shop-web-1');
     expect((await answerOf(world, { archive })).kind).toBe('plan');
+  });
+
+  it('in the provider of the original is worked on by a clone only where the request names that', async () => {
+    const world = await shop({
+      ...pluggedApp('db'),
+      ...pluggedApp('site', { more: 'plugs: { db: { interface: it } }' }),
+      'stacks/pg.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: db\n',
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: site\nintegrate: { db: pg }\n',
+    });
+    expect(await answerOf(world, {})).toMatchObject({ why: expect.stringContaining('--integrate db=ITS-CLONE') });
+    expect((await answerOf(world, { integrate: { db: 'pg' } })).kind).toBe('plan');
+  });
+
+  it('in an anonymous volume is not left behind by a move', async () => {
+    const world = await mounting('/cache');
+    Object.assign(world.sim.world.container('shop-web-1').spec.mounts[1]!, { name: 'a'.repeat(64) });
+    expect(await answerOf(world, { kind: 'Move' })).toMatchObject({
+      why: expect.stringContaining('at /cache of web would stay behind'),
+    });
   });
 
   it('is written by no first boot beside the stack that is restored', async () => {

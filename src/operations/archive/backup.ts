@@ -40,6 +40,7 @@ import { takeUpHooks, withHooks } from '../steps/run-hook.ts';
 import type { Workbench } from '../workbench.ts';
 import { madeCommit } from './archive-source.ts';
 import { anonymousWords, holdersOf, idleWords, mountsOf } from './data-holders.ts';
+import { isElsewhere, isInMemory, volumesMade } from './discards.ts';
 import { containersOf } from './generations.ts';
 import { liveFleet } from './plan-restore.ts';
 import { movedBy, rest, wake } from './quiesce.ts';
@@ -244,6 +245,8 @@ async function capture(
       return blob;
     };
     const manifest = await manifestOf(bench, subject, said, { purpose, records, notCaptured, how, put });
+    for (const { key } of volumesMade(manifest).filter(isElsewhere))
+      note(`volume ${key} lies outside of the engine: this archive can be restored under another name only`);
     const { bytes } = encodeManifest(manifest);
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
     note(`archive ${archive}`);
@@ -348,7 +351,9 @@ async function sourcesOf(
   const excluded = ({ kind, name }: Holder): void => void notCaptured.push(`${kind} ${name} is excluded`);
   for (const volume of desired.volumes) {
     const holder: Holder = { kind: 'volume', name: volume.key };
+    const found = await bench.house.payloads?.inspectVolume(volume.name, signal);
     if (volume.external) notCaptured.push(`volume ${volume.name} is external`);
+    else if (found && isInMemory(found)) notCaptured.push(`volume ${volume.name} lies in memory`);
     else if (!captures(settings, holder)) excluded(holder);
     else
       captured.push({

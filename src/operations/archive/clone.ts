@@ -1,6 +1,8 @@
 // Clone and move: a stack under another name. A clone is a restore beside the original, from the archive that the request names or from one
 // that is made first. A move is a clone with its secrets, during which the source is stopped; once the target is ready the source is taken
 // away, and its volumes stay. Until then whatever fails starts it again.
+
+import { anonymousMounts } from '../../core/diff/diff.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { operationPhases } from '../../core/hook/situation.ts';
 import { parseDocument } from '../../core/spec/document.ts';
@@ -19,6 +21,8 @@ import type { Workbench } from '../workbench.ts';
 import { madeCommit } from './archive-source.ts';
 import { around } from './around.ts';
 import { allStopped } from './backup.ts';
+import { anonymousWords } from './data-holders.ts';
+import { containersOf } from './generations.ts';
 import { portsOver, refuseBarePorts } from './made-stack.ts';
 import {
   liveFleet,
@@ -83,6 +87,18 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
   if (operation === 'move') {
     const consumer = await consumerOf(bench, stack);
     if (consumer !== null) return wait(`the stack ${consumer} integrates ${stack}: let it go first`);
+    for (const one of await containersOf(bench, stack)) {
+      const [path] = anonymousMounts(one);
+      if (path)
+        return wait(`${anonymousWords(one.service, path)} would stay behind: keep that data in a named volume first`);
+    }
+  } else if (applied) {
+    // The hooks of a clone act on what it is plugged into: they set its new passwords in the database of the original.
+    for (const [plug, provider] of Object.entries((await stackAt(bench, applied.revision, stack)).stack.integrate))
+      if (integrate?.[plug] === undefined && !skipIntegration?.includes(plug))
+        return wait(
+          `${target} would work on the data that ${stack} has in ${provider}: clone that first and ask anew with --integrate ${plug}=ITS-CLONE, or with ${plug}=${provider} if they are to share it`,
+        );
   }
   // Those that the source has now, also where the archive that is named is older.
   const given = operation === 'move' && applied ? madeCommit(store, applied.revision)?.ports : undefined;

@@ -22,6 +22,8 @@ export interface Discard extends Replaced {
 
 type ManifestVolume = Manifest['volumes'][number];
 
+export const isInMemory = (one: Pick<ManifestVolume, 'driverOpts'>): boolean => one.driverOpts['type'] === 'tmpfs';
+
 export const isElsewhere = (one: ManifestVolume): boolean =>
   one.driver !== 'local' || one.driverOpts['device'] !== undefined;
 

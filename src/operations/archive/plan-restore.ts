@@ -21,7 +21,16 @@ import type { Judged } from '../survey.ts';
 import { Workbench } from '../workbench.ts';
 import { ArchiveSource, type MadeCommit } from './archive-source.ts';
 import { mountsOf } from './data-holders.ts';
-import { formatDiscard, instant, isElsewhere, measured, type Replaced, replacedBy, volumesMade } from './discards.ts';
+import {
+  formatDiscard,
+  instant,
+  isElsewhere,
+  isInMemory,
+  measured,
+  type Replaced,
+  replacedBy,
+  volumesMade,
+} from './discards.ts';
 import {
   generationFolder,
   generationOf,
@@ -35,7 +44,7 @@ import { madeStack, type Overrides, refuseBarePorts, scopeFor } from './made-sta
 import { putWrongWithOthers } from './proof.ts';
 import { stacksAtRest } from './quiesce.ts';
 import { checkRoom } from './room.ts';
-import { sharedData } from './shared-data.ts';
+import { sharedData, splitVolume } from './shared-data.ts';
 import { copiesTold, openVaultValues, vaultWith, vaultWrites } from './vault-values.ts';
 
 export interface RestoreRequest extends Overrides {
@@ -219,12 +228,17 @@ export async function planRestore(
     ...(target === manifest.stack ? [] : [manifest.stack]),
     ...(manifest.boot.kind === 'double' ? [target] : []),
   ];
+  const devices = manifest.volumes
+    .filter((one) => !request.enclosed && !one.external && one.payload === null && isElsewhere(one) && !isInMemory(one))
+    .map(({ name }) => name);
   for (const other of others) {
     const why = stopped.some(({ stack }) => stack === other)
       ? null
-      : await sharedData(bench, other, judged.resolved, signal);
+      : await sharedData(bench, other, judged.resolved, signal, devices);
     if (why !== null) return { kind: 'wait', why };
   }
+  const split = splitVolume(judged);
+  if (split !== null) return { kind: 'wait', why: split };
   const { desired, unminted } = judged.resolved;
   if (unminted.length > 0) await vault?.check();
   refuseBarePorts(request.ports, (service, port) => {
@@ -344,11 +358,11 @@ function refuseUntoldVolumes(manifest: Manifest, wanted: readonly DesiredVolume[
 async function stagedOf(payloads: Payloads, manifest: Manifest, target: string, taken: number, signal: AbortSignal) {
   const data = volumesMade(manifest);
   for (const one of data)
-    if (isElsewhere(one))
+    if (isElsewhere(one) && target === manifest.stack)
       throw new Fault(
         'PAYLOAD_NO_WAY',
-        `volume ${one.key} lies outside of the engine (driver ${one.driver}${one.driverOpts['device'] ? `, device ${one.driverOpts['device']}` : ''}): a second one would be the same data, so it is not restored beside it`,
-        { data: { volume: one.name } },
+        `volume ${one.key} lies outside of the engine (driver ${one.driver}${one.driverOpts['device'] ? `, device ${one.driverOpts['device']}` : ''}): a second one would be the same data, so it is not restored in place; under another name (--target) its data comes into an ordinary volume`,
+        { data: { volume: one.name, cure: 'restore it under another name, and copy the data from there' } },
       );
   let number = taken + 1;
   for (; ; number++) {
@@ -362,7 +376,7 @@ async function stagedOf(payloads: Payloads, manifest: Manifest, target: string, 
       key: one.key,
       name: generationVolume(target, one.key, number),
       payload: one.payload,
-      driverOpts: { ...one.driverOpts },
+      driverOpts: isElsewhere(one) ? {} : { ...one.driverOpts },
       labels: Object.fromEntries(
         Object.entries(one.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
       ),
@@ -416,6 +430,8 @@ async function words(
       lines.push(
         `volume ${one.key} is not in the archive: it is made empty, for the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''} to fill`,
       );
+  for (const { key } of volumesMade(manifest).filter(isElsewhere))
+    lines.push(`volume ${key} lay outside of the engine: its data comes into an ordinary volume on the engine's disk`);
   for (const said of manifest.notCaptured) lines.push(`not in the archive: ${said}`);
   for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is put back into the vault`);
   const declared = live?.fleet.stacks.get(target);

@@ -29,8 +29,10 @@ export async function openVaultValues(
   try {
     values = JSON.parse(await envelope.open(text));
   } catch (error) {
-    if (error instanceof Fault) throw error;
-    throw invalid();
+    if (!(error instanceof Fault)) throw invalid();
+    if (error.code !== 'VAULT_KEY_WRONG') throw error;
+    const needed = `the archive needs the age key of ${sealed.recipients.join(' or ')} (age.key of the controller that made it)`;
+    throw new Fault(error.code, `${needed}: ${error.message}`, { cause: error });
   }
   const isValue = (one: Partial<VaultValue> | null): one is VaultValue =>
     typeof one?.scope === 'string' &&
