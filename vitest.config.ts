@@ -1,4 +1,5 @@
 // Two suites: quick ones beside each other, and those on a real engine, few at a time and after the others.
+import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './scripts/vitest-order.ts';
 
@@ -14,8 +15,8 @@ export default defineConfig({
           include: ['test/**/*.test.ts'],
           exclude: onEngine,
           pool: 'forks',
-          // By default one core is left idle: on two that is half of them.
-          maxWorkers: '100%',
+          // One more than there are cores: some wait for git, restic or a server that is made to be silent.
+          maxWorkers: availableParallelism() + 1,
           testTimeout: 20_000,
           hookTimeout: 20_000,
           sequence: { groupOrder: 0 },

@@ -272,9 +272,11 @@ export async function until<T>(
 ): Promise<T> {
   const end = Date.now() + timeoutMs;
   for (;;) {
+    const sinceMs = Date.now();
     const value = await look();
     if (good(value)) return value;
     if (Date.now() > end) throw new Error(`not reached in ${timeoutMs} ms: ${JSON.stringify(value)}`);
-    await sleep(100);
+    // A look that starts a program would else take a whole core from what it waits for.
+    await sleep(Math.min(1_500, 100 + 2 * (Date.now() - sinceMs)));
   }
 }
