@@ -584,8 +584,7 @@ export class Controller {
         this.#queue.add(one.name, 'rollback');
         return this.#settle(one.name, after, { kind: 'failed', fault });
       }
-      if (after && !healing && fault.code !== 'RESTORE_FAILED')
-        return this.#waits(one.name, after.index, after, { kind: 'failed', fault }, trigger);
+      if (after && !healing) return this.#waits(one.name, after.index, after, { kind: 'failed', fault }, trigger);
       return this.#settle(one.name, after, { kind: 'failed', fault });
     }
     const heals = healing && one.diff.changes.length > 0 ? this.#countHeal(one.name, now) : 0;

@@ -4,7 +4,7 @@
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import type { Applied } from '../core/state/applied.ts';
+import type { Applied, Attempt } from '../core/state/applied.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import { vaultOfStacks } from './archive/boot-secrets.ts';
 import { isMoved, isUnrestored, livesByRequest } from './by-request.ts';
@@ -127,9 +127,7 @@ export class Workbench {
   async drifted(name: string, index: ObservedIndex): Promise<Judged | null> {
     const applied = this.house.store.applied(name);
     const attempt = this.house.store.attempt(name);
-    // Nothing is lost by forgetting a try that failed before it did anything, as at an image that is nowhere.
-    const isVoid = !attempt || (attempt.lastFault !== null && !attempt.touched && attempt.completedPhases.length === 0);
-    if (!applied || !isVoid) return null;
+    if (!applied || (attempt && !didNothing(attempt))) return null;
     const at = await this.reader.read(applied.revision).catch(() => null);
     if (!at) return null;
     const [one] = await this.surveyor.survey([name], at, index);
@@ -139,6 +137,17 @@ export class Workbench {
     return { ...one, attempt: null };
   }
 }
+
+/** It failed before the first hook, so nothing is lost by forgetting it. Half of a pre phase may have migrated data that the old version must not see. */
+const didNothing = ({ lastFault, touched, completedPhases }: Attempt): boolean =>
+  !touched && completedPhases.length === 0 && BEFORE_HOOKS.has(lastFault?.code ?? '');
+
+const BEFORE_HOOKS: ReadonlySet<string> = new Set([
+  'IMAGE_MISSING',
+  'IMAGE_PULL_FAILED',
+  'BUILD_FAILED',
+  'FILE_IN_THE_WAY',
+]);
 
 /** Is there anything to do for a stack, be it only to remember what it is? */
 export function needsWork(judged: Judged): boolean {
