@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
+import { planClone } from '../../src/operations/archive/clone.ts';
 import { keptData } from '../../src/operations/archive/generations.ts';
 import { planRestore, type RestoreRequest } from '../../src/operations/archive/plan-restore.ts';
 import { restore, restoreRecord } from '../../src/operations/archive/restore.ts';
@@ -281,6 +282,9 @@ volumes:
     expect(err).toMatch(/_tmp lies in memory.*under another name only/s);
     writeFileSync(join(device, 'file'), 'new');
     await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
+    expect(await planClone(bench, { kind: 'Move', stack, target }, never)).toMatchObject({
+      why: expect.stringContaining('declare it external'),
+    });
     await run('nas', { stack, target, archive: out.trim() });
     expect([stack, target].map((one) => exec(`${one}-web-1`, 'cat', '/data/file'))).toEqual(['new', 'old']);
   });

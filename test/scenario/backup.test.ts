@@ -137,6 +137,26 @@ describe('a backup', () => {
     ]);
   });
 
+  it('of an app with dumps holds its volumes and rests as that says, whatever else the stack adds', async () => {
+    const { sim, archives } = await desk({
+      'stacks/shop.yaml': `${APP['stacks/shop.yaml']}backup: { volumes: { exclude: [data] }, quiesce: { db: none } }\n`,
+    });
+    const during = new Set<string>();
+    archives.during = () => void during.add(states(sim).slice(0, 2).join());
+    expect((await run(sim)).payloads).toBe(2);
+    expect([...during]).toEqual(['shop-cache-1 paused,shop-db-1 running']);
+    expect((await windlass(sim, ['validate'])).out).toMatch(/`backup.volumes` is not heard.*shop.yaml:4:11/s);
+  });
+
+  it('without hooks holds all volumes where a hook writes the dump', async () => {
+    const { sim } = await desk({
+      'apps/shop/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nvolumes: { include: [spool] }\n',
+      'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ job: dump }] }\n`,
+    });
+    const within = await sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal, within: true }));
+    expect([within.payloads, (await run(sim)).payloads]).toEqual([2, 1]);
+  });
+
   it('by the hook action dumps anew, and fires no hook', async () => {
     const { sim } = await desk({
       'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ sleep: 1s }], post_backup: [{ sleep: 1s }] }\n`,

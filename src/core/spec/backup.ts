@@ -146,9 +146,22 @@ export function bootOf(facts: BootFacts): Boot {
   return { kind, why };
 }
 
-/** What the stack says wins over what its app says, key by key. */
+/** Which volumes its jobs need only the app knows: an archive without the dump could not be restored. */
+export const fixesVolumes = (app: Backup | null): boolean => (app?.dump ?? app?.restore) !== undefined;
+
+/** What the stack says wins over what its app says: key by key, and in `quiesce` and `exclude` entry by entry. */
 export function effectiveSettings(app: Backup | null, stack: Settings | null): Settings {
-  return Object.fromEntries(Object.entries({ ...app, ...stack }).filter(([key]) => key in BackupSettings.properties));
+  const merged = (key: 'quiesce' | 'exclude') => (app?.[key] ?? stack?.[key]) && { ...app?.[key], ...stack?.[key] };
+  const all = {
+    ...app,
+    ...stack,
+    quiesce: merged('quiesce'),
+    exclude: merged('exclude'),
+    ...(fixesVolumes(app) ? { volumes: app?.volumes } : {}),
+  };
+  return Object.fromEntries(
+    Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined),
+  );
 }
 
 /** Schedules that croner cannot read, or that never come. */

@@ -169,7 +169,7 @@ async function backupLeased(bench: Workbench, applied: Applied, options: BackupO
 
 /**
  * Where no hooks fire the `dump` jobs run by themselves, or the archive would hold the dump of the backup before it. False when there is no
- * dump of now: hooks write it, or the server is too broken for one, which must keep no restore from mending it.
+ * dump of now: hooks write it, or the server is too broken for one, which must keep neither a restore nor a deploy from mending it.
  */
 async function dumpAnew(
   bench: Workbench,
@@ -178,13 +178,13 @@ async function dumpAnew(
   ended: (hook: HookRecord) => void,
 ): Promise<boolean> {
   const { dump = [], restore = [] } = backupOf(subject.stack) ?? {};
-  if (dump.length === 0) return restore.length === 0;
+  if (dump.length === 0) return restore.length === 0 && (subject.stack.hooks['pre_backup'] ?? []).length === 0;
   const bare = { ...subject, stack: { ...subject.stack, hooks: {} } };
   try {
     await withHooks(bench, bare, 'backup', { ...options, attempt: bench.house.clock.nowMs(), ended }, async () => {});
     return true;
   } catch (error) {
-    if (options.purpose !== 'safety' || options.signal.aborted || !(error instanceof Fault)) throw error;
+    if (options.signal.aborted || !(error instanceof Fault)) throw error;
     options.note?.(`no dump could be made (${error.message}): all volumes are archived as they are, at rest`);
     return false;
   }

@@ -22,6 +22,7 @@ import { madeCommit } from './archive-source.ts';
 import { around } from './around.ts';
 import { allStopped } from './backup.ts';
 import { anonymousWords } from './data-holders.ts';
+import { isElsewhere, isInMemory } from './discards.ts';
 import { containersOf } from './generations.ts';
 import { portsOver, refuseBarePorts } from './made-stack.ts';
 import {
@@ -71,7 +72,7 @@ export const cloneDigest = ({ lines: _lines, restore: planned, ...content }: Clo
 export async function planClone(bench: Workbench, request: CloneRequest, signal: AbortSignal): Promise<ClonePlanned> {
   const { house } = bench;
   const { store } = house;
-  toolsOf(house);
+  const { payloads } = toolsOf(house);
   const wait = (why: string): ClonePlanned => ({ kind: 'wait', why });
   const operation = request.kind === 'Move' ? 'move' : 'clone';
   const { stack, target, archive = null, vars, integrate, skipIntegration } = request;
@@ -91,6 +92,13 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
       const [path] = anonymousMounts(one);
       if (path)
         return wait(`${anonymousWords(one.service, path)} would stay behind: keep that data in a named volume first`);
+    }
+    for (const { name, external } of applied?.desired.volumes ?? []) {
+      const found = external ? null : await payloads.inspectVolume(name, signal);
+      if (found && isElsewhere(found) && !isInMemory(found))
+        return wait(
+          `volume ${name} lies outside of the engine, and would be copied onto its disk: declare it external, and it stays where it is`,
+        );
     }
   } else if (applied) {
     // The hooks of a clone act on what it is plugged into: they set its new passwords in the database of the original.
@@ -169,7 +177,7 @@ function words(
     ...(operation === 'move'
       ? [
           archive === null
-            ? `${stack} is stopped, archived as it is then with all of its volumes, and stays stopped; ${target} is made from that archive`
+            ? `${stack} is stopped, archived as it is then with all of its volumes, and stays stopped; ${target} is made from that archive, which lacks the paths in \`backup.exclude\` of the stack`
             : `${stack} is stopped, and ${target} is made from that archive: what was written to ${stack} since it was made is in the volumes of ${stack} only`,
           `if ${target} does not become ready, ${stack} is started again as it is`,
         ]

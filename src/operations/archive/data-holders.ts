@@ -6,6 +6,7 @@ import { backupOf as readBackup } from '../../core/render/render.ts';
 import {
   backupMistakes,
   effectiveSettings,
+  fixesVolumes,
   globOf,
   type Holder,
   type IdleGlob,
@@ -101,7 +102,16 @@ export async function globMistakes(
   const placeOf = (path: IdleGlob['path'], of?: 'key' | 'value'): Place =>
     (own && String(path[0]) in own ? parsed?.place(['backup', ...path], of) : ofApp?.place(path, of)) ?? stack.place;
   const services = resolved.desired.services.map(({ name }) => name);
+  const fixed: Diagnostic = {
+    severity: 'error',
+    code: 'SPEC_INVALID',
+    summary: '`backup.volumes` is not heard: the app is restored from dumps, and says itself which volumes that takes',
+    help: 'take it out; `exclude` leaves out paths',
+    place: placeOf(['volumes'], 'key'),
+    stack: stack.name,
+  };
   return [
+    ...(own?.volumes && fixesVolumes(ofApp?.value ?? null) ? [fixed] : []),
     ...idleGlobs(effectiveSettings(ofApp?.value ?? null, own), all).map((idle) =>
       wrong(idle, placeOf(idle.path, idle.path[0] === 'exclude' ? 'key' : 'value')),
     ),

@@ -24,7 +24,7 @@ type ManifestVolume = Manifest['volumes'][number];
 
 export const isInMemory = (one: Pick<ManifestVolume, 'driverOpts'>): boolean => one.driverOpts['type'] === 'tmpfs';
 
-export const isElsewhere = (one: ManifestVolume): boolean =>
+export const isElsewhere = (one: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
   one.driver !== 'local' || one.driverOpts['device'] !== undefined;
 
 /** Volumes that a restore makes anew: those with data in it, and those that the jobs of a first boot rebuild, which must not be the live ones. */
