@@ -20,6 +20,7 @@ import { restore, restoreRecord, resumeRestore, unfinishedRestores } from '../..
 import { checkRoom } from '../../src/operations/archive/room.ts';
 import { deployedSubject } from '../../src/operations/hook-subject.ts';
 import { holdOf } from '../../src/operations/survey.ts';
+import { restoreOptions } from '../../src/operations/trust/request-work.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
 import { crashPoints, faultOf, never, Process, RestoreWorld } from './restore-world.ts';
@@ -604,6 +605,26 @@ describe('a restore to another name', () => {
   });
 });
 
+it('a stopped stack whose volume and folder are gone is restored, after an archive of what is left', async () => {
+  const { world, archive } = await shop();
+  const { store } = world.sim.house;
+  store.putHold('shop', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+  for (const { id } of world.sim.world.containersOf('shop')) world.sim.world.remove(id);
+  world.sim.world.engine.removeVolume('shop_data');
+  const notes: string[] = [];
+  const options = restoreOptions(world.bench, { signal: never, note: (line) => void notes.push(line) }, 'test');
+  await world.sim.run(restore(world.bench, await planned(world, { archive }), options));
+  expect(notes.filter((line) => /^(not in it|reading)/.test(line))).toEqual([
+    'not in it: volume shop_data is not there',
+    'not in it: folder stacks/shop/conf is not there',
+    'reading volume cache',
+  ]);
+  expect([world.sees('shop-web-1', '/data'), store.holds('shop').map(({ kind }) => kind)]).toEqual([
+    'old data',
+    ['held'],
+  ]);
+});
+
 describe('a restore that the state store does not know', () => {
   async function restored(): Promise<{ world: RestoreWorld; archive: string }> {
     const { world, archive } = await shop();
@@ -646,7 +667,10 @@ describe('a restore that the state store does not know', () => {
     const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
     await run(world, await planned(world, { archive }));
     loseState(world);
-    expect((await planned(world, { archive })).folders).toMatchObject([{ to: '.generation-2/stacks/shop/conf' }]);
+    await expect(planned(world, { archive })).rejects.toThrow('its live data cannot be archived first');
+    expect((await planned(world, { archive, safety: 'none' })).folders).toMatchObject([
+      { to: '.generation-2/stacks/shop/conf' },
+    ]);
   });
 
   it('is none when a volume only bears such a name', async () => {

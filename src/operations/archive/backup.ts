@@ -205,7 +205,7 @@ async function capture(
   // Whoever mounts them is stopped then: its files are whole, and newer than any dump.
   const said = isCold ? null : backupOf(stack);
   const settings = await settingsOf(bench, stack, isCold);
-  const { captured, notCaptured } = await sourcesOf(bench, subject, settings, signal);
+  const { captured, notCaptured } = await sourcesOf(bench, subject, settings, purpose === 'safety', signal);
   for (const one of notCaptured) note(`not in it: ${one}`);
   const inRestic = forRestic(settings, captured);
   // Before anything rests: who waits for its turn, or is refused, keeps no service from its work.
@@ -341,6 +341,8 @@ async function sourcesOf(
   bench: Workbench,
   { stack, resolved }: HookSubject,
   settings: Settings,
+  /** That data is gone must not keep it from being restored. */
+  mayBeGone: boolean,
   signal: AbortSignal,
 ): Promise<{ captured: readonly Captured[]; notCaptured: readonly string[] }> {
   const { desired } = resolved;
@@ -353,6 +355,7 @@ async function sourcesOf(
     const holder: Holder = { kind: 'volume', name: volume.key };
     const found = await bench.house.payloads?.inspectVolume(volume.name, signal);
     if (volume.external) notCaptured.push(`volume ${volume.name} is external`);
+    else if (mayBeGone && !found) notCaptured.push(`volume ${volume.name} is not there`);
     else if (found && isInMemory(found)) notCaptured.push(`volume ${volume.name} lies in memory`);
     else if (!captures(settings, holder)) excluded(holder);
     else
@@ -372,6 +375,8 @@ async function sourcesOf(
   for (const { holder, path, services, isOfGit } of folders) {
     if (isOfGit) continue;
     if (!captures(settings, holder)) excluded(holder);
+    else if (mayBeGone && !(await bench.house.files.exists(`${tree}/${path}`)))
+      notCaptured.push(`folder ${holder.name} is not there`);
     else
       captured.push({
         holder,

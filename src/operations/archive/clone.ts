@@ -91,7 +91,9 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
     for (const one of await containersOf(bench, stack)) {
       const [path] = anonymousMounts(one);
       if (path)
-        return wait(`${anonymousWords(one.service, path)} would stay behind: keep that data in a named volume first`);
+        return wait(
+          `${anonymousWords(one.service, path)} would stay behind: copy that data into a named volume first, and only then mount that in git`,
+        );
     }
     for (const { name, external } of applied?.desired.volumes ?? []) {
       const found = external ? null : await payloads.inspectVolume(name, signal);

@@ -2,7 +2,7 @@
 // in its way, before anything is touched. Changes nothing, and remembers an archive that it found damaged; its answer is plain JSON without
 // secrets.
 import { blobsOf, type Manifest, type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
-import { fieldChanges } from '../../core/diff/diff.ts';
+import { fieldChanges, projectContainers } from '../../core/diff/diff.ts';
 import { imageNamed } from '../../core/diff/index-observed.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Generation } from '../../core/render/variant.ts';
@@ -237,6 +237,12 @@ export async function planRestore(
       : await sharedData(bench, other, judged.resolved, signal, devices);
     if (why !== null) return { kind: 'wait', why };
   }
+  // Its signers were promised an archive of the live data, and only what is on record can be archived.
+  if (!applied && !judged.attempt && request.safety !== 'none' && projectContainers(judged.index, target).length > 0)
+    return {
+      kind: 'wait',
+      why: `${target} has containers but is not on record here, so its live data cannot be archived first: withdraw this request, or it runs later too, and ask anew with --safety none; its volumes of now stay`,
+    };
   const split = splitVolume(judged);
   if (split !== null) return { kind: 'wait', why: split };
   const { desired, unminted } = judged.resolved;

@@ -443,6 +443,8 @@ class Restoring {
     }
     const live = await liveFleet(this.#bench).catch(() => null);
     const declared = live?.fleet.stacks.get(target)?.sourceDigest;
+    // It runs now, whoever had stopped it.
+    store.deleteHold(target, 'stopped', '');
     if (plan.followGit) store.deleteHold(target, 'held', '');
     else
       store.putHold(target, {
