@@ -464,6 +464,7 @@ export class Controller {
     this.#restoring = unfinishedRestores(this.#house);
     let one: Surveyed | undefined;
     let index: ObservedIndex;
+    const wasShut = isShut(this.#house, name);
     try {
       index = await this.#bench.look.fresh([name]);
       [one] = await this.#bench.survey([name], at, index, this.#leaving(at));
@@ -472,6 +473,8 @@ export class Controller {
       return { kind: 'done' };
     }
     if (!one) return { kind: 'done' };
+    // What was seen at rest for a backup runs again by now.
+    if (wasShut && !isShut(this.#house, name)) return this.#pass(name, triggers);
     const waits = (judged: Judged | null, outcome: Outcome) => this.#waits(name, index, judged, outcome, trigger);
     if (one.kind === 'invalid') return waits(null, { kind: 'invalid', diagnostics: one.diagnostics });
     const clash = this.#refusedAtSweep.get(name);
@@ -538,7 +541,8 @@ export class Controller {
     }
     this.#settle(one.name, one, { kind: 'progressing' });
     // What rests for a backup comes back with its end: it has not drifted, and nothing is begun that would only be refused.
-    if (isShut(this.#house, one.name)) return { kind: 'backoff' };
+    // No failure either: the pause after one would keep the event that it runs again from being heard, for minutes after a long backup.
+    if (isShut(this.#house, one.name)) return { kind: 'after', ms: TROUBLE_MS };
     this.#options.log(
       `${one.name}: ${situation === 'drift' ? 'heal' : 'deploy'} ${one.at.revision.commit.slice(0, 7)} (${trigger})`,
     );
