@@ -245,8 +245,10 @@ it.each(['a request', 'another process'])(
     while (!isReading) await pass(sim, 1);
     await pass(sim, 20_000);
     expect([isReading, sim.world.container('shop-web-1').state]).toEqual([true, 'exited']);
-    await pass(sim, 20_000);
+    // Real files are written after the reading: in one step the lease would run out meanwhile.
+    await pass(sim, 5_000);
     await made;
+    await pass(sim, 15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);
     expect(sim.world.container('shop-web-1').state).toBe('running');
     const { conditions } = new Surface(house).status().find(({ name }) => name === 'shop')!;
