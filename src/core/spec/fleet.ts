@@ -1,6 +1,6 @@
 // Fleet: what holds for the whole repository: where plain projects are looked for, defaults, groups.
 import { type Static, Type } from 'typebox';
-import { Glob, head, mapOf, Name, strict } from './scalar.ts';
+import { Glob, head, Identifier, mapOf, Name, Plain, strict } from './scalar.ts';
 import { settings } from './stack.ts';
 
 export const Fleet = Type.Object(
@@ -18,6 +18,7 @@ export const Fleet = Type.Object(
     defaults: Type.Optional(
       Type.Object(settings, { ...strict, description: 'settings for stacks that do not say otherwise' }),
     ),
+    vars: Type.Optional(mapOf(Identifier, Plain, "variables for all stacks; a stack's own `vars` win")),
     groups: Type.Optional(
       mapOf(Name, Type.Array(Type.String({ minLength: 1, maxLength: 200 })), 'group → names or globs of its stacks'),
     ),

@@ -27,7 +27,7 @@ import type { Job } from './job.ts';
 import type { Declared, Kind } from './kind.ts';
 import type { Layout, LoadedFleet, LoadedStack, LoadInput, Loading, Text } from './loaded.ts';
 import { composeFileOf, defaultName, type PlainProject, readPlain, unreadable } from './plain.ts';
-import { basename, dirname, join } from './repository-path.ts';
+import { basename, dirname, join, resolvePath } from './repository-path.ts';
 import type { Stack } from './stack.ts';
 import { didYouMean, listed } from './suggest.ts';
 import { type Reading, readText, together } from './together.ts';
@@ -568,9 +568,10 @@ class Loader {
       kind: 'compose',
       directory: project.directory,
       files: project.files,
-      profiles: project.profiles,
+      profiles: doc?.profiles ?? project.profiles,
+      ...(doc?.envFiles ? { envFiles: doc.envFiles.map((path) => resolvePath(project.directory, path) ?? path) } : {}),
     };
-    const vars = { ...project.environment, ...doc?.vars };
+    const vars = { ...project.environment, ...this.#fleet?.vars, ...doc?.vars };
     const sourceDigest = digest([
       'compose',
       name,
@@ -629,6 +630,7 @@ class Loader {
     return {
       group,
       integrate: doc?.integrate ?? {},
+      dependsOn: doc?.dependsOn ?? [],
       ports: doc?.ports ?? {},
       replicas: doc?.replicas ?? {},
       node: said('node') ?? 'local',
@@ -722,7 +724,7 @@ class Loader {
       stacks.delete(name);
     }
     const { cycles } = layersOf(
-      new Map([...stacks].map(([name, { stack }]) => [name, Object.values(stack.integrate)])),
+      new Map([...stacks].map(([name, { stack }]) => [name, [...Object.values(stack.integrate), ...stack.dependsOn]])),
     );
     for (const [name, cycle] of cycles) {
       const one = stacks.get(name);
@@ -742,7 +744,7 @@ class Loader {
       stacks.delete(name);
     }
     const { layers } = layersOf(
-      new Map([...stacks].map(([name, { stack }]) => [name, Object.values(stack.integrate)])),
+      new Map([...stacks].map(([name, { stack }]) => [name, [...Object.values(stack.integrate), ...stack.dependsOn]])),
     );
     this.#groupMistakes(names);
     return {

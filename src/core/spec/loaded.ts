@@ -32,9 +32,18 @@ export type Layout =
       readonly directory: string;
       readonly files: readonly string[];
       readonly profiles: readonly string[];
+      /** Replaces `.env`, as `--env-file` does. Repository paths, which git need not track, or absolute host paths. */
+      readonly envFiles?: readonly string[];
     }
   /** An instance of an app: the template is rendered to one Compose text. */
   | { readonly kind: 'app'; readonly app: LoadedApp };
+
+/** A submodule, a link that leaves the repository, or a name that is unsafe to write to disk. */
+export interface UnusableEntry {
+  /** The repository path of a file, link, submodule or folder. */
+  readonly path: string;
+  readonly diagnostic: Diagnostic;
+}
 
 export interface LoadedStack {
   readonly name: string;
@@ -42,12 +51,16 @@ export interface LoadedStack {
   readonly layout: Layout;
   /** Everything that belongs into the project folder, paths from the repository's root. */
   readonly files: readonly TreeEntry[];
+  /** Entries that were left out of `files`. The resolver refuses the stack only if the interpolated model uses one. */
+  readonly unusable?: readonly UnusableEntry[];
   /** SHA-256 of all that this stack reads from the commit: equal digest = nothing to render again. */
   readonly sourceDigest: string;
   readonly group: string | null;
   readonly vars: Readonly<Record<string, unknown>>;
   /** plug → provider stack. */
   readonly integrate: Readonly<Record<string, string>>;
+  /** Stacks that are deployed first, besides the providers in `integrate`. */
+  readonly dependsOn: readonly string[];
   /** service → extra publishes, Compose short syntax. */
   readonly ports: Readonly<Record<string, readonly string[]>>;
   readonly replicas: Readonly<Record<string, number>>;

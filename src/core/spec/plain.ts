@@ -417,7 +417,7 @@ class PlainReader {
     const path = isAbsolute ? null : resolvePath(base, text);
     if (path !== null) return path;
     // Host paths are legal where Compose mounts or reads them; a relative path out of the repository would reach the controller's own state.
-    const isLegal = isAbsolute && ['bind', 'build', 'config', 'secret'].includes(kind);
+    const isLegal = isAbsolute && ['bind', 'build', 'config', 'secret', 'env_file'].includes(kind);
     if (!isLegal)
       this.#error(
         'PATH_OUTSIDE',

@@ -102,6 +102,16 @@ export const BackupSettings = Type.Object(
   { ...strict, description: 'what archives hold, when they are made and how many are kept' },
 );
 
+const FilePath = Type.String({
+  pattern: '^[^\\\\\\u0000-\\u001f]{1,1000}$',
+  description: "a file path with `/`, relative to the stack's folder",
+});
+
+const Profile = Type.String({
+  pattern: '^(?:\\*|[A-Za-z0-9][A-Za-z0-9_.-]{0,254})$',
+  description: 'the name of a Compose profile, or "*" for all',
+});
+
 export const Stack = Type.Object(
   {
     ...head('Stack'),
@@ -110,7 +120,27 @@ export const Stack = Type.Object(
     app: Type.Optional(Name),
     version: Type.Optional(Version),
     group: Type.Optional(Name),
-    vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'values of the variables of the app')),
+    files: Type.Optional(
+      Type.Array(FilePath, {
+        minItems: 1,
+        maxItems: 100,
+        description: 'a list of Compose files, as for `docker compose -f`',
+      }),
+    ),
+    profiles: Type.Optional(
+      Type.Array(Profile, { maxItems: 100, description: 'a list of profiles, as for `docker compose --profile`' }),
+    ),
+    envFiles: Type.Optional(
+      Type.Array(FilePath, {
+        minItems: 1,
+        maxItems: 100,
+        description: 'a list of env files that replace `.env`, as for `docker compose --env-file`',
+      }),
+    ),
+    dependsOn: Type.Optional(
+      Type.Array(Name, { maxItems: 100, description: 'a list of stacks that are deployed before this one' }),
+    ),
+    vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'values of the variables of the app or Compose project')),
     integrate: Type.Optional(mapOf(Identifier, Name, 'plug → the stack that provides it')),
     ports: Type.Optional(mapOf(Service, Type.Array(Port), 'service → further published ports')),
     replicas: Type.Optional(
