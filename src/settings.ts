@@ -61,6 +61,8 @@ export async function settingsOf(flags: Flags, { detached = false } = {}): Promi
     ...trustOf(config),
     ...archivesOf(config),
     ...vaultOf(config),
+    ...overlayOf(flags, config),
+    envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),
     unheard: unheardOf(config),
   };
 }
@@ -76,6 +78,13 @@ async function configOf(named: string | undefined): Promise<Controller | null> {
   const checked = checkText('Controller', basename(file), readFileSync(file, 'utf8'));
   if (checked.value === null) throw new InvalidConfig(checked.diagnostics);
   return checked.value;
+}
+
+function overlayOf(flags: Flags, config: Controller | null): Pick<HouseOptions, 'overlay'> {
+  const overlay = textFlag(flags, 'overlay') ?? (process.env['WINDLASS_OVERLAY'] || undefined) ?? config?.overlay;
+  if (overlay === undefined) return {};
+  if (overlay === '') throw new UsageError('--overlay is empty: name a directory, or `none` to stop using one');
+  return { overlay: overlay === 'none' ? null : resolve(overlay) };
 }
 
 function archivesOf(config: Controller | null): Pick<HouseOptions, 'archives'> {

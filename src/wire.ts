@@ -11,6 +11,7 @@ import { withReplicas } from './adapters/archive/with-replicas.ts';
 import { RealClock } from './adapters/clock/real-clock.ts';
 import { openOneShots } from './adapters/compose/one-shot.ts';
 import { openRuntime } from './adapters/compose/runtime.ts';
+import { LocalHostFiles } from './adapters/files/host-files.ts';
 import { ProjectFolders } from './adapters/files/project-folder.ts';
 import { readThrough, writeWhole } from './adapters/files/whole-file.ts';
 import { credentialsFrom, type SourceAccess } from './adapters/git/access.ts';
@@ -39,6 +40,7 @@ import { Fault } from './core/fault.ts';
 import { parseRef } from './core/spec/ref.ts';
 import { TRUSTED_KEYS } from './operations/archive/archives.ts';
 import type { House } from './operations/house.ts';
+import { storedOverlay } from './operations/overlay/setting.ts';
 import type { ArchiveHouse } from './ports/archive-house.ts';
 import type { SourceSpec } from './ports/source.ts';
 import type { TrustHouse } from './ports/trust-house.ts';
@@ -72,6 +74,10 @@ export interface HouseOptions {
       };
   /** What `ref+env` may read beside WINDLASS_SECRET_…, and the directory of `ref+file`. */
   readonly secrets?: { readonly environment?: readonly string[]; readonly directory?: string };
+  /** Absolute, or null for no overlay. Default: the one that the state remembers. */
+  readonly overlay?: string | null;
+  /** Where an absolute `env_file` may be, besides the overlay and `secrets.directory`. */
+  readonly envFileDirectories?: readonly string[];
   readonly nodes?: House['settings']['nodes'];
   readonly trust?: TrustOptions;
   readonly archives?: ArchiveOptions;
@@ -210,6 +216,10 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     trust: options.trust ? trustOf(options.trust, ledger) : null,
     source,
     files: new ProjectFolders(stateDir),
+    hostFiles: new LocalHostFiles(options.overlay === undefined ? storedOverlay(store) : options.overlay, [
+      ...(options.envFileDirectories ?? []),
+      ...(options.secrets?.directory ? [options.secrets.directory] : []),
+    ]),
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),
     settings: {

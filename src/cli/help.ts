@@ -10,6 +10,7 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
   },
   ref: { type: 'string', value: 'BRANCH', help: 'its branch; default main' },
   state: { type: 'string', value: 'DIR', help: 'the state directory; also WINDLASS_STATE' },
+  overlay: { type: 'string', value: 'DIR', help: 'where untracked files and data are; also WINDLASS_OVERLAY' },
   config: {
     type: 'string',
     value: 'FILE',

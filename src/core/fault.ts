@@ -53,7 +53,20 @@ export const FAULTS = {
   },
   DATA_NOT_ADOPTED: {
     retry: 'person',
-    help: 'a relative path means the folder of the stack in the state directory. To leave the data where it is, mount it by its absolute path. To take it along, `docker compose stop` in the old folder and move it to the new place. To do without it, `docker compose down` there',
+    help: 'to use the data where it is, pass the root of the old checkout as `--overlay DIR`, or mount it by its absolute path. To move it, run `docker compose stop` in the old folder first. To start without it, run `docker compose down` there',
+  },
+  HOST_FILE_UNREADABLE: { retry: 'retry', help: 'check that the user who runs Windlass may read the path' },
+  HOST_FILE_REFUSED: {
+    retry: 'person',
+    help: 'use a regular file in the overlay, or add its directory to `envFileDirectories` in windlass.yaml',
+  },
+  OVERLAY_UNAVAILABLE: {
+    retry: 'retry',
+    help: 'mount the disk, put the path back, or correct `--overlay`; to start without the data, create the path empty',
+  },
+  OVERLAY_CONFLICT: {
+    retry: 'person',
+    help: 'stop the stack, keep the data in one of the two locations and move the other away; or correct `--overlay`',
   },
   NETWORK_CONFLICT: { retry: 'person', help: 'remove the network that was made by hand, or declare it as external' },
   PROJECT_CONFLICT: {

@@ -3,6 +3,7 @@ import type { Window } from '../core/status/window.ts';
 import type { ArchiveHouse } from '../ports/archive-house.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Files } from '../ports/files.ts';
+import type { HostFiles } from '../ports/host-files.ts';
 import type { Net } from '../ports/net.ts';
 import type { OneShots } from '../ports/one-shots.ts';
 import type { Payloads } from '../ports/payloads.ts';
@@ -44,6 +45,7 @@ export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'inter
 export interface House {
   readonly clock: Clock;
   readonly files: Files;
+  readonly hostFiles: HostFiles;
   readonly runtime: Runtime;
   /** Jobs of hooks. */
   readonly oneShots: OneShots;

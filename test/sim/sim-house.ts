@@ -3,6 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SimulatedClock } from '../../src/adapters/clock/simulated-clock.ts';
+import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
 import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
 import { openStore } from '../../src/adapters/journal/store.ts';
 import { openSimOneShots } from '../../src/adapters/sim/one-shot.ts';
@@ -22,6 +23,7 @@ export class SimHouse {
   readonly world: SimWorld;
   readonly source = new MemorySource();
   readonly hidden: string[] = [];
+  hostFiles = new LocalHostFiles();
   house: House;
   bench: Workbench;
 
@@ -36,6 +38,7 @@ export class SimHouse {
     return {
       clock: this.clock,
       files: new ProjectFolders(this.dir),
+      hostFiles: this.hostFiles,
       runtime: openSimRuntime(this.world),
       oneShots: openSimOneShots(this.world),
       net: { http: () => Promise.reject(new Fault('HOOK_FAILED', 'no network here')), lookup: async () => [] },
@@ -62,6 +65,12 @@ export class SimHouse {
       redact: (text) => this.hidden.reduce((out, one) => out.replaceAll(one, '[redacted]'), text),
       hide: (value) => void this.hidden.push(value),
     };
+  }
+
+  /** Restarts with another overlay. */
+  useOverlay(overlay: string | null, envFileDirectories: readonly string[] = []): void {
+    this.hostFiles = new LocalHostFiles(overlay, envFileDirectories);
+    this.crash();
   }
 
   crash(): void {

@@ -250,6 +250,10 @@ export const Controller = Type.Object(
   {
     ...head('Controller'),
     state: Type.Optional(Path),
+    overlay: Type.Optional(Path),
+    envFileDirectories: Type.Optional(
+      Type.Array(Path, { description: 'the directories in which an absolute `env_file` may be' }),
+    ),
     sources: Type.Optional(Type.Array(Source, { minItems: 1, description: 'the repositories to watch' })),
     trust: Type.Optional(Trust),
     nodes: Type.Optional(mapOf(Name, Node, 'the engines; `local` is the default one')),

@@ -100,6 +100,13 @@ export interface VolumeOwner {
   readonly gid: number;
 }
 
+/** The mount sources that a stack uses in place. Each is at `join(directory, path)`. */
+export interface OverlayMounts {
+  readonly directory: string;
+  /** Relative to the repository root: '' is the root itself, and a path that leaves it starts with `..`. */
+  readonly paths: readonly string[];
+}
+
 export interface Desired {
   readonly stack: string;
   /** Compose project name. */
@@ -121,6 +128,8 @@ export interface Desired {
   readonly owners: readonly VolumeOwner[];
   /** Variables that Compose took for empty; no part of the digests. Absent: none. */
   readonly unset?: readonly string[];
+  /** Absent when nothing is mounted from the overlay. */
+  readonly overlay?: OverlayMounts;
 }
 
 /** Mostly those of a `.env` that is kept out of git. Null when there are none. */
