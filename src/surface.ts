@@ -5,6 +5,7 @@ import type { StackDiff } from './core/diff/change.ts';
 import { indexObserved } from './core/diff/index-observed.ts';
 import { asFault, Fault } from './core/fault.ts';
 import type { HookPhase } from './core/hook/phase.ts';
+import { orderStacks, requiredStacks } from './core/plan/dependencies.ts';
 import { renderMistakes } from './core/render/hooks.ts';
 import type { RequestSnapshot } from './core/request/life.ts';
 import type { Diagnostic } from './core/spec/diagnostic.ts';
@@ -286,7 +287,8 @@ export class Surface {
       (one): one is Judged => one.kind === 'judged' && needsWork(one) && !held.has(one.name),
     );
     const successions = successionsOf(comingOf(surveyed), index, leaving);
-    const digest = work.length > 0 ? planDeploy(work, at.fleet.layers, this.house.settings.concurrency).digest : '';
+    const layers = orderStacks(at.fleet.stacks, work);
+    const digest = work.length > 0 ? planDeploy(work, layers, this.house.settings.concurrency).digest : '';
     const around = await this.#aroundUninstalls(gone);
     const hooks = new Map([...work.map((one) => [one.name, previewHooks(one)] as const), ...around.hooks]);
     return {
@@ -298,7 +300,7 @@ export class Surface {
       hooks,
       lostHooks: around.lost,
       denied,
-      layers: at.fleet.layers,
+      layers,
       gone,
       byRequest: livesByRequest(this.house.store, at.fleet).map(({ stack }) => stack),
       successions,
@@ -587,7 +589,7 @@ export class Surface {
     for (const name of view.layers.flat()) {
       const one =
         notBegun.includes(name) && !hasFailed(name) ? view.work.find((work) => work.name === name) : undefined;
-      const provider = Object.values(one?.stack.integrate ?? {}).find((by) => waiting.has(by) || hasFailed(by));
+      const provider = requiredStacks(one?.dependencies ?? []).find((by) => waiting.has(by) || hasFailed(by));
       if (!one || provider === undefined) continue;
       waiting.add(name);
       const judged = await this.bench.surveyor.again(one, await this.bench.look.fresh('known'));

@@ -4,6 +4,7 @@
 import { isIdOf } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault, Fault } from '../core/fault.ts';
+import { declaredDependencies } from '../core/plan/dependencies.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
@@ -39,6 +40,7 @@ import { uninstall } from '../operations/uninstall.ts';
 import { unverified, verificationOf } from '../operations/unverified.ts';
 import { needsWork, Workbench } from '../operations/workbench.ts';
 import { BACKUP_LOOK_MS, BackupSchedule, type BackupScheduleOptions, DrillSchedule } from './backup-schedule.ts';
+import { DependencyGate } from './dependency-gate.ts';
 import { Nudges } from './nudges.ts';
 import { type Answer, Queue } from './queue.ts';
 import { REPLICA_LOOK_MS, Replication } from './replication.ts';
@@ -101,6 +103,12 @@ export class Controller {
   /** Aborted by a second signal: running cells end too. */
   readonly #now = new AbortController();
   readonly #nudges: Nudges;
+  readonly #dependencies = new DependencyGate({
+    isReady: (stack) =>
+      this.#house.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
+    isBusy: (stack) => this.#queue.busy(stack),
+    requeue: (stack, provider) => this.#queue.add(stack, `provider ${provider} is ready`),
+  });
   #at: FleetAt | null = null;
   #fetching: Promise<void> | null = null;
   #fetchAgain = false;
@@ -151,6 +159,7 @@ export class Controller {
         if (this.#at && !this.#engineLost) await this.#backups.take(this.#at, key);
         return answer;
       },
+      onIdle: (key) => this.#dependencies.release(key),
       onError: (key, error) => this.#options.log(`error ${key}: ${this.#house.redact(String(error))}`),
     });
     const scheduled = {
@@ -531,9 +540,9 @@ export class Controller {
           healAtMs,
         });
     }
-    const provider = this.#missingProvider(one.stack);
+    const provider = healing ? null : this.#dependencies.findBlocker(one.name, one.dependencies);
     const waits = (outcome: Outcome) => this.#waits(one.name, one.index, one, outcome, trigger);
-    if (provider && !healing) return waits({ kind: 'waiting', provider });
+    if (provider) return waits({ kind: 'waiting', provider });
     if (!healing) {
       const { windows } = one.stack;
       const window = inWindow(windows.length > 0 ? windows : this.#house.settings.windows, now);
@@ -600,7 +609,7 @@ export class Controller {
         : { kind: 'deployed' },
     );
     for (const [name, stack] of one.at.fleet.stacks)
-      if (Object.values(stack.integrate).includes(one.name)) this.#queue.add(name, `provider ${one.name} is ready`);
+      if (declaredDependencies(stack).includes(one.name)) this.#queue.add(name, `provider ${one.name} is ready`);
     return answer;
   }
 
@@ -614,14 +623,6 @@ export class Controller {
 
   #settleJudged(one: Judged): Answer {
     return this.#settle(one.name, one, untouchedOutcome(one, this.#holdOf(one.stack)));
-  }
-
-  #missingProvider(stack: LoadedStack): string | null {
-    for (const provider of Object.values(stack.integrate)) {
-      const ready = this.#house.store.conditions(provider).find((one) => one.type === 'Ready');
-      if (ready?.status !== 'True') return provider;
-    }
-    return null;
   }
 
   #countHeal(name: string, now: number): number {

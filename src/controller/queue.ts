@@ -17,6 +17,8 @@ export interface QueueOptions {
   readonly delayMs: (failures: number, random: number) => number;
   readonly work: (key: string, triggers: ReadonlySet<string>) => Promise<Answer>;
   readonly onError: (key: string, error: unknown) => void;
+  /** Called when a key's work has ended and no more of it is queued. */
+  readonly onIdle?: (key: string) => void;
 }
 
 interface Waiting {
@@ -130,6 +132,7 @@ export class Queue {
       this.#failures.delete(key);
       if (answer.kind === 'after' && !this.#dirty.has(key)) this.addAfter(key, answer.ms, 'schedule');
     }
+    if (!this.busy(key)) this.#options.onIdle?.(key);
     this.#pump();
     if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) {
       for (const resolve of this.#idle) resolve();

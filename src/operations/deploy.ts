@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { asFault, Fault } from '../core/fault.ts';
+import { requiredStacks } from '../core/plan/dependencies.ts';
 import { formatChange } from '../core/plan/format.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { RunRecord } from '../core/status/event.ts';
@@ -293,7 +294,7 @@ function notBlocked(judged: readonly Judged[], { failures, notBegun }: DeployOut
   // Each round adds at least one, so this many are enough.
   for (const _round of waiting)
     for (const one of waiting)
-      if (Object.values(one.stack.integrate).some((name) => blocked.has(name))) blocked.add(one.name);
+      if (requiredStacks(one.dependencies).some((name) => blocked.has(name))) blocked.add(one.name);
   return waiting.filter((one) => !blocked.has(one.name));
 }
 

@@ -5,7 +5,7 @@
 import { containerName } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { Fault } from '../core/fault.ts';
-import type { LoadedStack } from '../core/spec/loaded.ts';
+import { type Dependency, requiredStacks } from '../core/plan/dependencies.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Desired, PublishedPort as Port } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
@@ -13,7 +13,7 @@ import type { ObservedContainer } from '../core/state/observed.ts';
 interface Claimant {
   readonly name: string;
   readonly resolved: { readonly desired: Desired };
-  readonly stack?: Pick<LoadedStack, 'integrate'>;
+  readonly dependencies?: readonly Dependency[];
 }
 
 interface Claim {
@@ -216,7 +216,7 @@ export function clashesOf(
   const givers = (stack: string): readonly string[] =>
     [names.get(stack)?.givenUpBy, ports.get(stack)?.givenUpBy].filter((one) => typeof one === 'string');
   const providers = (stack: string): readonly string[] =>
-    Object.values(byName.get(stack)?.stack?.integrate ?? {}).filter((one) => byName.has(one));
+    requiredStacks(byName.get(stack)?.dependencies ?? []).filter((one) => byName.has(one));
   const isCircle = (giver: string, stack: string): boolean => waitsFor(giver, stack, givers);
   const isCaught = (giver: string, stack: string): boolean =>
     waitsFor(giver, stack, (one) => [...givers(one), ...providers(one)]);

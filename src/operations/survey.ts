@@ -5,9 +5,17 @@ import type { StackDiff } from '../core/diff/change.ts';
 import { type DiffInput, diffStack, projectContainers, type Reloaded, reloadedOf } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault, Fault } from '../core/fault.ts';
+import {
+  type Dependency,
+  declaredDependencies,
+  hasMissingResources,
+  inferDependencies,
+  requiredStacks,
+} from '../core/plan/dependencies.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied, Attempt, Hold } from '../core/state/applied.ts';
+import type { Desired } from '../core/state/desired.ts';
 import { type Health, healthOf } from '../core/status/health.ts';
 import { recallGeneration } from './archive/generations.ts';
 import { forbidden } from './converge.ts';
@@ -32,6 +40,8 @@ export interface Judged {
   readonly health: Health;
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
+  /** The stacks to deploy before this one. */
+  readonly dependencies: readonly Dependency[];
   /** Judged at an older revision, since what this one asks for was refused; null when it is the one that was asked for. */
   readonly insteadOf: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
 }
@@ -50,6 +60,8 @@ export type Surveyed =
 export class Surveyor {
   readonly #house: House;
   readonly #resolver: Resolver;
+  /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
+  readonly #projects = new WeakMap<LoadedStack, Desired>();
 
   constructor(house: House, resolver: Resolver) {
     this.#house = house;
@@ -65,7 +77,11 @@ export class Surveyor {
     leaving: Leaving = NONE_LEAVING,
     absent: (stack: LoadedStack) => boolean = () => false,
   ): Promise<readonly Surveyed[]> {
-    const judged = await Promise.all(names.map((name) => this.one(name, at, index)));
+    const judged = this.#addInferredDependencies(
+      await Promise.all(names.map((name) => this.one(name, at, index))),
+      at,
+      index,
+    );
     const clashes = clashesOf(
       judged.filter((one): one is Judged => one.kind === 'judged' && !absent(one.stack)),
       index,
@@ -83,6 +99,23 @@ export class Surveyor {
       const fault = forbidden(one) ?? left.get(one.name) ?? clashes.get(one.name) ?? providerMissing(one, unfit);
       return fault ? { kind: 'refused', name: one.name, stack: one.stack, fault, judged: one } : one;
     });
+  }
+
+  #addInferredDependencies(
+    results: readonly Surveyed[],
+    { fleet }: FleetAt,
+    index: ObservedIndex,
+  ): readonly Surveyed[] {
+    const evaluated = results.filter((result) => result.kind === 'judged');
+    for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
+    if (!evaluated.some(({ resolved }) => hasMissingResources(resolved.desired, index))) return results;
+    const projects = [...fleet.stacks.values()].flatMap((stack) => this.#projects.get(stack) ?? []);
+    const inferred = inferDependencies(fleet.stacks, projects, index);
+    return results.map((result) =>
+      result.kind === 'judged'
+        ? { ...result, dependencies: [...result.dependencies, ...(inferred.get(result.name) ?? [])] }
+        : result,
+    );
   }
 
   async one(name: string, at: FleetAt, index: ObservedIndex, signal?: AbortSignal): Promise<Surveyed> {
@@ -149,6 +182,7 @@ export class Surveyor {
       health: healthOf(desired, projectContainers(index, desired.project), applied),
       applied,
       attempt,
+      dependencies: declaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
       insteadOf: null,
     };
   }
@@ -180,7 +214,7 @@ export const comingOf = (surveyed: readonly Surveyed[]): readonly Judged[] =>
 
 /** A stack whose provider cannot be deployed is not begun: it would only fail at its network or its login. */
 function providerMissing(one: Judged, unfit: ReadonlySet<string>): Fault | null {
-  const provider = Object.values(one.stack.integrate).find((name) => unfit.has(name));
+  const provider = requiredStacks(one.dependencies).find((name) => unfit.has(name));
   if (provider === undefined || one.diff.situation === 'drift') return null;
   return new Fault('DEPENDENCY_NOT_READY', `stack ${one.name} waits for ${provider}, which cannot be deployed`, {
     data: { provider },

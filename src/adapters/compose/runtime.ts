@@ -1,6 +1,7 @@
 // Runtime on a real engine: lists and primitives through its API, files and `up` through Docker Compose. It decides nothing;
 // it says what was done or why not.
 import { Fault } from '../../core/fault.ts';
+import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { ContainerDetail, EngineEvent, Observed, ObservedContainer } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -268,6 +269,13 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     await client.send({ method: 'DELETE', path: `/networks/${encodeURIComponent(id)}`, accept: [404], signal });
   }
 
+  async function up(input: UpInput): Promise<void> {
+    const { project, signal } = input;
+    const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
+    const model = joinSharedNetworks(input.model, project, networks.map(networkOf));
+    await composed(input, () => compose.up({ ...input, model }));
+  }
+
   async function down(project: string, signal: AbortSignal): Promise<void> {
     await composed({ project, signal }, async () => {
       const failure = await compose.down(project, signal).then(
@@ -276,7 +284,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       );
       if (signal.aborted) throw aborted(signal);
       if (failure instanceof Fault && failure.code === 'ENGINE_UNREACHABLE') throw failure;
-      // Compose does not see containers without a hash, and is content with a network that is still in use.
+      // Compose does not see containers without a hash.
       const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
       const containers = await client.json<readonly ApiContainer[]>({
         method: 'GET',
@@ -286,7 +294,16 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       });
       for (const { Id } of containers) await removeContainer(Id, signal);
       const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', query, signal });
-      for (const { Id } of networks) await removeNetwork(Id, signal);
+      for (const { Id } of networks) {
+        const users = await client.json<readonly ApiContainer[]>({
+          method: 'GET',
+          path: '/containers/json',
+          query: { filters: JSON.stringify({ network: [Id] }) },
+          signal,
+        });
+        // A network that other projects still use stays, as after `docker compose down`.
+        if (users.length === 0) await removeNetwork(Id, signal);
+      }
     });
   }
 
@@ -370,7 +387,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
         signal,
       ),
     resolve: (input: ResolveInput) => compose.resolve(input),
-    up: (input: UpInput) => composed(input, () => compose.up(input)),
+    up,
     stopServices: (input) => composed(input, () => compose.stop(input)),
     down,
     build: (input) => compose.build(input),

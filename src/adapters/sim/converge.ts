@@ -51,7 +51,10 @@ export function simulateDown(engine: SimEngine, project: string): void {
     if (container.spec.labels[composeLabel.project] === project) engine.remove(container);
   }
   for (const network of [...engine.networks.values()]) {
-    if (network.labels[composeLabel.project] === project) engine.removeNetwork(network.id);
+    const isUsed = [...engine.containers.values()].some(
+      (container) => isAlive(container) && container.networks.some(({ id }) => id === network.id),
+    );
+    if (network.labels[composeLabel.project] === project && !isUsed) engine.removeNetwork(network.id);
   }
 }
 

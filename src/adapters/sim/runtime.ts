@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { readRaw, toJs } from '../../core/render/config-hash.ts';
+import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { ContainerDetail, EngineEvent } from '../../core/state/observed.ts';
 import type { LogLine, Runtime } from '../../ports/runtime.ts';
 import { aborted } from '../compose/api-client.ts';
@@ -257,7 +258,12 @@ export function openSimRuntime(world: SimWorld): Runtime {
           memory.asOurs(input.project, async () => {
             memory.forgetProject(input.project);
             try {
-              if (input.services.length > 0) await simulateUp(engine, clock, input, half);
+              const networks = [...engine.networks.values()].map(({ name, labels }) => ({
+                name,
+                project: labels[composeLabel.project] ?? '',
+              }));
+              const model = joinSharedNetworks(input.model, input.project, networks);
+              if (input.services.length > 0) await simulateUp(engine, clock, { ...input, model }, half);
             } finally {
               memory.forgetProject(input.project);
             }

@@ -121,7 +121,7 @@ export function diffStack(input: DiffInput): StackDiff {
         warnings.push(`${guest.name}, which is of no project, is on network ${network.name}`);
   }
 
-  const keys = new Set(desired.networks.filter((one) => !one.external).map((one) => one.name));
+  const keys = new Set(desired.networks.map((one) => one.name));
   for (const one of index.networks.get(desired.project) ?? []) {
     if (keys.has(one.name)) continue;
     const guest = index.observed.containers.find(
@@ -271,6 +271,11 @@ function judgeNetworks(
     }
     idOf.set(network.name, best.id);
     if (network.external || !used.has(network.name)) continue;
+    if (best.project !== '' && best.project !== desired.project) {
+      if (best.configHash !== '' && best.configHash !== network.hash)
+        warnings.push(`network ${network.name} is used with the options of project ${best.project}, which created it`);
+      continue;
+    }
     for (const other of others)
       add('remove-network', 'network-duplicate', { name: other.name, id: other.id, detail: other.id.slice(0, 12) });
     if (best.project !== desired.project)
