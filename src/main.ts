@@ -76,10 +76,13 @@ async function main(): Promise<number> {
 /** What a command works on: which repository and state directory are meant. Throws UsageError and Faults of the state directory. */
 async function open(flags: Flags, needs: Needs, say: (line: string) => void): Promise<Opened> {
   const { cloneAround, settingsOf } = await import('./settings.ts');
-  const detached = needs === 'scratch';
+  const detached = needs === 'scratch' || needs === 'snapshot';
+  const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
   let settings = await settingsOf(flags, { detached });
-  if (settings.source === null && needs === 'scratch')
-    settings = await settingsOf({ ...flags, source: cloneAround('.'), ref: 'HEAD' }, { detached });
+  // A configured remote has no working tree, so --worktree means the checkout around us.
+  const wantsCheckout = snapshot === 'worktree' && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
+  if (detached && (settings.source === null || wantsCheckout))
+    settings = await settingsOf({ ...flags, source: cloneAround('.'), ref: flags['ref'] ?? 'HEAD' }, { detached });
   const { source, unheard, pollMs, intervalMs, ...said } = settings;
   if (unheard.length > 0) say(`warning: windlass.yaml says what this version does not do: ${unheard.join(', ')}`);
   const { NAME_A_SOURCE, NO_SOURCE, unnamedSource } = await import('./operations/unnamed-source.ts');
@@ -93,9 +96,9 @@ async function open(flags: Flags, needs: Needs, say: (line: string) => void): Pr
     import('./operations/lineage.ts'),
   ]);
   // Only the flag asks for a lasting one: what a controller of this machine works with must not see another repository.
-  const isScratch = needs === 'scratch' && flags['state'] === undefined;
+  const isScratch = detached && flags['state'] === undefined;
   const scratch = isScratch ? mkdtempSync(join(tmpdir(), 'windlass-')) : null;
-  const options = { ...said, stateDir: scratch ?? said.stateDir };
+  const options = { ...said, stateDir: scratch ?? said.stateDir, ...(needs === 'snapshot' ? { snapshot } : {}) };
   // An address that is never asked, until the state says which repository it belongs to.
   const nowhere: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
   let house = await openHouse({ ...options, source: source ?? nowhere });

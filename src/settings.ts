@@ -75,9 +75,12 @@ async function configOf(named: string | undefined): Promise<Controller | null> {
   }
   if (statSync(file).size > CONFIG_BYTES) throw new UsageError(`${file} is too large for a configuration`);
   const { checkText } = await import('./core/spec/check.ts');
-  const checked = checkText('Controller', basename(file), readFileSync(file, 'utf8'));
-  if (checked.value === null) throw new InvalidConfig(checked.diagnostics);
-  return checked.value;
+  const text = readFileSync(file, 'utf8');
+  const checked = checkText('Controller', basename(file), text);
+  if (checked.value !== null) return checked.value;
+  // Diagnostics quote their line, which may hold a URL with a token.
+  const masked = text.replace(/(?<=https?:\/\/)[^\s/]+(?=@)/gi, (login) => login.replace(/\w/g, 'x'));
+  throw new InvalidConfig(checkText('Controller', basename(file), masked).diagnostics);
 }
 
 function overlayOf(flags: Flags, config: Controller | null): Pick<HouseOptions, 'overlay'> {
@@ -248,13 +251,13 @@ function vaultOf(config: Controller | null): Pick<HouseOptions, 'vault' | 'secre
 const duration = (text: string | undefined): number | undefined =>
   text === undefined ? undefined : (parseDuration(text) ?? undefined);
 
-/** Without a ref: `main`, or what a local repository has checked out when it has no `main`. `HEAD` is the latter in any case. */
+/** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */
 function sourceOf(name: string, url: string, said: string | undefined, detached: boolean): HouseOptions['source'] {
-  if (said !== undefined && said !== 'HEAD') return { name, url, ref: said };
+  if (said === '') throw new UsageError('--ref is empty: name a branch or tag');
+  if (said !== 'HEAD') return { name, url, ref: said ?? '' };
   const repository = url.startsWith('/') ? gitDirOf(url) : null;
-  if (!repository) return { name, url, ref: 'main' };
+  if (!repository) return { name, url, ref: '' };
   const head = branchOf(repository);
-  if (said === undefined && (head === null || hasBranch(repository, 'main'))) return { name, url, ref: 'main' };
   if (head === null && detached) return { name, url, ref: 'HEAD' };
   if (head === null)
     throw new UsageError(
@@ -271,39 +274,19 @@ export function cloneAround(folder: string): string {
   }
 }
 
-interface Repository {
-  /** With HEAD: a linked work tree has one of its own. */
-  readonly own: string;
-  /** With the branches. */
-  readonly common: string;
-}
-
 /** Null when `path` is no repository. */
-function gitDirOf(path: string): Repository | null {
+function gitDirOf(path: string): string | null {
   const inside = join(path, '.git');
   const own = !existsSync(inside)
     ? path
     : statSync(inside).isDirectory()
       ? inside
       : resolve(path, firstLine(inside).replace(/^gitdir: /, ''));
-  if (!existsSync(join(own, 'HEAD'))) return null;
-  const link = join(own, 'commondir');
-  return { own, common: existsSync(link) ? resolve(own, firstLine(link)) : own };
+  return existsSync(join(own, 'HEAD')) ? own : null;
 }
 
-function branchOf({ own }: Repository): string | null {
-  return /^ref: refs\/heads\/(\S+)/.exec(firstLine(join(own, 'HEAD')))?.[1] ?? null;
-}
-
-function hasBranch({ common }: Repository, name: string): boolean {
-  if (existsSync(join(common, 'refs', 'heads', name))) return true;
-  const packed = join(common, 'packed-refs');
-  return (
-    existsSync(packed) &&
-    readFileSync(packed, 'utf8')
-      .split('\n')
-      .some((line) => line.endsWith(` refs/heads/${name}`))
-  );
+function branchOf(gitDir: string): string | null {
+  return /^ref: refs\/heads\/(\S+)/.exec(firstLine(join(gitDir, 'HEAD')))?.[1] ?? null;
 }
 
 const firstLine = (file: string): string => readFileSync(file, 'utf8').split('\n')[0] ?? '';

@@ -1,5 +1,5 @@
 // Wire: the one place where adapters are made and handed over.
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { exportArchive, importArchive } from './adapters/archive/bak.ts';
@@ -40,6 +40,7 @@ import { Fault } from './core/fault.ts';
 import { parseRef } from './core/spec/ref.ts';
 import { TRUSTED_KEYS } from './operations/archive/archives.ts';
 import type { House } from './operations/house.ts';
+import { SOURCE_KEY } from './operations/lineage.ts';
 import { storedOverlay } from './operations/overlay/setting.ts';
 import type { ArchiveHouse } from './ports/archive-house.ts';
 import type { SourceSpec } from './ports/source.ts';
@@ -49,6 +50,8 @@ export interface HouseOptions {
   /** Made when missing, mode 0700. */
   readonly stateDir: string;
   readonly source: SourceSpec;
+  /** Reads one commit or the working tree through a temporary mirror, and leaves the state directory's mirror alone. */
+  readonly snapshot?: 'commit' | 'worktree';
   /** What opens the source when it is private. */
   readonly access?: SourceAccess;
   /** Engine address; default: as the docker client finds it. */
@@ -151,9 +154,12 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     ...(options.host ? { host: options.host } : {}),
   });
   const oneShots = openOneShots({ clock, ...(options.host ? { host: options.host } : {}) });
+  const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
   const source = openSource({
     spec: options.source,
-    mirrorDir: join(stateDir, 'git', `${options.source.name}.git`),
+    mirrorDir,
+    ...(options.snapshot ? { snapshot: options.snapshot } : { anchorRef: options.trust?.anchor?.ref }),
+    lastAccepted: store.value(SOURCE_KEY) as SourceSpec | undefined,
     clock,
     programs: { run, spawnStream },
     tags: Boolean(options.trust?.anchor),
@@ -240,6 +246,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
       // A store that is out of reach keeps nobody from leaving: its note there loses its force by itself.
       await archives.store.close().catch(() => {});
       await source.close();
+      if (options.snapshot) rmSync(mirrorDir, { recursive: true, force: true });
       oneShots.close();
       payloads.close();
       ledger?.close();

@@ -21,9 +21,9 @@ export type RawObjectSource = (gitDir: string, rev: string) => Promise<ReadOutco
 /**
  * What a command cannot do without. `source`: a named repository. `state`: only the state directory; without a named repository the one
  * that was last deployed from is taken. `scratch`: a repository, by default the clone around us, and a state directory of its own unless
- * --state names one.
+ * --state names one. `snapshot`: like `scratch`, but without history, so a shallow clone or (with --worktree) uncommitted files will do.
  */
-export type Needs = 'source' | 'state' | 'scratch';
+export type Needs = 'source' | 'state' | 'scratch' | 'snapshot';
 
 export interface Opened {
   readonly surface: Surface;

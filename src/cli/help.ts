@@ -8,7 +8,7 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
     value: 'URL-OR-PATH',
     help: 'the repository; also WINDLASS_SOURCE, or `sources` in windlass.yaml',
   },
-  ref: { type: 'string', value: 'BRANCH', help: 'its branch; default main' },
+  ref: { type: 'string', value: 'REF', help: 'its branch or tag; default main, else its default branch' },
   state: { type: 'string', value: 'DIR', help: 'the state directory; also WINDLASS_STATE' },
   overlay: { type: 'string', value: 'DIR', help: 'where untracked files and data are; also WINDLASS_OVERLAY' },
   config: {

@@ -7,8 +7,10 @@ export interface SourceSpec {
   readonly name: string;
   /** http(s) or ssh URL, or an absolute path of a local repository (bare or with a work tree). */
   readonly url: string;
-  /** Branch name or full ref. */
+  /** Branch, tag or full ref; empty for the default. An open source reports its choice here, a tag as a full ref. */
   readonly ref: string;
+  /** What was configured, if it led to a tag or to a default branch other than `main`. Stored to keep that choice after a restart. */
+  readonly requestedRef?: string;
 }
 
 export interface CommitFacts {
@@ -50,5 +52,7 @@ export interface Source {
   pin(keep: string, commit: string): Promise<void>;
   /** How a commit that was made from an archive differs from what its files say; null = not at all. */
   variant?(commit: string): Variant | null;
+  /** Paths with uncommitted changes, if the source is a local checkout. */
+  listUncommitted?(): Promise<readonly string[]>;
   close(): Promise<void>;
 }

@@ -112,7 +112,7 @@ describe('a mistake in the words', () => {
     [['schema', 'Stak'], /did you mean Stack\?/],
     [['explain', 'IMAGE_MISING'], /did you mean IMAGE_MISSING\?/],
     [['unlock', '--force'], /--force is for one stack/],
-    [['apply', 'no-such-file'], /the plan no-such-file cannot be read[\s\S]*--stack NAME/],
+    [['apply', 'missing.json'], /the plan missing.json cannot be read/],
     [['apply', 'package.json'], /not a plan that/],
   ] as const)('%j is told with its cure, exit 3', async (argv, words) => {
     const { code, out, err } = await windlass(null, argv);

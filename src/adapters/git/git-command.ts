@@ -123,10 +123,10 @@ function headerVariables(url: string, credentials: Credentials): Record<string, 
   };
 }
 
-/** The value of the Authorization header, made known to the redactor; null without a password. */
+/** The value of the Authorization header, made known to the redactor; null without credentials. */
 export function authorization(credentials: Credentials): string | null {
   const { password } = credentials;
-  if (password === undefined || password === '') return null;
+  if (password === undefined || (password === '' && !credentials.username)) return null;
   if (/[\r\n\0]/.test(password)) throw new Fault('USAGE', 'the token of the source holds a line break');
   const basic = Buffer.from(`${credentials.username ?? TOKEN_USER}:${password}`).toString('base64');
   redactor.add(password);
@@ -195,6 +195,7 @@ export interface FetchExtras {
   readonly more?: readonly string[];
   /** A file with the ids of objects that are not looked at by fsck. */
   readonly passedOver?: string | null;
+  readonly allowShallow?: boolean;
 }
 
 export function fetchArguments(
@@ -202,7 +203,7 @@ export function fetchArguments(
   address: SourceAddress,
   ref: string,
   into: string,
-  { more = [], passedOver = null }: FetchExtras = {},
+  { more = [], passedOver = null, allowShallow = false }: FetchExtras = {},
 ): readonly string[] {
   return [
     ...networkArguments(mirrorDir, address),
@@ -223,6 +224,7 @@ export function fetchArguments(
     '--no-auto-maintenance',
     '--no-show-forced-updates',
     '--atomic',
+    ...(allowShallow ? ['--update-shallow'] : []),
     '--end-of-options',
     addressArgument(address),
     `+${ref}:${into}`,
@@ -230,25 +232,32 @@ export function fetchArguments(
   ];
 }
 
-/** Names of the branches that there are; to tell more about a missing one. */
-export function listBranchesArguments(mirrorDir: string, address: SourceAddress): readonly string[] {
+/** Lists the remote's refs that match `patterns`. */
+export function listRefsArguments(
+  mirrorDir: string,
+  address: SourceAddress,
+  patterns: readonly string[],
+): readonly string[] {
   return [
     ...networkArguments(mirrorDir, address),
     'ls-remote',
-    '--heads',
+    '--symref',
     '--end-of-options',
     addressArgument(address),
+    ...patterns,
   ];
 }
 
 function networkArguments(mirrorDir: string, address: SourceAddress): readonly string[] {
-  const protocol = address.kind === 'local' ? 'file' : address.kind === 'ssh' ? 'ssh' : address.scheme;
+  const protocol = address.kind === 'local' ? 'file' : address.kind === 'http' ? address.scheme : address.kind;
   return [
     ...mirrorArguments(mirrorDir),
     '-c',
     'protocol.allow=never',
     '-c',
     `protocol.${protocol}.allow=always`,
+    // Servers commonly redirect http to https.
+    ...(protocol === 'http' ? ['-c', 'protocol.https.allow=always'] : []),
     '-c',
     'protocol.version=2',
     '-c',
@@ -277,7 +286,7 @@ export async function writeGlobalConfig(mirrorDir: string, address: SourceAddres
   if (address.kind === 'local') {
     const real = await realpath(address.path).catch(() => address.path);
     for (const path of new Set([address.path, real])) {
-      for (const folder of [path, join(path, '.git')]) text += `\tdirectory = ${configValue(folder)}\n`;
+      for (const folder of [path, join(path, '.git'), `${path}.git`]) text += `\tdirectory = ${configValue(folder)}\n`;
     }
   }
   const path = globalConfigPath(mirrorDir);

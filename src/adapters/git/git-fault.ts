@@ -8,6 +8,8 @@ interface FaultRow {
   readonly summary: string;
 }
 
+const REDIRECT = /(returned error: |HTTP )30[12378]\b/i;
+
 const ROWS: readonly FaultRow[] = [
   {
     says: /couldn't find remote ref|no such ref was fetched|Remote branch .* not found/i,
@@ -50,7 +52,7 @@ const ROWS: readonly FaultRow[] = [
     summary: 'the folder of the source belongs to somebody else',
   },
   {
-    says: /(returned error: |HTTP )30[1278]\b/i,
+    says: REDIRECT,
     code: 'GIT_REFUSED',
     summary: 'the source has moved to another address, where its credentials are not sent; correct the address',
   },
@@ -65,6 +67,10 @@ const ROWS: readonly FaultRow[] = [
     summary: 'the source did not send all that belongs to the commit',
   },
 ];
+
+export function isRedirect(stderr: string): boolean {
+  return REDIRECT.test(stderr);
+}
 
 /** A lock that another process holds for a moment; worth trying again at once. */
 export function isLockTrouble(stderr: string): boolean {

@@ -1,5 +1,6 @@
 // Fetches over http(s) with isomorphic-git, for machines without a git client. Packs are unfolded in our own memory, so
 // the cap is low; nothing else than http(s) can be spoken this way.
+
 import fs from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
@@ -7,6 +8,7 @@ import type { Readable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import { redactor } from '../process/redact.ts';
 import { authorization, type Credentials } from './git-command.ts';
+import type { RemoteRefs } from './tracked-ref.ts';
 
 /** A pack may unfold to a thousand times its size in memory: without a git client only small ones are taken. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -59,6 +61,22 @@ export async function fetchInProcess(input: InProcessFetchInput): Promise<string
     return fetchHead;
   } catch (error) {
     throw faultOf(source, client.refusal ?? error, input.signal);
+  }
+}
+
+export async function listRefsInProcess(input: InProcessFetchInput): Promise<RemoteRefs> {
+  const client = new BoundedClient(input);
+  try {
+    const git = await import('isomorphic-git');
+    const refs = await git.listServerRefs({
+      http: client,
+      url: input.url,
+      headers: { ...client.headers },
+      symrefs: true,
+    });
+    return { names: refs.map(({ ref }) => ref), defaultBranch: refs.find(({ ref }) => ref === 'HEAD')?.target ?? null };
+  } catch (error) {
+    throw faultOf(input.source, client.refusal ?? error, input.signal);
   }
 }
 

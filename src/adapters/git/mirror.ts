@@ -40,15 +40,19 @@ export class Mirror {
     this.#ownerPath = join(dir, OWNERS, `${clock.id()}.json`);
   }
 
-  /** Makes it when there is none, and clears it. `source` says what it mirrors. */
-  async open(source: string): Promise<void> {
+  /** Makes it when there is none, and clears it. `source` says what it mirrors, or is null until the ref is chosen. */
+  async open(source: string | null): Promise<void> {
     // First: who opens at the same moment must not take what we make for leftovers, nor we what they make.
     await mkdir(join(this.dir, OWNERS), { recursive: true, mode: 0o700 });
     await this.#noteOwner(null);
     const { mtimeMs } = await stat(this.#ownerPath);
     await this.#create();
     await this.#clear(mtimeMs, () => true);
-    await this.#forgetOtherSource(source);
+    if (source !== null) await this.setSource(source);
+  }
+
+  readSource(): Promise<string | null> {
+    return readFile(join(this.dir, SOURCE_NOTE), 'utf8').catch(() => null);
   }
 
   async close(): Promise<void> {
@@ -99,9 +103,9 @@ export class Mirror {
   }
 
   /** A mirror may be given another source by a new configuration: its tip is then not that source's tip. */
-  async #forgetOtherSource(source: string): Promise<void> {
+  async setSource(source: string): Promise<void> {
     const path = join(this.dir, SOURCE_NOTE);
-    const known = await readFile(path, 'utf8').catch(() => null);
+    const known = await this.readSource();
     if (known === source) return;
     if (known !== null) {
       for (const ref of [TIP_REF, PREVIOUS_REF, FETCHED_REF]) await rm(join(this.dir, ref), { force: true });

@@ -13,23 +13,32 @@ import { parseCommitFacts, walkedParents } from './commit-reader.ts';
 import {
   type Credentials,
   fetchArguments,
-  fetchEnvironment,
   gitEnvironment,
-  listBranchesArguments,
+  listRefsArguments,
   mirrorArguments,
-  networkEnvironment,
   writeGlobalConfig,
 } from './git-command.ts';
 import { faultOfFetch, faultOfProcess, isLockTrouble, isNothingTaken, oddHeader } from './git-fault.ts';
-import { fetchInProcess } from './in-process-fetch.ts';
+import { fetchInProcess, type InProcessFetchInput, listRefsInProcess } from './in-process-fetch.ts';
 import { InProcessReader } from './in-process-reader.ts';
 import { FETCHED_REF, Mirror, PINS, PREVIOUS_REF, TIP_REF } from './mirror.ts';
 import { isOid, type ObjectReader, requireOid } from './object-reader.ts';
 import { type PackWatch, watchPacks } from './pack-watch.ts';
 import { findRepository, readRef, removeLooseRef, replaceFile, writeRef } from './ref-files.ts';
+import { Remote } from './remote.ts';
 import { SharedCall } from './shared-call.ts';
-import { parseAddress, parseRef, type SourceAddress } from './source-address.ts';
+import { parseAddress, type SourceAddress } from './source-address.ts';
+import {
+  chooseRef,
+  findKnownRef,
+  listCandidates,
+  parseRemoteRefs,
+  type RefHints,
+  type RemoteRefs,
+  withChosenRef,
+} from './tracked-ref.ts';
 import { TreeReader } from './tree-reader.ts';
+import { listUncommitted, snapshotWorktree } from './worktree.ts';
 
 export type { Credentials } from './git-command.ts';
 
@@ -47,7 +56,7 @@ export const DEFAULT_SOURCE_LIMITS: SourceLimits = {
   blobBytes: 50 * 1024 * 1024,
 };
 
-export interface SourceOptions {
+export interface SourceOptions extends RefHints {
   readonly spec: SourceSpec;
   /** A folder of this source alone, absolute. Made when it is not there. */
   readonly mirrorDir: string;
@@ -62,6 +71,8 @@ export interface SourceOptions {
   readonly network?: Readonly<Record<string, string>>;
   /** `none` does as if there were no git client. Default: look. */
   readonly client?: 'look' | 'none';
+  /** Reads one commit, which may be shallow or detached, or the working tree. History is incomplete, so the mirror must be temporary. */
+  readonly snapshot?: 'commit' | 'worktree';
 }
 
 const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
@@ -86,16 +97,16 @@ const PIN_NAME = /^(?!.*\.\.)(?!.*\.lock$)[A-Za-z0-9_][A-Za-z0-9._-]{0,199}(?<!\
 /** Throws USAGE at once for an address or ref that may not be used; touches the disk at the first call only. */
 export function openSource(options: SourceOptions): Source {
   const address = parseAddress(options.spec.url);
-  // A clone that CI has checked out has no branch; of another machine HEAD is never asked for.
-  const isHead = options.spec.ref === 'HEAD' && address.kind === 'local';
-  return new GitSource(options, address, isHead ? 'HEAD' : parseRef(options.spec.ref));
+  const url = address.kind === 'http' && address.login ? address.url : options.spec.url;
+  return new GitSource({ ...options, spec: { ...options.spec, url } }, address);
 }
 
 class GitSource implements Source {
-  readonly spec: SourceSpec;
   readonly #options: SourceOptions;
   readonly #address: SourceAddress;
-  readonly #ref: string;
+  readonly #remote: Remote;
+  /** Null until the first fetch, if the remote has to be asked. */
+  #chosenRef: string | null;
   readonly #limits: SourceLimits;
   readonly #programs: Programs;
   readonly #mirror: Mirror;
@@ -111,14 +122,33 @@ class GitSource implements Source {
   #isTidying = false;
   readonly #passedOver = new Set<string>();
 
-  constructor(options: SourceOptions, address: SourceAddress, ref: string) {
-    this.spec = options.spec;
+  constructor(options: SourceOptions, address: SourceAddress) {
     this.#options = options;
     this.#address = address;
-    this.#ref = ref;
+    // A CI checkout has no branch. A remote's HEAD is never followed, because it can move to another branch.
+    const isHead = options.spec.ref === 'HEAD' && address.kind === 'local';
+    this.#chosenRef = isHead ? 'HEAD' : findKnownRef(options.spec, options);
     this.#limits = options.limits ?? DEFAULT_SOURCE_LIMITS;
     this.#programs = options.programs ?? { run, spawnStream };
     this.#mirror = new Mirror(options.mirrorDir, options.clock);
+    const { mirrorDir, credentials, network } = options;
+    this.#remote = new Remote({ address, mirrorDir, credentials, network, run: this.#programs.run });
+  }
+
+  get spec(): SourceSpec {
+    return withChosenRef(this.#options.spec, this.#ref);
+  }
+
+  get #ref(): string {
+    return this.#chosenRef ?? listCandidates(this.#options.spec.ref)[0];
+  }
+
+  #describeSource(ref: string): string {
+    return `${this.#address.kind === 'local' ? this.#address.path : this.#address.url}\n${ref}\n`;
+  }
+
+  async listUncommitted(): Promise<readonly string[]> {
+    return this.#address.kind === 'local' ? listUncommitted(this.#address.path, this.#programs.run) : [];
   }
 
   async fetch(signal?: AbortSignal): Promise<string> {
@@ -134,6 +164,7 @@ class GitSource implements Source {
 
   async tip(): Promise<string | null> {
     await this.#open();
+    if (this.#chosenRef === null && (await this.#mirror.readSource()) !== this.#describeSource(this.#ref)) return null;
     return this.#ownRef(TIP_REF);
   }
 
@@ -250,8 +281,7 @@ class GitSource implements Source {
 
   async #openOnce(): Promise<Opened> {
     const { dir } = this.#mirror;
-    const address = this.#address.kind === 'local' ? this.#address.path : this.#address.url;
-    await this.#mirror.open(`${address}\n${this.#ref}\n`);
+    await this.#mirror.open(this.#chosenRef === null ? null : this.#describeSource(this.#chosenRef));
     const hasClient = this.#options.client !== 'none' && (await this.#findClient());
     if (hasClient) await writeGlobalConfig(dir, this.#address);
     const reader: ObjectReader = hasClient ? new CatFileReader(dir, this.#programs) : new InProcessReader(dir);
@@ -280,19 +310,58 @@ class GitSource implements Source {
 
   async #fetchOnce(signal: AbortSignal): Promise<string> {
     const opened = await this.#open();
+    const stop = AbortSignal.any([signal, this.#closing.signal]);
+    if (this.#options.snapshot === 'worktree') return this.#snapshotWorktree(stop);
+    this.#chosenRef ??= await this.#chooseRef(stop);
     const tip = await this.#ownRef(TIP_REF);
     // A tag may come without a commit.
     const isQuick = this.#address.kind === 'local' && this.#options.tags !== true;
     if (tip !== null && isQuick && this.#isAccepted(await this.#sourceRef(), tip)) return tip;
-    const { fetchMs } = this.#limits;
-    const stop = AbortSignal.any([signal, this.#closing.signal]);
-    const fetched = opened.hasClient
-      ? await this.#fetchByClient(stop)
-      : await this.#fetchInProcess(AbortSignal.any([stop, deadline(this.spec.name, fetchMs)]));
+    const fetched = opened.hasClient ? await this.#fetchByClient(stop) : await this.#fetchInProcess(stop);
     if (tip !== null && this.#isAccepted(fetched, tip)) return tip;
     const accepted = await this.#accept(fetched, tip);
     this.#accepted = { raw: fetched, tip: accepted };
     return accepted;
+  }
+
+  async #snapshotWorktree(signal: AbortSignal): Promise<string> {
+    if (this.#address.kind !== 'local')
+      throw new Fault('USAGE', `--worktree needs a local checkout, but the source is ${this.spec.url}`);
+    const commit = await snapshotWorktree({
+      folder: this.#address.path,
+      mirrorDir: this.#mirror.dir,
+      run: this.#programs.run,
+      maxBytes: this.#limits.fetchBytes,
+      deadlineMs: this.#limits.fetchMs,
+      signal,
+    });
+    return this.#accept(commit, null);
+  }
+
+  async #chooseRef(signal: AbortSignal): Promise<string> {
+    const candidates = listCandidates(this.#options.spec.ref);
+    const hasLocalBranch = (await this.#sourceRef()) !== null;
+    const ref = hasLocalBranch ? candidates[0] : chooseRef(candidates, await this.#listRefs(candidates, signal));
+    if (ref === null || (ref === 'HEAD' && !this.#options.snapshot)) throw await this.#refMissing(signal);
+    await this.#mirror.setSource(this.#describeSource(ref));
+    return ref;
+  }
+
+  async #listRefs(patterns: readonly string[], signal: AbortSignal): Promise<RemoteRefs> {
+    const { hasClient } = await this.#open();
+    if (!hasClient) return listRefsInProcess(await this.#prepareInProcess(signal));
+    const { exitCode, stdout, stderr } = await this.#remote
+      .run((address) => listRefsArguments(this.#mirror.dir, address, patterns), {
+        deadlineMs: this.#limits.fetchMs,
+        maxOutputBytes: 1024 * 1024,
+        signal,
+        onStart: (pid) => void this.#mirror.noteChild(pid).catch(() => {}),
+      })
+      .catch((error: unknown) => {
+        throw faultOfProcess(this.spec.name, error);
+      });
+    if (exitCode !== 0) throw faultOfFetch(this.spec.name, stderr);
+    return parseRemoteRefs(stdout);
   }
 
   /**
@@ -344,22 +413,21 @@ class GitSource implements Source {
   async #runFetch(signal: AbortSignal): Promise<void> {
     const { dir } = this.#mirror;
     const { name } = this.spec;
-    const credentials = (await this.#options.credentials?.()) ?? {};
-    const env = fetchEnvironment(dir, this.#address, credentials, this.#options.network ?? networkEnvironment());
     const until = performance.now() + this.#limits.fetchMs;
     for (let tries = 1; ; tries += 1) {
-      const { exitCode, stderr } = await this.#programs.run({
-        program: 'git',
-        args: fetchArguments(dir, this.#address, this.#ref, FETCHED_REF, {
-          more: this.#options.tags ? [TAG_REFSPEC] : [],
-          passedOver: this.#passedOver.size > 0 ? this.#passedOverPath : null,
-        }),
-        cwd: dir,
-        env,
-        deadlineMs: Math.max(1, until - performance.now()),
-        signal,
-        onStart: (pid) => void this.#mirror.noteChild(pid).catch(() => {}),
-      });
+      const extras = {
+        more: this.#options.tags ? [TAG_REFSPEC] : [],
+        passedOver: this.#passedOver.size > 0 ? this.#passedOverPath : null,
+        allowShallow: this.#options.snapshot !== undefined,
+      };
+      const { exitCode, stderr } = await this.#remote.run(
+        (address) => fetchArguments(dir, address, this.#ref, FETCHED_REF, extras),
+        {
+          deadlineMs: Math.max(1, until - performance.now()),
+          signal,
+          onStart: (pid) => void this.#mirror.noteChild(pid).catch(() => {}),
+        },
+      );
       // From a shallow repository git takes nothing, and says so with exit code 0.
       if (exitCode === 0 && !isNothingTaken(stderr)) return;
       if (isLockTrouble(stderr) && tries < LOCK_TRIES) {
@@ -368,7 +436,7 @@ class GitSource implements Source {
       }
       if (await this.#passOver(oddHeader(stderr))) continue;
       const fault = faultOfFetch(name, stderr);
-      throw fault.code === 'GIT_REF_MISSING' ? await this.#refMissing(env, signal) : fault;
+      throw fault.code === 'GIT_REF_MISSING' ? await this.#refMissing(signal) : fault;
     }
   }
 
@@ -387,23 +455,17 @@ class GitSource implements Source {
     return join(this.#mirror.dir, PASSED_OVER_FILE);
   }
 
-  async #refMissing(env: Readonly<Record<string, string>>, signal: AbortSignal): Promise<Fault> {
-    const { dir } = this.#mirror;
-    const args = listBranchesArguments(dir, this.#address);
-    const listed = await this.#programs
-      .run({ program: 'git', args, cwd: dir, env, deadlineMs: 20_000, maxOutputBytes: 1024 * 1024, signal })
-      .catch(() => null);
-    const branches = (listed?.exitCode === 0 ? listed.stdout : '')
-      .split('\n')
-      .flatMap((line) => /\trefs\/heads\/([\x21-\x7e]{1,100})$/.exec(line)?.[1] ?? [])
+  async #refMissing(signal: AbortSignal): Promise<Fault> {
+    const listed = await this.#listRefs(['refs/heads/*'], signal).catch(() => null);
+    const branches = (listed?.names ?? [])
+      .flatMap((name) => /^refs\/heads\/([\x21-\x7e]{1,100})$/.exec(name)?.[1] ?? [])
       .slice(0, 10);
-    const there =
-      branches.length > 0 ? `it has ${branches.join(', ')}` : listed?.exitCode === 0 ? 'it has no branches' : '';
+    const there = branches.length > 0 ? `it has ${branches.join(', ')}` : listed ? 'it has no branches' : '';
     const summary = `${this.spec.name}: the source has no ${this.#ref}${there === '' ? '' : `; ${there}`}`;
     return new Fault('GIT_REF_MISSING', summary, { data: { source: this.spec.name, ref: this.#ref, branches } });
   }
 
-  async #fetchInProcess(signal: AbortSignal): Promise<string> {
+  async #prepareInProcess(signal: AbortSignal): Promise<InProcessFetchInput> {
     const known = await this.#ownRef(FETCHED_REF);
     if (this.#address.kind !== 'http') {
       throw new Fault(
@@ -411,19 +473,24 @@ class GitSource implements Source {
         `${this.spec.name}: install git (2.29 or newer) to fetch over ${this.#address.kind}`,
       );
     }
-    const fetched = await fetchInProcess({
+    return {
       source: this.spec.name,
       mirrorDir: this.#mirror.dir,
-      url: this.#address.url,
+      url: this.#address.url.replace(/\/+$/, ''),
       ref: this.#ref,
       known: { ref: FETCHED_REF, oid: known },
-      credentials: (await this.#options.credentials?.()) ?? {},
+      credentials: await this.#remote.readCredentials(),
       maxBytes: this.#limits.fetchBytes,
-      signal,
-    });
+      signal: AbortSignal.any([signal, deadline(this.spec.name, this.#limits.fetchMs)]),
+    };
+  }
+
+  async #fetchInProcess(signal: AbortSignal): Promise<string> {
+    const input = await this.#prepareInProcess(signal);
+    const fetched = await fetchInProcess(input);
     const opened = await this.#open();
     await opened.reader.close();
-    if (fetched !== known) await writeRef(this.#mirror.dir, FETCHED_REF, fetched);
+    if (fetched !== input.known.oid) await writeRef(this.#mirror.dir, FETCHED_REF, fetched);
     return fetched;
   }
 

@@ -23,9 +23,9 @@ const PLAN_BYTES = 1024 * 1024;
 export const command: Command = {
   words: ['apply'],
   summary: 'deploy the newest commit, or a saved plan',
-  usage: '[PLAN-FILE]',
+  usage: '[STACK… | PLAN-FILE]',
   example: 'windlass apply --yes --source https://git.example.org/fleet.git',
-  arity: [0, 1],
+  arity: [0, Number.POSITIVE_INFINITY],
   outputs: ['json', 'ndjson'],
   drains: true,
   flags: {
@@ -38,11 +38,7 @@ export const command: Command = {
     'no-prune': { type: 'boolean', help: 'leave the stacks that left the fleet alone' },
   },
   async run({ io, json, flags, args, surface, stop, now }) {
-    const stacks = listFlag(flags, 'stack');
-    const [file] = args;
-    if (file !== undefined && stacks.length > 0)
-      throw new UsageError('a saved plan names its stacks itself: leave --stack out');
-    const saved = file === undefined ? null : await readPlan(file);
+    const { saved, stacks } = await parseTargets(args, listFlag(flags, 'stack'));
     const desk = await surface();
     const ndjson = textFlag(flags, 'output') === 'ndjson';
     const withoutData = flags['without-data'] === true;
@@ -115,6 +111,26 @@ export const command: Command = {
   },
 };
 
+/** An argument is a plan if it names a saved plan or looks like a path. Any other file or folder does not hide a stack of its name. */
+async function parseTargets(
+  args: readonly string[],
+  flagged: readonly string[],
+): Promise<{ readonly saved: SavedPlan | null; readonly stacks: readonly string[] }> {
+  for (const arg of args) {
+    const saved = await readPlan(arg).catch((error: unknown) => {
+      if (/^[\w-]+$/.test(arg)) return null;
+      throw error;
+    });
+    if (saved === null) continue;
+    if (args.length + flagged.length > 1)
+      throw new UsageError(
+        `${arg} is a saved plan, which names its stacks itself: leave --stack and other arguments out`,
+      );
+    return { saved, stacks: [] };
+  }
+  return { saved: null, stacks: [...new Set([...args, ...flagged])] };
+}
+
 async function readPlan(file: string): Promise<SavedPlan> {
   let text: string;
   try {
@@ -123,7 +139,7 @@ async function readPlan(file: string): Promise<SavedPlan> {
   } catch (error) {
     if (error instanceof UsageError) throw error;
     throw new UsageError(
-      `the plan ${file} cannot be read: ${error instanceof Error ? error.message : String(error)}\n  help     make one with \`windlass plan --out ${file}\`; to apply one stack: --stack NAME`,
+      `the plan ${file} cannot be read: ${error instanceof Error ? error.message : String(error)}\n  help     make one with \`windlass plan --out ${file}\`; to apply one stack, give its name`,
     );
   }
   try {

@@ -65,8 +65,9 @@ export const command: Command = {
         },
       }),
     });
-    log(`watching ${desk.house.source.spec.url} ${desk.house.source.spec.ref}`);
     await controller.start();
+    // The first fetch may choose the ref.
+    log(`watching ${desk.house.source.spec.url} ${desk.house.source.spec.ref}`);
     log('ready');
     const hurry = (): void => controller.hurry();
     now.addEventListener('abort', hurry, { once: true });

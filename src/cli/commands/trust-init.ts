@@ -45,7 +45,7 @@ export const init: Command = {
       throw new UsageError(`--threshold takes 1 to ${admins.length}, the number of admins, not ${threshold}`);
     const environment = textFlag(flags, 'environment') ?? 'production';
     const said = textFlag(flags, 'ref') ?? 'main';
-    const ref = said.startsWith('refs/') ? said : `refs/heads/${said}`;
+    let ref = said.startsWith('refs/') ? said : `refs/heads/${said}`;
     if (!ANCHOR_FORM.ref.test(ref)) throw new UsageError(`--ref ${said} is no branch`);
     if (!ANCHOR_FORM.environment.test(environment))
       throw new UsageError('--environment takes 1 to 100 printed characters');
@@ -53,6 +53,9 @@ export const init: Command = {
     const desk = await deskOf({ ...(clone ? { clone } : {}) });
     const head = await desk.settledHead();
     currentBranch(head, 'git switch -c BRANCH');
+    const hasBranch = async (name: string): Promise<boolean> => !(await desk.clone.canBranch(name));
+    if (flags['ref'] === undefined && !(await hasBranch('main')) && (await hasBranch('master')))
+      ref = 'refs/heads/master';
     const path = policyPath(1);
     const inHead = await desk.clone.files(head.commit, 'trust/policy');
     const [first] = inHead.map((file) => file.path);

@@ -10,14 +10,13 @@ const Source = Type.Object(
     name: Type.Optional(Name),
     url: Type.String({
       pattern:
-        '^(?:https?://|ssh://|file://|/|\\.|[A-Za-z0-9._-]+@[A-Za-z0-9._-]+:)[^\\s]{0,2000}$|^[A-Za-z0-9._/-]{1,2000}$',
-      description: 'an http, https or ssh URL or the path of a local repository',
+        '^(?:(?:https?|ssh|git|git\\+ssh|ssh\\+git|file)://|[/.\\[]|[\\w.+@-]+(?:@\\[|:(?!:|//)))[^\\s]{0,2000}$|^[^:\\n]{1,2000}$',
+      description: 'an http, https, ssh or git URL or the path of a local repository',
     }),
     ref: Type.Optional(
       Type.String({
         pattern: '^[^\\s~^:?*\\[\\\\-][^\\s~^:?*\\[\\\\]{0,250}$',
-        description: 'a branch or a full ref',
-        default: 'main',
+        description: 'a branch, a tag or a full ref',
       }),
     ),
     poll: Type.Optional(Duration),

@@ -184,7 +184,7 @@ export interface GitServer {
   close(): Promise<void>;
 }
 
-/** Serves the repositories below `root` on the loopback interface. */
+/** Serves the repositories below `root` on the loopback interface. `/moved/PATH` redirects to `/PATH`. */
 export async function serve(root: string): Promise<GitServer> {
   const requests: { url: string; authorization: string | undefined }[] = [];
   const state: { options: HttpOptions } = { options: {} };
@@ -195,6 +195,10 @@ export async function serve(root: string): Promise<GitServer> {
     await options.hold;
     if (options.redirectTo !== undefined) {
       response.writeHead(302, { Location: options.redirectTo + request.url! }).end();
+      return;
+    }
+    if (request.url!.startsWith('/moved/')) {
+      response.writeHead(301, { Location: request.url!.slice('/moved'.length) }).end();
       return;
     }
     if (options.authorization !== undefined && authorization !== options.authorization) {

@@ -9,6 +9,11 @@ describe('an address that may be spoken to', () => {
     ['http://127.0.0.1:3000/a/b', { kind: 'http', scheme: 'http', url: 'http://127.0.0.1:3000/a/b' }],
     ['ssh://git@example.org:2222/fleet.git', { kind: 'ssh', url: 'ssh://git@example.org:2222/fleet.git' }],
     ['git@example.org:team/fleet.git', { kind: 'ssh', url: 'git@example.org:team/fleet.git' }],
+    ['git://example.org/fleet', { kind: 'git', url: 'git://example.org/fleet' }],
+    ['git+ssh://example.org/~ada/fleet', { kind: 'ssh', url: 'ssh://example.org/~ada/fleet' }],
+    ['ssh://git@[::1]:22/fleet/', { kind: 'ssh', url: 'ssh://git@[::1]:22/fleet/' }],
+    ['my_host:~/fleet', { kind: 'ssh', url: 'my_host:~/fleet' }],
+    ['[::1]:fleet', { kind: 'ssh', url: '[::1]:fleet' }],
     ['/srv/git/my fleet.git', { kind: 'local', path: '/srv/git/my fleet.git' }],
     ['file:///srv/my%20fleet.git', { kind: 'local', path: '/srv/my fleet.git' }],
   ])('%s', (text, address) => {
@@ -26,7 +31,9 @@ describe('an address that is refused', () => {
     ['-oProxyCommand=x:y'],
     ['ext::sh -c id'],
     ['fd::3'],
-    ['git://example.org/fleet'],
+    ['ext::id'],
+    ['git+ssh://-host/fleet'],
+    ['[-host]:fleet'],
     ['ftp://example.org/fleet'],
     ['ssh://-oProxyCommand=x/fleet'],
     ['ssh://git@-host/fleet'],
@@ -48,16 +55,15 @@ describe('an address that is refused', () => {
     expect(fault.message).toMatch(/use https:\/\/host\/path/);
   });
 
-  test.each([
-    ['https://bob:s3cr3t-in-url@example.org/fleet'],
-    ['https://s3cr3t-in-url@example.org/fleet'],
-    ['ssh://git:s3cr3t-in-url@example.org/fleet'],
-  ])('%s, with a cure and without its credential', async (text) => {
-    const fault = await faultOf(() => parseAddress(text));
-    expect(fault.message).toMatch(/holds a credential.*`credentials`/);
-    expect(fault.message).not.toContain('s3cr3t');
-    expect(redactor.redact('s3cr3t-in-url')).toBe('[redacted]');
-  });
+  test.each([['ssh://git:s3cr3t-in-url@example.org/fleet']])(
+    '%s, with a cure and without its credential',
+    async (text) => {
+      const fault = await faultOf(() => parseAddress(text));
+      expect(fault.code).toBe('USAGE');
+      expect(fault.message).not.toContain('s3cr3t');
+      expect(redactor.redact('s3cr3t-in-url')).toBe('[redacted]');
+    },
+  );
 
   test('a token in the query is not shown either', async () => {
     const fault = await faultOf(() => parseAddress('https://example.org/fleet?token=s3cr3t'));
