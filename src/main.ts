@@ -60,6 +60,7 @@ async function main(): Promise<number> {
     argv,
     rawObjects: async () => (await import('./adapters/git/raw-objects.ts')).rawObjectSource(),
     clone: async () => (await import('./adapters/git/clone.ts')).cloneHere(),
+    checkout: async (folder) => (await import('./adapters/git/checkout.ts')).openCheckout(folder),
     bundled: async () => (await import('./wire.ts')).bundledApps(),
     stop: stop.signal,
     now: now.signal,

@@ -1,5 +1,7 @@
 // Cli: words in, exit code out. Finds the command, parses its flags, opens the house only when the command asks for it.
+
 import { parseArgs } from 'node:util';
+import type { Checkout } from '../core/init/checkout.ts';
 import { nearest } from '../core/spec/suggest.ts';
 import type { Clone } from '../surface/clone-desk.ts';
 import {
@@ -23,6 +25,8 @@ export interface CliOptions {
   readonly open: (flags: Flags, needs: Needs) => Promise<Opened>;
   readonly rawObjects?: () => Promise<RawObjectSource>;
   readonly clone?: () => Promise<Clone>;
+  /** Lists and reads the files of the git checkout in `folder`. */
+  readonly checkout?: (folder: string) => Promise<Checkout>;
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   readonly stop: AbortSignal;
   readonly now: AbortSignal;
@@ -70,6 +74,7 @@ export async function runCli(options: CliOptions): Promise<number> {
       surface: async (needs) => (await open(needs)).surface,
       ...(options.rawObjects ? { rawObjects: options.rawObjects } : {}),
       ...(options.clone ? { clone: options.clone } : {}),
+      ...(options.checkout ? { checkout: options.checkout } : {}),
       bundled: options.bundled ?? (async () => ({})),
       // Who only reads for a pipe has nothing left to do when the pipe is closed; who changes things finishes.
       stop: command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]),

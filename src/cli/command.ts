@@ -1,4 +1,5 @@
 // Command: one record a verb. The flags are declared once; help, completion and parsing come from them.
+import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ReadOutcome } from '../core/state/trust/verify-revs.ts';
 import type { Clone } from '../surface/clone-desk.ts';
@@ -49,6 +50,8 @@ export interface CommandContext {
   readonly rawObjects?: () => Promise<RawObjectSource>;
   /** The work tree around us; absent where there is no person. Throws a CLONE_REFUSED Fault outside of one. */
   readonly clone?: () => Promise<Clone>;
+  /** Lists and reads the files of the git checkout in `folder`. */
+  readonly checkout?: (folder: string) => Promise<Checkout>;
   /** The catalog that comes with Windlass: path below `apps/` → text. */
   bundled(): Promise<Readonly<Record<string, string>>>;
   /** First signal: finish what runs. */

@@ -1,0 +1,27 @@
+// The view of a git checkout from which `windlass init` plans. Paths start at the repository root and use `/`.
+import type { Text } from '../spec/loaded.ts';
+
+export interface Checkout {
+  /** The name of the checkout's folder, from which Compose derives the name of a root project. */
+  readonly folderName: string;
+  /** The URL of the `origin` remote. It may contain credentials, so it is never printed. */
+  readonly originUrl: string | null;
+  /** The path from the repository root to the folder that was opened; empty for the root itself. */
+  readonly prefix: string;
+  readonly tracked: ReadonlySet<string>;
+  readonly submodules: readonly string[];
+  /** YAML files that git neither tracks nor ignores. */
+  readonly untracked: readonly string[];
+  exists(path: string): boolean;
+  read(path: string): Text | { readonly refused: 'unreadable' };
+}
+
+/** The last `count` path segments of a git URL, which are the same for its SSH and HTTPS forms. */
+export function getUrlTail(url: string, count: number): string {
+  return url
+    .toLowerCase()
+    .replace(/\/?(\.git)?\/?$/, '')
+    .split(/[/:]/)
+    .slice(-count)
+    .join('/');
+}

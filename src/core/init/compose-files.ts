@@ -1,0 +1,152 @@
+// Reads the Compose files of a checkout far enough to tell projects from fragments. Compose itself interprets them later.
+import { isRemote, type Reference, scanCompose } from '../spec/compose-scan.ts';
+import { parseDocuments } from '../spec/document.ts';
+import { listOf, parseDotenv } from '../spec/dotenv.ts';
+import { normaliseName } from '../spec/plain.ts';
+import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
+import type { Checkout } from './checkout.ts';
+import { substituteVariables, type Variables } from './variables.ts';
+
+/** Both lists are in Compose's order of preference. */
+export const DEFAULT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+export const OVERRIDE_FILES = [
+  'compose.override.yml',
+  'compose.override.yaml',
+  'docker-compose.override.yml',
+  'docker-compose.override.yaml',
+];
+const TOP_LEVEL_KEY = /^(?:version|name|include|services|networks|volumes|configs|secrets|models|x-.*)$/;
+
+type YamlMap = Readonly<Record<string, unknown>>;
+
+export const asMap = (value: unknown): YamlMap =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as YamlMap) : {};
+
+export interface ComposeFile {
+  readonly documents: readonly YamlMap[];
+  readonly services: readonly string[];
+  readonly references: readonly Reference[];
+  /** Every service has something to run, so the file can be a project without another file. */
+  readonly isComplete: boolean;
+}
+
+/** A file that a project loads. */
+export interface LoadedFile {
+  readonly path: string;
+  readonly via: 'main' | 'include' | 'extends';
+  /** The folder from which the file's relative paths start. */
+  readonly base: string;
+  readonly envFiles: readonly string[];
+  /** The one service that `extends` takes from the file. */
+  readonly service?: string | undefined;
+}
+
+export class ComposeFiles {
+  readonly checkout: Checkout;
+  /** The files that will be in the commit. */
+  readonly paths: ReadonlySet<string>;
+  readonly #parsed = new Map<string, ComposeFile>();
+
+  constructor(checkout: Checkout, paths: Iterable<string>) {
+    this.checkout = checkout;
+    this.paths = new Set([...paths].sort());
+  }
+
+  /** Empty for a file that cannot be read; `isComplete` is then false, and discovery lists the file. */
+  readText(path: string): string {
+    const text = this.checkout.read(path);
+    return typeof text === 'string' ? text : '';
+  }
+
+  parse(path: string): ComposeFile {
+    const known = this.#parsed.get(path);
+    if (known) return known;
+    const { parsed } = parseDocuments(path, this.readText(path));
+    const documents = parsed.map(({ value }) => asMap(value));
+    const services = documents.flatMap((document) => Object.entries(asMap(document.services)));
+    const references = parsed.flatMap((document) => scanCompose(document).references);
+    const canRun = (service: unknown): boolean =>
+      ['image', 'build', 'extends', 'provider'].some((key) => asMap(service)[key]);
+    const file: ComposeFile = {
+      documents,
+      services: services.map(([name]) => name),
+      references,
+      isComplete:
+        references.some(({ kind }) => kind === 'include') ||
+        (services.length > 0 && services.every(([, service]) => canRun(service))),
+    };
+    this.#parsed.set(path, file);
+    return file;
+  }
+
+  /** CI pipelines, dashboards and Helm values have `services` too, but beside keys that Compose refuses. */
+  isComposeFile(path: string): boolean {
+    const name = basename(path);
+    if (DEFAULT_FILES.includes(name) || OVERRIDE_FILES.includes(name)) return true;
+    if (!/\.ya?ml$/.test(name) || name.includes('gitlab-ci')) return false;
+    if (!/^[ \uFEFF]*["']?(?:services|include)["']? *:/m.test(this.readText(path))) return false;
+    const { documents, services, references } = this.parse(path);
+    if (documents.length === 0) return name.includes('compose');
+    return (
+      (services.length > 0 || references.some(({ text }) => /\.ya?ml$/.test(text))) &&
+      documents.every((document) => Object.keys(document).every((key) => TOP_LEVEL_KEY.test(key)))
+    );
+  }
+
+  readVariables(envFiles: readonly string[]): Variables {
+    return new Map(envFiles.flatMap((path) => Object.entries(parseDotenv(this.readText(path)))));
+  }
+
+  /** The files that a bare `docker compose` uses in `folder`. */
+  findDefaultFiles(folder: string): readonly string[] {
+    const variables = this.readVariables([join(folder, '.env')]);
+    const listed = listOf(variables.get('COMPOSE_FILE'), variables.get('COMPOSE_PATH_SEPARATOR') || ':');
+    if (listed.length > 0) return listed.flatMap((path) => resolvePath(folder, path) ?? []);
+    const [main, override] = [DEFAULT_FILES, OVERRIDE_FILES].map((names) =>
+      names.map((name) => join(folder, name)).find((path) => this.paths.has(path)),
+    );
+    return main === undefined ? [] : override === undefined ? [main] : [main, override];
+  }
+
+  /** The name that `.env` or a `name:` key gives the project; empty if there is none. */
+  findDeclaredName(folder: string, files: readonly string[]): string {
+    const variables = this.readVariables([join(folder, '.env')]);
+    const declared = files.flatMap((path) => this.parse(path).documents).findLast(({ name }) => name)?.name;
+    return normaliseName(
+      substituteVariables(variables.get('COMPOSE_PROJECT_NAME') || String(declared ?? ''), variables),
+    );
+  }
+
+  findProjectName(folder: string, files: readonly string[]): string {
+    return (
+      this.findDeclaredName(folder, files) ||
+      normaliseName(basename(dirname(files[0] ?? '')) || this.checkout.folderName)
+    );
+  }
+
+  /** `files` and every local file that they include or extend, directly or not. */
+  listLoadedFiles(files: readonly string[], envFiles: readonly string[]): readonly LoadedFile[] {
+    const base = dirname(files[0] ?? '');
+    const loaded = new Map<string, LoadedFile>(files.map((path) => [path, { path, via: 'main', base, envFiles }]));
+    for (const parent of loaded.values()) {
+      const variables = this.readVariables(parent.envFiles);
+      const resolve = (text: string): string | never[] =>
+        isRemote(text) ? [] : (resolvePath(parent.base, substituteVariables(text, variables)) ?? []);
+      const { references, documents } = this.parse(parent.path);
+      const includes = documents.flatMap((document) => document.include).map(asMap);
+      for (const { kind, text, files: texts = [text], projectDirectory, service } of references) {
+        if (kind !== 'include' && kind !== 'extends') continue;
+        const paths = texts.flatMap(resolve);
+        const [folder = dirname(paths[0] ?? '')] = [projectDirectory ?? []].flat().flatMap(resolve);
+        const declared = includes.find((include) => [include.path].flat()[0] === text)?.env_file;
+        const own = declared ? [declared].flat().map(String).flatMap(resolve) : [join(folder, '.env')];
+        const envFiles = kind === 'include' ? [...own, ...parent.envFiles] : parent.envFiles;
+        for (const path of paths) {
+          const key = service === undefined ? path : `${path}\0${service}`;
+          if (!loaded.has(key)) loaded.set(key, { path, via: kind, base: folder, envFiles, service });
+        }
+      }
+    }
+    return [...loaded.values()];
+  }
+}

@@ -1,0 +1,65 @@
+// Lists what projects need that git does not hold. Only names are reported, never values.
+import { dirname, join, resolvePath } from '../spec/repository-path.ts';
+import { asMap, type ComposeFiles } from './compose-files.ts';
+import type { Project } from './project.ts';
+import { substituteVariables } from './variables.ts';
+
+export interface MissingValue {
+  readonly stack: string;
+  readonly kind: 'variable' | 'file' | 'mount';
+  readonly name: string;
+  /** The checkout supplies it when it is used as the overlay. */
+  readonly inOverlay: boolean;
+}
+
+function listStrings(value: unknown): readonly string[] {
+  if (typeof value === 'string') return [value];
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(listStrings) : [];
+}
+
+export function findMissingValues(compose: ComposeFiles, projects: readonly Project[]): readonly MissingValue[] {
+  const inGit = new Set(['']);
+  for (const file of compose.paths)
+    if (!file.endsWith('.gitkeep')) for (let path = file; !inGit.has(path); path = dirname(path)) inGit.add(path);
+  return projects.flatMap((project) => inspectProject(compose, project, inGit));
+}
+
+function inspectProject(compose: ComposeFiles, project: Project, inGit: ReadonlySet<string>): MissingValue[] {
+  const missing = new Map<string, MissingValue>();
+  const add = (kind: MissingValue['kind'], name: string, inOverlay: boolean): void => {
+    missing.set(`${kind} ${name}`, { stack: project.name, kind, name, inOverlay });
+  };
+  const checkPath = (kind: 'file' | 'mount', path: string, isRequired: boolean): void => {
+    if (inGit.has(path)) return;
+    const exists = compose.checkout.exists(path);
+    if (exists || isRequired) add(kind, path, exists);
+  };
+  const vars = Object.entries({ COMPOSE_PROJECT_NAME: project.name, PWD: '.', ...project.vars }).map(
+    ([name, value]) => [name, String(value)] as const,
+  );
+  for (const file of compose.listLoadedFiles(project.files, project.envFiles ?? [join(project.folder, '.env')])) {
+    for (const path of file.envFiles) checkPath('file', path, project.envFiles?.includes(path) ?? false);
+    const committed = new Map([...compose.readVariables(file.envFiles.filter((path) => inGit.has(path))), ...vars]);
+    const available = new Map([...compose.readVariables(file.envFiles), ...vars]);
+    const { documents, references } = compose.parse(file.path);
+    const { service } = file;
+    const texts = listStrings(service ? documents.map(({ services }) => asMap(services)[service]) : documents);
+    for (const text of texts)
+      substituteVariables(text, available, (name) => {
+        if (!committed.has(name)) add('variable', name, available.has(name));
+      });
+    const optional = documents
+      .flatMap(({ services }) => Object.values(asMap(services)))
+      .flatMap((definition) => asMap(definition).env_file)
+      .flatMap((entry) => (asMap(entry).required === false ? [asMap(entry).path] : []));
+    for (const { kind, text } of references) {
+      if (kind === 'build' || kind === 'include' || kind === 'extends') continue;
+      if (service && !texts.some((used) => used.startsWith(text))) continue;
+      const source = substituteVariables(text, available);
+      const path = source.startsWith('~') ? null : resolvePath(file.base, source);
+      if (path !== null)
+        checkPath(kind === 'bind' ? 'mount' : 'file', path, kind !== 'bind' && !optional.includes(text));
+    }
+  }
+  return [...missing.values()];
+}

@@ -1,0 +1,170 @@
+// Plans `windlass init` for a repository that already has Compose projects: the files to write and what to tell the operator.
+import type { Diagnostic } from '../spec/diagnostic.ts';
+import { matchGlobs } from '../spec/glob.ts';
+import { basename, dirname, join } from '../spec/repository-path.ts';
+import { type Checkout, getUrlTail } from './checkout.ts';
+import { ComposeFiles, DEFAULT_FILES, OVERRIDE_FILES } from './compose-files.ts';
+import { chooseDiscoverGlobs } from './discover-globs.ts';
+import { importDocoCd, type UnsupportedField } from './doco-cd.ts';
+import { findProjects } from './find-projects.ts';
+import { findMissingValues, type MissingValue } from './missing-values.ts';
+import type { Project, SkippedFile } from './project.ts';
+import {
+  formatDocument,
+  formatStackDocument,
+  isCentralDocument,
+  needsDocument,
+  readDeclaredStacks,
+} from './stack-documents.ts';
+import { assignUniqueNames, type DuplicateName } from './unique-names.ts';
+
+export interface InitReport {
+  readonly stacks: readonly {
+    readonly name: string;
+    readonly files: readonly string[];
+    readonly document: string | null;
+    readonly suspended: string | null;
+  }[];
+  readonly discover: readonly string[];
+  readonly skipped: readonly SkippedFile[];
+  readonly duplicates: readonly DuplicateName[];
+  readonly missing: readonly MissingValue[];
+  readonly unsupported: readonly UnsupportedField[];
+  /** With any of these, nothing may be written: project names would be guesses. */
+  readonly errors: readonly Diagnostic[];
+}
+
+export interface InitPlan {
+  /** Path → text. fleet.yaml comes last, so that an interrupted run can be repeated. */
+  readonly files: ReadonlyMap<string, string>;
+  /** Existing files that have to be committed along with the new ones. */
+  readonly uncommitted: readonly string[];
+  readonly report: InitReport;
+}
+
+const FLEET_HEADER = `# \`discover\` lists the folders that hold stacks. \`adopt\` lets Windlass take over projects that already run.
+# \`windlass schema Fleet\` prints all keys.
+`;
+
+/** Null when the checkout has nothing to take over. */
+export function planInit(checkout: Checkout): InitPlan | null {
+  let compose = new ComposeFiles(checkout, checkout.tracked);
+  // Right after `git init`, the projects are not tracked yet.
+  if (![...compose.paths].some((path) => compose.isComposeFile(path)))
+    compose = new ComposeFiles(checkout, [...checkout.tracked, ...checkout.untracked]);
+
+  const existing = readDeclaredStacks(compose);
+  const doco = importDocoCd(compose);
+  const imported = omitDeclared(doco.projects, existing);
+  const found = findProjects(compose, [...existing, ...imported], doco.destroyed);
+  const { projects, duplicates } = assignUniqueNames([
+    ...existing,
+    ...imported,
+    ...found.projects.map((project) =>
+      doco.isRepositoryWide ? { suspended: 'the doco-cd configuration does not deploy it', ...project } : project,
+    ),
+  ]);
+  if ([projects, found.skipped, doco.errors, doco.unsupported].every((list) => list.length === 0)) return null;
+
+  const { discover, documents } = placeProjects(compose, projects);
+  const files = new Map([...documents].map(([project, path]) => [path, formatStackDocument(compose, project, path)]));
+  const name = findRootName(
+    compose,
+    projects.filter((project) => !project.document && !documents.has(project)),
+  );
+  files.set('fleet.yaml', FLEET_HEADER + formatDocument('Fleet', { name, discover, defaults: { adopt: true } }));
+  const used = new Set([
+    'fleet.yaml',
+    ...projects.flatMap(({ document }) => document ?? []),
+    ...projects.flatMap((project) => compose.listLoadedFiles(project.files, [])).map(({ path }) => path),
+  ]);
+  return {
+    files,
+    uncommitted: checkout.untracked.filter((path) => used.has(path)),
+    report: {
+      stacks: projects
+        .map((project) => ({
+          name: project.name,
+          files: project.files,
+          document: project.document ?? documents.get(project) ?? null,
+          suspended: project.suspended ?? null,
+        }))
+        .sort((a, b) => (a.name < b.name ? -1 : 1)),
+      discover,
+      skipped: [...found.skipped, ...listUnseenFiles(compose, projects).filter(({ file }) => !used.has(file))],
+      duplicates,
+      missing: findMissingValues(compose, projects),
+      unsupported: doco.unsupported,
+      errors: doco.errors,
+    },
+  };
+}
+
+/** Each existing Stack document stands for one imported deployment of the same file, preferably the one with its name. */
+function omitDeclared(imported: readonly Project[], existing: readonly Project[]): readonly Project[] {
+  const remaining = new Set(imported);
+  for (const stack of existing) {
+    const matches = [...remaining].filter(({ files }) => files[0] === stack.files[0]);
+    const match = matches.find(({ name }) => name === stack.name) ?? matches[0];
+    if (match) remaining.delete(match);
+  }
+  return [...remaining];
+}
+
+/** A folder holds one discovered stack. Further projects, and those that no glob reaches, get a document in `stacks/`. */
+function placeProjects(
+  compose: ComposeFiles,
+  projects: readonly Project[],
+): { readonly discover: readonly string[]; readonly documents: ReadonlyMap<Project, string> } {
+  const isTaken = (stem: string): boolean => ['yaml', 'yml'].some((type) => compose.checkout.exists(`${stem}.${type}`));
+  const owners = new Map<string, Project>();
+  for (const project of projects)
+    if (project.document && !isCentralDocument(project.document)) owners.set(project.folder, project);
+  for (const project of projects) {
+    const { folder, document } = project;
+    if (document || owners.has(folder)) continue;
+    const canWrite = folder !== 'stacks' && !isTaken(join(folder, 'stack'));
+    const hasSibling =
+      project.origin === 'file' && projects.some((other) => other !== project && other.folder === folder);
+    if (!hasSibling && (canWrite || !needsDocument(compose, project))) owners.set(folder, project);
+  }
+  const markers = [...compose.paths].filter((path) => [...DEFAULT_FILES, '.env'].includes(basename(path)));
+  const unwanted = [...new Set(markers.map(dirname))].filter(
+    (folder) => !owners.has(folder) && compose.findDefaultFiles(folder).length > 0,
+  );
+  const discover = chooseDiscoverGlobs([...owners.keys()], unwanted);
+  const documents = new Map<Project, string>();
+  for (const project of projects) {
+    if (project.document) continue;
+    if (owners.get(project.folder) !== project || !matchGlobs(discover, project.folder)) {
+      let stem = `stacks/${project.name}`;
+      // The loader would pair the document with a folder of the same name.
+      if (isTaken(stem) || compose.checkout.exists(stem)) stem += '.stack';
+      documents.set(project, `${stem}.yaml`);
+    } else if (needsDocument(compose, project)) documents.set(project, join(project.folder, 'stack.yaml'));
+  }
+  return { discover, documents };
+}
+
+/** Compose named an unnamed root project after this folder. The name is pinned unless the remote gives the same one. */
+function findRootName(compose: ComposeFiles, projects: readonly Project[]): string | undefined {
+  const root = projects.find(({ folder, files }) => folder === '' && compose.findDeclaredName('', files) === '');
+  return root?.name === getUrlTail(compose.checkout.originUrl ?? '', 1) ? undefined : root?.name;
+}
+
+/** Files that may belong to a project, but that the commit does not hold or that cannot be read. */
+function listUnseenFiles(compose: ComposeFiles, projects: readonly Project[]): readonly SkippedFile[] {
+  const { checkout, paths } = compose;
+  const overrides = projects.flatMap(({ folder }) => OVERRIDE_FILES.map((name) => join(folder, name)));
+  const untracked = [...new Set([...checkout.untracked, ...overrides])].filter(
+    (file) => !paths.has(file) && checkout.exists(file) && compose.isComposeFile(file),
+  );
+  const unreadable = [...paths].filter(
+    (file) => /\.ya?ml$/.test(file) && typeof checkout.read(file) !== 'string' && !compose.isComposeFile(file),
+  );
+  return [
+    ...untracked.map((file): SkippedFile => ({ file, reason: 'untracked' })),
+    ...unreadable.map((file): SkippedFile => ({ file, reason: 'unreadable' })),
+    ...checkout.submodules.map((file): SkippedFile => ({ file, reason: 'submodule' })),
+  ];
+}

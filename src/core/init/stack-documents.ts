@@ -1,0 +1,82 @@
+// Reads the Stack documents that a repository already has, and writes those that its other projects need.
+import { posix } from 'node:path';
+import { stringify } from 'yaml';
+import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
+import { asMap, type ComposeFiles } from './compose-files.ts';
+import type { Project } from './project.ts';
+
+export const formatDocument = (kind: 'Fleet' | 'Stack', fields: object): string =>
+  stringify({ apiVersion: 'windlass/v1', kind, ...fields }, { lineWidth: 0 });
+
+/** Documents directly in `stacks/` are loaded whatever `discover` lists. */
+export const isCentralDocument = (path: string): boolean => /^stacks\/[^/]+\.ya?ml$/.test(path);
+
+export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
+  return [...new Set([...compose.paths, ...compose.checkout.untracked])].flatMap((document): Project[] => {
+    const isCentral = isCentralDocument(document);
+    if (!isCentral && !/^stack\.ya?ml$/.test(basename(document))) return [];
+    if (document.endsWith('.job.yaml') || !/apiVersion["']?: *["']?windlass\//.test(compose.readText(document)))
+      return [];
+    const [fields = {}] = compose.parse(document).documents;
+    const paired = document.replace(/\.ya?ml$/, '');
+    const isPaired = isCentral && (!fields.files || compose.findDefaultFiles(paired).length > 0);
+    const base = isPaired ? paired : dirname(document);
+    const resolveAll = (paths: unknown): string[] | null =>
+      Array.isArray(paths) ? paths.flatMap((path) => resolvePath(base, String(path)) ?? []) : null;
+    const files = resolveAll(fields.files) ?? compose.findDefaultFiles(base);
+    const envFiles = resolveAll(fields.envFiles);
+    const folder = isCentral && !isPaired ? dirname(files[0] ?? '') : base;
+    const name = fields.name ?? (files.length > 0 ? compose.findProjectName(folder, files) : basename(base));
+    return [
+      {
+        name: String(name),
+        folder,
+        files,
+        origin: 'stack',
+        document,
+        vars: asMap(fields.vars),
+        ...(envFiles ? { envFiles } : {}),
+        ...(fields.suspend ? { suspended: String(asMap(fields.suspend).reason) } : {}),
+      },
+    ];
+  });
+}
+
+/** Discovery reads the commit only, so a choice of files or a name from an untracked `.env` has to be written down. */
+function hasUntrackedSetting(compose: ComposeFiles, folder: string, variable: string): boolean {
+  const dotenv = join(folder, '.env');
+  return !compose.paths.has(dotenv) && compose.readVariables([dotenv]).has(variable);
+}
+
+const usesDefaultFiles = (compose: ComposeFiles, { folder, files }: Project): boolean =>
+  compose.findDefaultFiles(folder).join('\0') === files.join('\0') &&
+  !hasUntrackedSetting(compose, folder, 'COMPOSE_FILE');
+
+export function needsDocument(compose: ComposeFiles, project: Project): boolean {
+  const { name, folder, files, profiles, envFiles, vars, timeout, suspended } = project;
+  const hasVariableName = files.some((path) =>
+    compose.parse(path).documents.some((document) => String(document.name).includes('$')),
+  );
+  const dotenv = join(folder, '.env');
+  return (
+    Boolean(profiles ?? envFiles ?? vars ?? timeout ?? suspended) ||
+    !usesDefaultFiles(compose, project) ||
+    name !== compose.findProjectName(folder, files) ||
+    dirname(files[0] ?? '') !== folder ||
+    hasUntrackedSetting(compose, folder, 'COMPOSE_PROJECT_NAME') ||
+    (hasVariableName && !compose.paths.has(dotenv) && compose.checkout.exists(dotenv))
+  );
+}
+
+export function formatStackDocument(compose: ComposeFiles, project: Project, path: string): string {
+  const toRelative = (file: string): string => posix.relative(`/${dirname(path)}`, `/${file}`);
+  return formatDocument('Stack', {
+    name: project.name,
+    files: isCentralDocument(path) || !usesDefaultFiles(compose, project) ? project.files.map(toRelative) : undefined,
+    profiles: project.profiles,
+    envFiles: project.envFiles?.map(toRelative),
+    vars: project.vars,
+    timeout: project.timeout,
+    suspend: project.suspended === undefined ? undefined : { reason: project.suspended },
+  });
+}
