@@ -29,7 +29,8 @@ import { ResticRepository, type ResticRepositoryOptions } from './adapters/resti
 import { envSecrets } from './adapters/secrets/env.ts';
 import { fileSecrets } from './adapters/secrets/file.ts';
 import { sopsSecrets } from './adapters/secrets/sops.ts';
-import { ageEnvelope, openWith, recipientOf } from './adapters/vault/age.ts';
+import { sopsFiles } from './adapters/secrets/sops-decrypt.ts';
+import { ageEnvelope } from './adapters/vault/age.ts';
 import { openVault } from './adapters/vault/embedded.ts';
 import { identityFile } from './adapters/vault/identity.ts';
 import { openKv2 } from './adapters/vault/kv2.ts';
@@ -173,6 +174,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     ...(options.host ? { host: options.host } : {}),
   });
   const env = envSecrets({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
+  const sopsKeys = { env: process.env, identity: () => identity.read(), redactor };
   const file = fileSecrets({ directory: options.secrets?.directory ?? null, redactor });
   /** Of what windlass.yaml itself refers to, never of a fleet. */
   const secret = async (text: string): Promise<string> => {
@@ -206,13 +208,8 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     providers: {
       env,
       file,
-      sops: sopsSecrets({
-        blob: (oid, maxBytes) => source.blob(oid, maxBytes),
-        identity: () => identity.read(),
-        open: (own, sealed) => openWith([own], sealed),
-        recipientOf,
-        redactor,
-      }),
+      sops: sopsSecrets({ ...sopsKeys, blob: (oid, maxBytes) => source.blob(oid, maxBytes) }),
+      sopsFiles: sopsFiles(sopsKeys),
     },
     runtime,
     oneShots,

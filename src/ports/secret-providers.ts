@@ -8,4 +8,14 @@ export interface SecretProvider {
   mark?(path: string, at: Listing): Promise<string | null>;
 }
 
-export type SecretProviders = Readonly<Partial<Record<'env' | 'file' | 'sops', SecretProvider>>>;
+export interface SopsFiles {
+  /**
+   * Returns what `sops -d` prints. Throws VAULT_KEY_WRONG when no key fits (`data.keysConfigured` is false when there is none
+   * at all), and SECRET_REFUSED when the file is damaged or unsupported.
+   */
+  decrypt(path: string, bytes: Uint8Array): Promise<Uint8Array>;
+}
+
+export interface SecretProviders extends Readonly<Partial<Record<'env' | 'file' | 'sops', SecretProvider>>> {
+  readonly sopsFiles?: SopsFiles;
+}

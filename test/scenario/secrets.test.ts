@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { envSecrets } from '../../src/adapters/secrets/env.ts';
 import { fileSecrets } from '../../src/adapters/secrets/file.ts';
 import { sopsSecrets } from '../../src/adapters/secrets/sops.ts';
-import { openWith, recipientOf } from '../../src/adapters/vault/age.ts';
+import { recipientOf } from '../../src/adapters/vault/age.ts';
 import { type EmbeddedVault, openVault } from '../../src/adapters/vault/embedded.ts';
 import { identityFile } from '../../src/adapters/vault/identity.ts';
 import { Controller } from '../../src/controller/controller.ts';
@@ -371,8 +371,7 @@ describe('secrets from elsewhere', () => {
         sops: sopsSecrets({
           blob: (oid, most) => sim.source.blob(oid, most),
           identity: () => identity.read(),
-          open: (own, sealed) => openWith([own], sealed),
-          recipientOf,
+          env: {},
           redactor,
         }),
       },

@@ -1,65 +1,31 @@
 // `ref+sops://path#key`: a value of a SOPS file in the repository, at the commit that is judged. Needs no program; opens with age keys only.
+import { isUtf8 } from 'node:buffer';
 import { Fault } from '../../core/fault.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
-import { escapeStep, readSops, SopsError } from './sops-file.ts';
+import { decryptSops } from './sops-decrypt.ts';
+import { escapeStep } from './sops-document.ts';
+import type { DecryptedSops } from './sops-file.ts';
+import type { SopsKeysInput } from './sops-keys.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 /** Opened files kept in memory, by object id. */
 const FILES_KEPT = 32;
 
-export interface SopsSecretsInput {
+export interface SopsSecretsInput extends SopsKeysInput {
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
-  /** The identity of this controller; null when it has none yet. */
-  identity(): string | null;
-  /** Null when `identity` is not meant. */
-  open(identity: string, sealed: string): Promise<Uint8Array | null>;
-  recipientOf(identity: string): Promise<string>;
-  readonly redactor: { add(value: string): void };
 }
 
 export function sopsSecrets(input: SopsSecretsInput): SecretProvider {
-  const opened = new Map<string, ReadonlyMap<string, string | null>>();
+  const opened = new Map<string, DecryptedSops['values']>();
 
-  const valuesOf = async (path: string, oid: string): Promise<ReadonlyMap<string, string | null>> => {
+  const valuesOf = async (path: string, oid: string): Promise<DecryptedSops['values']> => {
     const known = opened.get(oid);
     if (known) return known;
-    const refuse = (why: string): Fault =>
-      new Fault('SECRET_REFUSED', `the SOPS file ${path}: ${why}`, { data: { path } });
-    try {
-      const bytes = await input.blob(oid, MAX_FILE_BYTES);
-      const file = readSops(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-      const values = file.open(await dataKeyOf(path, file.keys));
-      opened.set(oid, values);
-      const [oldest] = opened.keys();
-      if (opened.size > FILES_KEPT && oldest !== undefined) opened.delete(oldest);
-      return values;
-    } catch (error) {
-      if (error instanceof SopsError) throw refuse(error.message);
-      if (error instanceof TypeError) throw refuse('it is not UTF-8 text');
-      throw error;
-    }
-  };
-
-  const dataKeyOf = async (path: string, keys: ReturnType<typeof readSops>['keys']): Promise<Uint8Array> => {
-    const identity = input.identity();
-    const own = identity === null ? null : await input.recipientOf(identity);
-    // The named recipient first; a file may name it otherwise, so all are tried.
-    const sorted = [...keys].sort((a, b) => Number(b.recipient === own) - Number(a.recipient === own));
-    if (identity !== null)
-      for (const { sealed } of sorted) {
-        let key: Uint8Array | null;
-        try {
-          key = await input.open(identity, sealed);
-        } catch {
-          throw new SopsError('the data key for one of its age recipients is damaged');
-        }
-        if (key !== null) return key;
-      }
-    throw new Fault(
-      'VAULT_KEY_WRONG',
-      `the SOPS file ${path} is not encrypted to this controller${own === null ? ', which has no key yet: `windlass vault key` makes one' : ` (${own})`}; add its recipient with \`sops updatekeys\``,
-      { data: { path, recipients: keys.map((one) => one.recipient) } },
-    );
+    const { values } = await decryptSops(input, path, await input.blob(oid, MAX_FILE_BYTES));
+    opened.set(oid, values);
+    const [oldest] = opened.keys();
+    if (opened.size > FILES_KEPT && oldest !== undefined) opened.delete(oldest);
+    return values;
   };
 
   const split = (ref: string): { readonly path: string; readonly pointer: string } => {
@@ -97,10 +63,12 @@ export function sopsSecrets(input: SopsSecretsInput): SecretProvider {
         throw new Fault('SECRET_REFUSED', `${pointer} of the SOPS file ${path} is not encrypted: encrypt it first`, {
           data: { path },
         });
-      if (value === '')
+      if (value.length === 0)
         throw new Fault('SECRET_REFUSED', `${pointer} of the SOPS file ${path} is empty`, { data: { path } });
-      input.redactor.add(value);
-      return value;
+      if (!isUtf8(value))
+        throw new Fault('SECRET_REFUSED', `${pointer} of the SOPS file ${path} is not UTF-8 text`, { data: { path } });
+      input.redactor.add(value.toString());
+      return value.toString();
     },
   };
 }
