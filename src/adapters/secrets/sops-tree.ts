@@ -104,7 +104,16 @@ class Collector {
     for (const { 0: whole, index: start } of this.#text.matchAll(/#ENC\[AES256_GCM,[\w+/=,:]*,type:comment\]/g)) {
       while ((this.#keys[next]?.start ?? Infinity) < start) next++;
       const neighbours = [this.#keys[next]?.path ?? [], this.#keys[next - 1]?.path ?? []];
-      comments.push({ start, end: start + whole.length, stored: whole.slice(1), neighbours, quote: formatComment });
+      const comment = { start, end: start + whole.length, stored: whole.slice(1), neighbours, quote: formatComment };
+      const keyStart = this.#keys[next - 1]?.start ?? -1;
+      const keyColumn = keyStart - this.#text.lastIndexOf('\n', start) - 1;
+      if (keyColumn < 0) comments.push(comment);
+      else {
+        // sops moves a comment from the end of a line to the line above.
+        const quote = (plaintext: string): string => `${formatComment(plaintext)}\n${' '.repeat(keyColumn)}`;
+        comments.push({ ...comment, start: keyStart, end: keyStart, quote });
+        comments.push({ ...comment, start: start - 1, quote: () => '' });
+      }
     }
     return comments;
   }

@@ -53,7 +53,7 @@ function repository(
     },
     identity: () => own,
     env: {},
-    redactor: { add: (value) => void redacted.push(value) },
+    redactor: { add: (value) => void (value === own || redacted.push(value)) },
   });
   return {
     read: (key: string) => provider.read(`secrets/shop.enc.yaml${key}`, at),
