@@ -1,0 +1,126 @@
+// The last result of each stack, in memory and in the state store, so that unchanged input costs no Compose call.
+import { createHash } from 'node:crypto';
+import { HASH_RECIPE } from '../../core/render/config-hash.ts';
+import type { SecretRef } from '../../core/render/render.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import type { House } from '../house.ts';
+import { markSecrets, type SecretMarks } from '../secrets.ts';
+import { projectDirOf } from './paths.ts';
+import type { HostFile, ResolveRequest } from './resolution.ts';
+
+/** Increase this when the same input resolves to a different result. */
+const RESOLVE_VERSION = 8;
+const MAX_MODELS = 16;
+
+/** Stored as JSON beside `Desired`. It holds no secret value. */
+interface Metadata {
+  readonly inputDigest: string;
+  readonly planDigest: string;
+  readonly secrets: readonly SecretRef[];
+  readonly marks: SecretMarks;
+  readonly fingerprints: Readonly<Record<string, string | null>>;
+  readonly hostFiles: readonly HostFile[];
+  readonly diagnostics: readonly Diagnostic[];
+}
+
+export interface ResolveResult extends Metadata {
+  readonly desired: Desired;
+  readonly unminted: readonly SecretRef[];
+}
+
+const metadataKey = (stack: string): string => `secrets/${stack}`;
+
+/** Whether the stack used a secret from the vault when it was last resolved. */
+export const isOfVault = ({ store }: Pick<House, 'store'>, stack: string): boolean =>
+  (store.value(metadataKey(stack)) as Metadata | undefined)?.secrets.some(({ scheme }) => scheme === 'vault') ?? false;
+
+export class ResolveCache {
+  readonly #house: House;
+  readonly #results = new Map<string, ResolveResult>();
+  readonly #models = new Map<string, { result: ResolveResult; model: Model }>();
+  #salt: string | null = null;
+
+  constructor(house: House) {
+    this.#house = house;
+  }
+
+  /** Random per state directory, so that digests of masked values mean nothing elsewhere. */
+  salt(): string {
+    if (this.#salt !== null) return this.#salt;
+    const { store, clock } = this.#house;
+    const stored = store.value('salt');
+    const salt = typeof stored === 'string' ? stored : clock.id();
+    if (salt !== stored) store.putValue('salt', salt);
+    this.#salt = salt;
+    return salt;
+  }
+
+  digestInput(request: ResolveRequest, composeVersion: string): string {
+    const { stack, snapshot, variant } = request;
+    const { settings, hostFiles } = this.#house;
+    const input = [
+      RESOLVE_VERSION,
+      HASH_RECIPE,
+      composeVersion,
+      stack.name,
+      projectDirOf(settings.stateDir, stack),
+      stack.sourceDigest,
+      listProviders(request).map((name) => [name, snapshot.fleet.stacks.get(name)?.sourceDigest ?? '']),
+      variant,
+      hostFiles.overlay,
+      hostFiles.allowedDirectories,
+    ];
+    return createHash('sha256').update(JSON.stringify(input)).digest('hex');
+  }
+
+  /** Null if the input, a host file or the value of a secret changed. */
+  async get(request: ResolveRequest, inputDigest: string): Promise<ResolveResult | null> {
+    const { name } = request.stack;
+    const remembered = this.#results.get(name);
+    if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
+    const { store } = this.#house;
+    const desired = store.resolved(name);
+    const metadata = store.value(metadataKey(name)) as Metadata | undefined;
+    if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
+    const stored = { ...metadata, desired, unminted: [] };
+    if (!(await this.#isCurrent(stored, request))) return null;
+    this.#results.set(name, stored);
+    return stored;
+  }
+
+  getModel(result: ResolveResult): Model | null {
+    const entry = this.#models.get(result.desired.stack);
+    return entry?.result === result ? entry.model : null;
+  }
+
+  put(result: ResolveResult, model: Model): void {
+    const { desired, unminted, ...metadata } = result;
+    this.#models.delete(desired.stack);
+    this.#models.set(desired.stack, { result, model });
+    const [oldest] = this.#models.keys();
+    if (this.#models.size > MAX_MODELS && oldest !== undefined) this.#models.delete(oldest);
+    if (result.diagnostics.some(({ severity }) => severity === 'error')) return;
+    this.#results.set(desired.stack, result);
+    if (unminted.length > 0) return;
+    // A crash between these writes leaves outdated metadata, which only causes another resolve.
+    this.#house.store.putResolved(desired);
+    this.#house.store.putValue(metadataKey(desired.stack), metadata);
+  }
+
+  async #isCurrent(result: ResolveResult, { snapshot, secretUse }: ResolveRequest): Promise<boolean> {
+    for (const [path, fingerprint] of Object.entries(result.fingerprints))
+      if (((await this.#house.hostFiles.stat(path))?.fingerprint ?? null) !== fingerprint) return false;
+    if (result.secrets.length === 0 || secretUse === 'closed') return true;
+    const marks = await markSecrets(this.#house, snapshot.listing, result.secrets, this.salt());
+    return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);
+  }
+}
+
+/** Direct and indirect providers: their declarations are part of what a stack renders to. */
+function listProviders({ stack, snapshot }: ResolveRequest): readonly string[] {
+  const providers = new Set(Object.values(stack.integrate));
+  for (const name of providers)
+    for (const next of Object.values(snapshot.fleet.stacks.get(name)?.integrate ?? {})) providers.add(next);
+  return [...providers].sort();
+}

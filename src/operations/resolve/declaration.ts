@@ -1,0 +1,52 @@
+// What a stack's declaration adds to its files before Compose runs. Secret references are still tokens.
+import type { ProjectContext } from '../../core/render/desired.ts';
+import { overlayOf, render, type SecretRef, variablesOf } from '../../core/render/render.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { FleetAt } from '../fleet-at.ts';
+import { InvalidStack } from './invalid-stack.ts';
+
+export interface Declaration {
+  /** The rendered template of an app; null for a plain project. */
+  readonly text: string | null;
+  readonly overrides: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+  readonly secrets: readonly SecretRef[];
+  readonly owners: ProjectContext['owners'];
+  readonly extensions: ProjectContext['extensions'];
+}
+
+export function renderDeclaration(stack: LoadedStack, snapshot: FleetAt): Declaration {
+  if (stack.layout.kind === 'app') {
+    const { diagnostics, ...rendered } = render({ stack, fleet: snapshot.fleet.stacks });
+    const errors = diagnostics.filter(({ severity }) => severity === 'error');
+    if (errors.length > 0) throw new InvalidStack(errors);
+    return { ...rendered, overrides: [], environment: {} };
+  }
+  // The process environment is never passed on: only what the stack itself declares may be interpolated.
+  const { variables, secrets } = variablesOf(stack);
+  const override = overlayOf(stack);
+  return {
+    text: null,
+    overrides: override === null ? [] : [override],
+    environment: variables,
+    secrets,
+    owners: [],
+    extensions: stack.extensions,
+  };
+}
+
+/** A stack meant for another engine, or for Swarm, must not start on this engine as a Compose project. */
+export function assertLocalCompose({ name, node, runtime, place }: LoadedStack): void {
+  if (node === 'local' && runtime === 'compose') return;
+  throw new InvalidStack([
+    {
+      severity: 'error',
+      code: 'SPEC_INVALID',
+      summary: `\`${node === 'local' ? `runtime: ${runtime}` : `node: ${node}`}\` is not carried out by this version`,
+      detail: 'expected `node: local` and `runtime: compose`',
+      help: 'for another engine run a controller of its own, on another branch or repository',
+      place,
+      stack: name,
+    },
+  ]);
+}

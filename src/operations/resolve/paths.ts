@@ -1,0 +1,28 @@
+// Where a stack's files live in the state directory.
+import { join } from 'node:path';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { FileToWrite } from '../../ports/files.ts';
+
+/** The largest file that is written into a project folder. */
+export const FILE_BYTES = 50 * 1024 * 1024;
+
+/** The parent of all project folders. A container that mounts a path below it was created from this state directory. */
+export const homeOf = (stateDir: string): string => join(stateDir, 'stacks');
+export const treeDirOf = (stateDir: string, stack: string): string => join(homeOf(stateDir), stack, 'tree');
+
+/** Compose's project directory, relative to the repository root. */
+export const projectPathOf = ({ layout }: LoadedStack): string =>
+  layout.kind === 'app' ? `apps/${layout.app.name}` : layout.directory;
+
+export const projectDirOf = (stateDir: string, stack: LoadedStack): string =>
+  join(treeDirOf(stateDir, stack.name), projectPathOf(stack));
+
+export function filesToWrite(stack: Pick<LoadedStack, 'files'>): readonly FileToWrite[] {
+  return stack.files.flatMap(({ path, mode, oid }) => (mode === '160000' ? [] : [{ path, mode, oid }]));
+}
+
+/** `path` relative to `directory`, or null if it lies outside. Both must be absolute and normalized. */
+export function pathWithin(directory: string, path: string): string | null {
+  if (path === directory) return '';
+  return path.startsWith(`${directory}/`) ? path.slice(directory.length + 1).replace(/\/+$/, '') : null;
+}

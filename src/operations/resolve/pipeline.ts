@@ -1,0 +1,112 @@
+// One uncached resolve: declaration → Compose model → opened secrets → desired state.
+import { createHash } from 'node:crypto';
+import { Fault } from '../../core/fault.ts';
+import { desiredOf, openText, type ProjectContext, takeEnvironment } from '../../core/render/desired.ts';
+import type { SecretRef } from '../../core/render/render.ts';
+import { isSecretValue, secretValuesOf } from '../../core/render/secret-values.ts';
+import { encodeToken, findTokens, replaceTokens } from '../../core/render/token.ts';
+import type { Model } from '../../core/state/desired.ts';
+import { filesInPlace } from '../archive/generations.ts';
+import { markSecrets, type OpenedSecrets, openSecrets, type SecretMarks } from '../secrets.ts';
+import type { ResolveResult } from './cache.ts';
+import { buildModel } from './compose-model.ts';
+import { type Declaration, renderDeclaration } from './declaration.ts';
+import { projectDirOf } from './paths.ts';
+import type { Resolution } from './resolution.ts';
+
+type Variables = Readonly<Record<string, string>>;
+
+export async function runPipeline(
+  resolution: Resolution,
+  identity: Pick<ProjectContext, 'inputDigest' | 'composeVersion' | 'salt'>,
+): Promise<{ result: ResolveResult; model: Model }> {
+  const { house, stack, snapshot, variant, treeDir } = resolution;
+  const declaration = renderDeclaration(stack, snapshot);
+  // Compose may quote a variable in an error.
+  for (const [name, value] of Object.entries(declaration.environment))
+    if (isSecretValue(name, value)) house.hide(value);
+  const declared: ProjectContext = {
+    ...identity,
+    stack: stack.name,
+    revision: snapshot.revision.commit,
+    project: stack.name,
+    treeDir,
+    projectDir: projectDirOf(house.settings.stateDir, stack),
+    // Includes the copies in folders that a restore created.
+    files: filesInPlace(stack.files, variant.generation ?? null),
+    extensions: declaration.extensions,
+    owners: declaration.owners,
+    environment: declaration.environment,
+  };
+  const { text: closed, environment: injected } = takeEnvironment(await buildModel(resolution, declaration, declared));
+  const context = {
+    ...declared,
+    ...resolution.contextFields,
+    environment: { ...declaration.environment, ...injected },
+  };
+
+  const secrets = findSecretRefs(stack.name, declaration, closed);
+  const { values, unminted, marks } = await openSecretRefs(resolution, secrets, identity.salt);
+  const open = (ref: string): string => values.get(ref) ?? encodeToken(ref);
+  const openVariables = (variables: Variables): Variables =>
+    Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
+  const text = openText(context, closed, open);
+  for (const value of secretValuesOf(JSON.parse(text))) house.hide(value);
+
+  const opened = [...values.values(), ...resolution.secretValues];
+  const desired = {
+    ...desiredOf({ ...context, environment: openVariables(context.environment), opened }, text),
+    ...resolution.desiredFields,
+  };
+  const mintsSecrets = secrets.some(({ policy }) => policy !== null);
+  return {
+    model: { text, environment: openVariables(declaration.environment) },
+    result: {
+      desired,
+      unminted,
+      inputDigest: identity.inputDigest,
+      planDigest: mintsSecrets ? digestPlan(context, closed, secrets, marks) : desired.digest,
+      secrets,
+      marks,
+      fingerprints: Object.fromEntries(resolution.fingerprints),
+      hostFiles: [...resolution.hostFiles.values()],
+      diagnostics: resolution.diagnostics,
+    },
+  };
+}
+
+function findSecretRefs(stack: string, declaration: Declaration, closed: string): readonly SecretRef[] {
+  const byRef = new Map(declaration.secrets.map((secret) => [secret.ref, secret]));
+  return findTokens(closed + Object.values(declaration.environment).join('\0')).map((ref) => {
+    const secret = byRef.get(ref);
+    if (!secret) throw new Fault('USAGE', `the secret reference ${ref} of stack ${stack} is none that Windlass wrote`);
+    return secret;
+  });
+}
+
+async function openSecretRefs(
+  { house, snapshot: { listing }, secretUse }: Resolution,
+  secrets: readonly SecretRef[],
+  salt: string,
+): Promise<OpenedSecrets & { readonly marks: SecretMarks }> {
+  // Without marks, the cache never gives this result to a caller that needs the values.
+  if (secretUse === 'closed') return { values: new Map(), unminted: secrets, marks: {} };
+  // Marking comes first, so that the next resolve notices a value that changes in between.
+  const marks = await markSecrets(house, listing, secrets, salt);
+  const opened = await openSecrets(house, listing, secrets, { mint: secretUse === 'mint' });
+  const didMint = secretUse === 'mint' && Object.values(marks).includes(null);
+  return { ...opened, marks: didMint ? await markSecrets(house, listing, secrets, salt) : marks };
+}
+
+/** Secrets that Windlass mints count by their reference, all others by the mark of their value. */
+function digestPlan(
+  context: ProjectContext,
+  closed: string,
+  secrets: readonly SecretRef[],
+  marks: SecretMarks,
+): string {
+  const supplied = secrets.filter(({ policy }) => policy === null).map(({ ref }) => [ref, marks[ref]]);
+  return createHash('sha256')
+    .update(JSON.stringify([desiredOf(context, closed).digest, supplied]))
+    .digest('hex');
+}

@@ -1,0 +1,102 @@
+// The state that the stages of one resolve share: its inputs, what it read from the host, and its diagnostics.
+import type { ProjectContext } from '../../core/render/desired.ts';
+import type { Variant } from '../../core/render/variant.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { HostFileStat } from '../../ports/host-files.ts';
+import type { FleetAt } from '../fleet-at.ts';
+import type { House } from '../house.ts';
+import { InvalidStack } from './invalid-stack.ts';
+import { treeDirOf } from './paths.ts';
+
+/** A file outside git that a stack needs. */
+export interface HostFile {
+  /** Absolute. */
+  readonly path: string;
+  /** The path that it stands in for; null if the project names it by its absolute path. */
+  readonly repositoryPath: string | null;
+  readonly kind: 'env' | 'compose' | 'secret' | 'config';
+}
+
+/** A diagnostic about the stack being resolved. Its place defaults to the stack's. */
+export type Finding = Omit<Diagnostic, 'severity' | 'stack'>;
+
+export interface ResolveRequest {
+  readonly stack: LoadedStack;
+  readonly snapshot: FleetAt;
+  readonly variant: Variant;
+  /** `closed` opens no secret reference; `mint` also creates the missing secrets. */
+  readonly secretUse: 'open' | 'mint' | 'closed';
+  readonly signal: AbortSignal | undefined;
+}
+
+export class Resolution implements ResolveRequest {
+  readonly house: House;
+  readonly stack: LoadedStack;
+  readonly snapshot: FleetAt;
+  readonly variant: Variant;
+  readonly secretUse: ResolveRequest['secretUse'];
+  readonly signal: AbortSignal | undefined;
+  readonly treeDir: string;
+  /** Host path → fingerprint, or null if it was absent. The cache rechecks each before it reuses the result. */
+  readonly fingerprints = new Map<string, string | null>();
+  /** By absolute path. */
+  readonly hostFiles = new Map<string, HostFile>();
+  /** Repository path → the content that Compose reads instead of what git has there. */
+  readonly staged = new Map<string, Uint8Array>();
+  readonly secretValues = new Set<string>();
+  /** Fields that stages add to the input of labels and digests. */
+  contextFields: Partial<ProjectContext> = {};
+  /** Fields that stages add to the result. They are stored, so they must hold no secret. */
+  desiredFields: Partial<Desired> = {};
+  readonly #diagnostics = new Map<string, Diagnostic>();
+
+  constructor(house: House, request: ResolveRequest) {
+    this.house = house;
+    this.stack = request.stack;
+    this.snapshot = request.snapshot;
+    this.variant = request.variant;
+    this.secretUse = request.secretUse;
+    this.signal = request.signal;
+    this.treeDir = treeDirOf(house.settings.stateDir, request.stack.name);
+  }
+
+  get diagnostics(): readonly Diagnostic[] {
+    return [...this.#diagnostics.values()];
+  }
+
+  /** Stats a host path and makes the result depend on it. Call this before reading, so that a concurrent edit is noticed later. */
+  async statHost(path: string): Promise<HostFileStat | null> {
+    const stat = await this.house.hostFiles.stat(path);
+    if (!this.fingerprints.has(path)) this.fingerprints.set(path, stat?.fingerprint ?? null);
+    return stat;
+  }
+
+  /** Keeps a value out of all output and out of the stored result. */
+  addSecret(value: string): void {
+    this.secretValues.add(value);
+    this.house.hide(value);
+  }
+
+  warn(finding: Finding): void {
+    this.#report('warning', finding);
+  }
+
+  /** Stops the stack from being planned or deployed. It can still be rendered, and the result is not cached. */
+  block(finding: Finding): void {
+    this.#report('error', finding);
+  }
+
+  /** The error to throw when no model can be produced. It includes earlier errors, which are often the cause. */
+  invalid(...findings: readonly Finding[]): InvalidStack {
+    for (const finding of findings) this.block(finding);
+    return new InvalidStack(this.diagnostics.filter(({ severity }) => severity === 'error'));
+  }
+
+  #report(severity: Diagnostic['severity'], finding: Finding): void {
+    const { name, place } = this.stack;
+    const diagnostic = { place, ...finding, severity, summary: this.house.redact(finding.summary), stack: name };
+    this.#diagnostics.set(JSON.stringify(diagnostic), diagnostic);
+  }
+}
