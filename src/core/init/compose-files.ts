@@ -5,7 +5,7 @@ import { listOf, parseDotenv } from '../spec/dotenv.ts';
 import { normaliseName } from '../spec/plain.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import type { Checkout } from './checkout.ts';
-import { substituteVariables, type Variables } from './variables.ts';
+import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 
 /** Both lists are in Compose's order of preference. */
 export const DEFAULT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
@@ -102,9 +102,9 @@ export class ComposeFiles {
     const variables = this.readVariables([join(folder, '.env')]);
     const listed = listOf(variables.get('COMPOSE_FILE'), variables.get('COMPOSE_PATH_SEPARATOR') || ':');
     if (listed.length > 0) return listed.flatMap((path) => resolvePath(folder, path) ?? []);
-    const [main, override] = [DEFAULT_FILES, OVERRIDE_FILES].map((names) =>
-      names.map((name) => join(folder, name)).find((path) => this.paths.has(path)),
-    );
+    const main = DEFAULT_FILES.map((name) => join(folder, name)).find((path) => this.paths.has(path));
+    // The overlay supplies an override file that git does not track.
+    const override = OVERRIDE_FILES.map((name) => join(folder, name)).find((path) => this.checkout.exists(path));
     return main === undefined ? [] : override === undefined ? [main] : [main, override];
   }
 
@@ -112,9 +112,8 @@ export class ComposeFiles {
   findDeclaredName(folder: string, files: readonly string[]): string {
     const variables = this.readVariables([join(folder, '.env')]);
     const declared = files.flatMap((path) => this.parse(path).documents).findLast(({ name }) => name)?.name;
-    return normaliseName(
-      substituteVariables(variables.get('COMPOSE_PROJECT_NAME') || String(declared ?? ''), variables),
-    );
+    const name = substituteVariables(variables.get('COMPOSE_PROJECT_NAME') || String(declared ?? ''), variables);
+    return isEncrypted(name) ? '' : normaliseName(name);
   }
 
   findProjectName(folder: string, files: readonly string[]): string {

@@ -1,8 +1,8 @@
-// Lists what projects need that git does not hold. Only names are reported, never values.
+// Lists what projects need that git does not hold. Only variable names and paths are reported.
 import { dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { asMap, type ComposeFiles } from './compose-files.ts';
 import type { Project } from './project.ts';
-import { substituteVariables } from './variables.ts';
+import { isEncrypted, substituteVariables } from './variables.ts';
 
 export interface MissingValue {
   readonly stack: string;
@@ -38,6 +38,7 @@ function inspectProject(compose: ComposeFiles, project: Project, inGit: Readonly
     ([name, value]) => [name, String(value)] as const,
   );
   for (const file of compose.listLoadedFiles(project.files, project.envFiles ?? [join(project.folder, '.env')])) {
+    checkPath('file', file.path, true);
     for (const path of file.envFiles) checkPath('file', path, project.envFiles?.includes(path) ?? false);
     const committed = new Map([...compose.readVariables(file.envFiles.filter((path) => inGit.has(path))), ...vars]);
     const available = new Map([...compose.readVariables(file.envFiles), ...vars]);
@@ -56,7 +57,7 @@ function inspectProject(compose: ComposeFiles, project: Project, inGit: Readonly
       if (kind === 'build' || kind === 'include' || kind === 'extends') continue;
       if (service && !texts.some((used) => used.startsWith(text))) continue;
       const source = substituteVariables(text, available);
-      const path = source.startsWith('~') ? null : resolvePath(file.base, source);
+      const path = source.startsWith('~') || isEncrypted(source) ? null : resolvePath(file.base, source);
       if (path !== null)
         checkPath(kind === 'bind' ? 'mount' : 'file', path, kind !== 'bind' && !optional.includes(text));
     }

@@ -3,7 +3,7 @@ import type { Diagnostic } from '../spec/diagnostic.ts';
 import { matchGlobs } from '../spec/glob.ts';
 import { basename, dirname, join } from '../spec/repository-path.ts';
 import { type Checkout, getUrlTail } from './checkout.ts';
-import { ComposeFiles, DEFAULT_FILES, OVERRIDE_FILES } from './compose-files.ts';
+import { ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
 import { chooseDiscoverGlobs } from './discover-globs.ts';
 import { importDocoCd, type UnsupportedField } from './doco-cd.ts';
 import { findProjects } from './find-projects.ts';
@@ -73,14 +73,15 @@ export function planInit(checkout: Checkout): InitPlan | null {
     projects.filter((project) => !project.document && !documents.has(project)),
   );
   files.set('fleet.yaml', FLEET_HEADER + formatDocument('Fleet', { name, discover, defaults: { adopt: true } }));
-  const used = new Set([
-    'fleet.yaml',
-    ...projects.flatMap(({ document }) => document ?? []),
-    ...projects.flatMap((project) => compose.listLoadedFiles(project.files, [])).map(({ path }) => path),
-  ]);
+  const ownFiles = ['fleet.yaml', ...projects.flatMap(({ document }) => document ?? [])];
+  const used = new Set(
+    projects.flatMap((project) => compose.listLoadedFiles(project.files, [])).map(({ path }) => path),
+  );
   return {
     files,
-    uncommitted: checkout.untracked.filter((path) => used.has(path)),
+    uncommitted: checkout.untracked.filter(
+      (path) => ownFiles.includes(path) || (used.has(path) && compose.paths.has(path)),
+    ),
     report: {
       stacks: projects
         .map((project) => ({
@@ -91,7 +92,7 @@ export function planInit(checkout: Checkout): InitPlan | null {
         }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
       discover,
-      skipped: [...found.skipped, ...listUnseenFiles(compose, projects).filter(({ file }) => !used.has(file))],
+      skipped: [...found.skipped, ...listUnseenFiles(compose).filter(({ file }) => !used.has(file))],
       duplicates,
       missing: findMissingValues(compose, projects),
       unsupported: doco.unsupported,
@@ -153,12 +154,9 @@ function findRootName(compose: ComposeFiles, projects: readonly Project[]): stri
 }
 
 /** Files that may belong to a project, but that the commit does not hold or that cannot be read. */
-function listUnseenFiles(compose: ComposeFiles, projects: readonly Project[]): readonly SkippedFile[] {
+function listUnseenFiles(compose: ComposeFiles): readonly SkippedFile[] {
   const { checkout, paths } = compose;
-  const overrides = projects.flatMap(({ folder }) => OVERRIDE_FILES.map((name) => join(folder, name)));
-  const untracked = [...new Set([...checkout.untracked, ...overrides])].filter(
-    (file) => !paths.has(file) && checkout.exists(file) && compose.isComposeFile(file),
-  );
+  const untracked = checkout.untracked.filter((file) => !paths.has(file) && compose.isComposeFile(file));
   const unreadable = [...paths].filter(
     (file) => /\.ya?ml$/.test(file) && typeof checkout.read(file) !== 'string' && !compose.isComposeFile(file),
   );

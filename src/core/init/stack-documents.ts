@@ -19,7 +19,7 @@ export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
       return [];
     const [fields = {}] = compose.parse(document).documents;
     const paired = document.replace(/\.ya?ml$/, '');
-    const isPaired = isCentral && (!fields.files || compose.findDefaultFiles(paired).length > 0);
+    const isPaired = isCentral && (!fields.files || compose.checkout.exists(paired));
     const base = isPaired ? paired : dirname(document);
     const resolveAll = (paths: unknown): string[] | null =>
       Array.isArray(paths) ? paths.flatMap((path) => resolvePath(base, String(path)) ?? []) : null;
@@ -42,7 +42,7 @@ export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
   });
 }
 
-/** Discovery reads the commit only, so a choice of files or a name from an untracked `.env` has to be written down. */
+/** Files or a name chosen in an untracked `.env` are written down, so that they also hold without the overlay. */
 function hasUntrackedSetting(compose: ComposeFiles, folder: string, variable: string): boolean {
   const dotenv = join(folder, '.env');
   return !compose.paths.has(dotenv) && compose.readVariables([dotenv]).has(variable);

@@ -5,6 +5,9 @@ export type Variables = ReadonlyMap<string, string>;
 /** Matches `$$`, `$NAME` and `${NAME<operator><argument>}`, where the argument may hold one more level of braces. */
 const VARIABLE = /\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:(:?)([-+?])((?:[^{}]|\{[^{}]*\})*))?\})/g;
 
+/** The text holds a SOPS value, which init does not decrypt. */
+export const isEncrypted = (text: string): boolean => text.includes('ENC[AES256_GCM,');
+
 /** Calls `onUse` for each variable that has no default. */
 export function substituteVariables(text: string, variables: Variables, onUse?: (name: string) => void): string {
   return text.replace(VARIABLE, (_match, ...groups: (string | undefined)[]) => {

@@ -1,0 +1,189 @@
+import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { chooseDiscoverGlobs } from '../../../src/core/init/discover-globs.ts';
+import { planInit } from '../../../src/core/init/plan-init.ts';
+import { checkText } from '../../../src/core/spec/check.ts';
+import { matchGlobs } from '../../../src/core/spec/glob.ts';
+
+type Files = Record<string, string>;
+const WEB = 'services:\n  web: { image: nginx }\n';
+
+function planFiles(tracked: Files, ignored: Files = {}) {
+  const disk = { ...tracked, ...ignored };
+  return planInit({
+    folderName: 'Home.Lab',
+    originUrl: 'git@example.org:team/infra.git',
+    prefix: '',
+    tracked: new Set(Object.keys(tracked)),
+    submodules: [],
+    untracked: [],
+    exists: (path) => Object.keys(disk).some((file) => file === path || file.startsWith(`${path}/`)),
+    read: (path) => disk[path] ?? { refused: 'missing' },
+  });
+}
+
+/** Also checks that the documents are valid and that a second run would change nothing. */
+function init(tracked: Files, ignored: Files = {}) {
+  const { files, report } = planFiles(tracked, ignored)!;
+  for (const [path, text] of files)
+    expect(checkText(path === 'fleet.yaml' ? 'Fleet' : 'Stack', path, text).diagnostics).toEqual([]);
+  const again = planFiles({ ...tracked, ...Object.fromEntries(files) }, ignored)!;
+  expect([...again.files]).toEqual([['fleet.yaml', files.get('fleet.yaml')]]);
+  return {
+    ...report,
+    names: report.stacks.map(({ name }) => name),
+    reasons: Object.fromEntries(report.skipped.map(({ file, reason }) => [file, reason])),
+    written: Object.fromEntries([...files].map(([path, text]) => [path, parse(text)])),
+  };
+}
+
+describe('discovery', () => {
+  it('finds nested, hidden and unusually named projects', () => {
+    const { names, written } = init({
+      'compose.yaml': WEB,
+      'hosts/a/one/compose.yaml': WEB,
+      'hosts/a/two/docker-compose.yml': WEB,
+      '.deploy/docker-compose.prod.yml': WEB,
+      'swarm/stack.yml': WEB,
+    });
+    expect(names).toEqual(['deploy', 'homelab', 'one', 'swarm', 'two']);
+    expect(written).toMatchObject({
+      'fleet.yaml': { name: 'homelab', discover: ['.', '.deploy/', 'hosts/a/*/'], defaults: { adopt: true } },
+      '.deploy/stack.yaml': { files: ['docker-compose.prod.yml'] },
+      'stacks/swarm.yaml': { files: ['../swarm/stack.yml'] },
+    });
+  });
+
+  it('gives a reason for each file that it leaves out', () => {
+    const { names, reasons } = init({
+      'app/compose.yaml':
+        'include: [../$PART/compose.yaml]\nservices:\n  web: { extends: { file: ../common/compose.yaml, service: web } }',
+      'app/.env': 'PART=db',
+      'app/compose.prod.yaml': WEB,
+      'db/compose.yaml': WEB,
+      'common/compose.yaml': WEB,
+      'examples/all/compose.yaml': 'include: [../../app/compose.yaml]',
+    });
+    expect(names).toEqual(['app']);
+    expect(reasons).toEqual({
+      'app/compose.prod.yaml': 'override',
+      'db/compose.yaml': 'included',
+      'common/compose.yaml': 'extended',
+      'examples/all/compose.yaml': 'example',
+    });
+  });
+
+  it('ignores the `services` of other tools', () => {
+    expect(planFiles({ '.woodpecker.yml': `${WEB}steps: {}`, 'homer.yml': 'services: [a]' })).toBeNull();
+  });
+
+  it('keeps a project with a syntax error, for validate to report', () => {
+    expect(init({ 'app/compose.yaml': 'services: [' }).names).toEqual(['app']);
+  });
+
+  it('suspends projects whose name is ambiguous or had to change', () => {
+    const { stacks, duplicates } = init({
+      'a/db/compose.yaml': WEB,
+      'b/db/compose.yaml': WEB,
+      '写真/compose.yaml': WEB,
+    });
+    expect(stacks).toMatchObject(['b-db', 'db', 'project'].map((name) => ({ name, suspended: expect.any(String) })));
+    expect(duplicates).toMatchObject([{ name: 'db', projects: [{ stack: 'db' }, { stack: 'b-db' }] }]);
+  });
+
+  it('stays exact within the limit on discover entries', () => {
+    const wanted = ['!a', 'b\\c', 'd*', ...Array.from({ length: 150 }, (_, index) => `apps/${index}/docker`)];
+    const unwanted = ['apps/example/docker', 'db'];
+    const globs = chooseDiscoverGlobs(wanted, unwanted);
+    expect(globs.length).toBeLessThanOrEqual(100);
+    expect([...wanted, ...unwanted].filter((folder) => matchGlobs(globs, folder))).toEqual(wanted);
+  });
+
+  it('declares a project in stacks/ when no glob is exact', () => {
+    const { written } = init({ 'exampl?/compose.yaml': WEB, 'example/compose.yaml': WEB });
+    expect(written).toMatchObject({
+      'fleet.yaml': { discover: [] },
+      'stacks/exampl.yaml': { files: ['../exampl?/compose.yaml'] },
+    });
+  });
+});
+
+it('tells missing values from those that the checkout supplies', () => {
+  const result = init(
+    {
+      'app/compose.yaml': `# $COMMENT
+services:
+  web:
+    image: nginx:\${TAG:-1}
+    command: $$ESCAPED $PASSWORD \${TOKEN:?}
+    env_file: [web.env, { path: optional.env, required: false }]
+    volumes: [./data:/data, ./new:/new]`,
+    },
+    { 'app/.env': 'PASSWORD=hunter2', 'app/data/row': '', 'app/compose.override.yaml': WEB },
+  );
+  expect(Object.fromEntries(result.missing.map(({ name, inOverlay }) => [name, inOverlay]))).toEqual({
+    'app/.env': true,
+    'app/data': true,
+    'app/compose.override.yaml': true,
+    PASSWORD: true,
+    TOKEN: false,
+    'app/web.env': false,
+  });
+  expect(JSON.stringify(result)).not.toContain('hunter2');
+});
+
+describe('doco-cd', () => {
+  it('imports deployments and reports what it cannot carry over', () => {
+    const { written, unsupported, reasons } = init({
+      '.doco-cd.yml': `name: shop
+working_dir: app
+repository_url: https://example.org/team/infra
+compose_files: [compose.yaml, absent.yaml, prod.yaml]
+profiles: [web]
+env_files: [prod.env]
+environment: { VERSION: 1.10, UMASK: 0022 }
+timeout: 60
+force_recreate: true
+---
+{ name: staging, working_dir: app }
+---
+{ name: removed, working_dir: removed, destroy: { enabled: true } }
+---
+{ name: other, repository_url: "https://example.org/team/other.git" }`,
+      'app/compose.yaml': WEB,
+      'app/prod.yaml': WEB,
+      'app/prod.env': '',
+      'removed/compose.yaml': WEB,
+      'bootstrap/compose.yaml': WEB,
+    });
+    expect(written).toMatchObject({
+      'app/stack.yaml': {
+        name: 'shop',
+        files: ['compose.yaml', 'prod.yaml'],
+        profiles: ['web'],
+        envFiles: ['prod.env'],
+        vars: { VERSION: '1.10', UMASK: '0022' },
+        timeout: '60s',
+      },
+      'stacks/staging.yaml': { files: ['../app/compose.yaml'] },
+      'bootstrap/stack.yaml': { suspend: { reason: expect.any(String) } },
+    });
+    expect(unsupported.map(({ field }) => field)).toEqual(['force_recreate', 'repository_url']);
+    expect(reasons).toEqual({ 'removed/compose.yaml': 'destroyed' });
+  });
+
+  it('merges nested files into discovered deployments', () => {
+    const { written } = init({
+      '.doco-cd.yaml': 'working_dir: apps\nauto_discover: true\nprofiles: [a]\nenvironment: { A: a }',
+      'apps/one/.doco-cd.yaml': 'profiles: []\nenvironment: { B: b }',
+      'apps/one/compose.yaml': WEB,
+    });
+    expect(written['apps/one/stack.yaml']).toMatchObject({ name: 'one', profiles: ['a'], vars: { A: 'a', B: 'b' } });
+  });
+
+  it('reports a wrong field with its position', () => {
+    expect(init({ '.doco-cd.yaml': 'name: a\nprofiles: web' }).errors).toMatchObject([
+      { code: 'SPEC_INVALID', place: { line: 2 } },
+    ]);
+  });
+});
