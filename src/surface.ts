@@ -1,4 +1,5 @@
 // Surface: the use cases that the CLI and a later API both offer. Words in, plain data out; it prints nothing and asks nobody.
+
 import { Controller, FLEET } from './controller/controller.ts';
 import { Nudges } from './controller/nudges.ts';
 import type { StackDiff } from './core/diff/change.ts';
@@ -55,6 +56,9 @@ import type { House } from './operations/house.ts';
 import { isHeld, leaseName } from './operations/leases.ts';
 import { accept, brokenLineage } from './operations/lineage.ts';
 import { maskModel } from './operations/mask-model.ts';
+import type { ServiceFile } from './operations/mounted-files/ownership.ts';
+import { type Resolution, resolveConflicts } from './operations/mounted-files/resolve-conflicts.ts';
+import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
 import { clashesOf, type Succession, successionsOf } from './operations/ports-claimed.ts';
 import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
 import { manualRollback, rollBack } from './operations/rollback.ts';
@@ -144,6 +148,8 @@ export interface StackStatus {
   readonly backup?: BackupStatus | null;
   /** Only of one stack in full; null when it is never rehearsed. */
   readonly drill?: DrillStatus | null;
+  /** Only for a single stack: the tracked files that its services have changed. */
+  readonly serviceFiles?: readonly ServiceFile[];
 }
 
 export interface ReplicaRun {
@@ -678,7 +684,13 @@ export class Surface {
   /** Throws NOT_FOUND for a name that neither the state nor the newest fetched commit knows. */
   async statusOf(name: string): Promise<StackStatus> {
     const known = this.status().find((one) => one.name === name);
-    if (known) return { ...known, backup: backupStatusOf(this.bench, name), drill: drillStatusOf(this.bench, name) };
+    if (known)
+      return {
+        ...known,
+        backup: backupStatusOf(this.bench, name),
+        drill: drillStatusOf(this.bench, name),
+        serviceFiles: await listAllServiceFiles(this.house, name),
+      };
     await this.#mustKnow(name);
     return { name, conditions: [], applied: null, attempt: null, holds: [] };
   }
@@ -699,6 +711,12 @@ export class Surface {
     const { surveyed, denied } = await this.plan([name]);
     if (denied) throw denied;
     return this.#only(name, surveyed);
+  }
+
+  async resolveFiles(name: string, choice: Parameters<typeof resolveConflicts>[2]): Promise<readonly Resolution[]> {
+    const resolutions = await resolveConflicts(this.house, await this.diff(name), choice);
+    if (resolutions.length > 0) await this.tell(name, true);
+    return resolutions;
   }
 
   #only(name: string, [one]: readonly Surveyed[]): Surveyed {

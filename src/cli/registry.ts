@@ -25,6 +25,7 @@ import { command as render } from './commands/render.ts';
 import * as replicas from './commands/replicas.ts';
 import * as request from './commands/request.ts';
 import { command as requests } from './commands/requests.ts';
+import { command as resolve } from './commands/resolve.ts';
 import { command as resume } from './commands/resume.ts';
 import { command as rollback } from './commands/rollback.ts';
 import { command as run } from './commands/run.ts';
@@ -62,6 +63,7 @@ export const COMMANDS: readonly Command[] = [
   suspend,
   resume,
   rollback,
+  resolve,
   prune,
   stack.start,
   stack.stop,

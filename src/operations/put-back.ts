@@ -2,7 +2,8 @@
 // at once, also by who was never made anew.
 import { asFault } from '../core/fault.ts';
 import type { DeployRun } from './deploy-run.ts';
-import { areWritten, writeFilesBack } from './steps/materialize.ts';
+import { areWritten } from './mounted-files/tracked-files.ts';
+import { writeFilesBack } from './steps/materialize.ts';
 import type { Judged } from './survey.ts';
 
 /** Files in the way that one event names. */

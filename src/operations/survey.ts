@@ -23,6 +23,9 @@ import type { FleetAt } from './fleet-at.ts';
 import { hookDiagnostics } from './hook-check.ts';
 import type { House } from './house.ts';
 import { leftBehind } from './left-behind.ts';
+import { findConflictFault } from './mounted-files/conflicts.ts';
+import { loadOwnership } from './mounted-files/ownership.ts';
+import type { ResolvedStack } from './mounted-files/stack-mounts.ts';
 import { clashesOf, type Leaving, NONE_LEAVING } from './ports-claimed.ts';
 import { InvalidStack, type Resolved, type Resolver, treeDirOf } from './resolve.ts';
 
@@ -89,13 +92,14 @@ export class Surveyor {
     );
     const left = new Map<string, Fault>();
     for (const one of judged) {
-      const fault = one.kind === 'judged' ? await leftBehind(this.#house, one) : null;
+      const fault =
+        one.kind === 'judged' ? ((await leftBehind(this.#house, one)) ?? (await this.#findFileConflict(one))) : null;
       if (fault) left.set(one.name, fault);
     }
     const unfit = new Set(judged.filter((one) => one.kind !== 'judged').map((one) => one.name));
     for (const name of [...clashes.keys(), ...left.keys()]) unfit.add(name);
     return judged.map((one) => {
-      if (one.kind !== 'judged' || one.diff.changes.length === 0) return one;
+      if (one.kind !== 'judged' || (one.diff.changes.length === 0 && !left.has(one.name))) return one;
       const fault = forbidden(one) ?? left.get(one.name) ?? clashes.get(one.name) ?? providerMissing(one, unfit);
       return fault ? { kind: 'refused', name: one.name, stack: one.stack, fault, judged: one } : one;
     });
@@ -116,6 +120,13 @@ export class Surveyor {
         ? { ...result, dependencies: [...result.dependencies, ...(inferred.get(result.name) ?? [])] }
         : result,
     );
+  }
+
+  /** Only a deploy writes files, so a stack that is in sync is not inspected. */
+  async #findFileConflict(stack: Judged): Promise<Fault | null> {
+    const { diff, attempt, applied, resolved } = stack;
+    const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
+    return isInSync ? null : findConflictFault(this.#house, stack);
   }
 
   async one(name: string, at: FleetAt, index: ObservedIndex, signal?: AbortSignal): Promise<Surveyed> {
@@ -168,7 +179,7 @@ export class Surveyor {
       applied,
       adopt: stack.adopt,
       attempted: attempt !== null,
-      edited: await this.edited(stack.name, resolved),
+      edited: await this.edited({ stack, at, resolved }),
       reloaded: reloadedOf(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
     };
     return {
@@ -188,7 +199,9 @@ export class Surveyor {
   }
 
   /** Mounted files that somebody edited since Windlass wrote them. A file that is to be written anew anyway is no edit. */
-  async edited(stack: string, { desired }: Resolved): Promise<readonly string[]> {
+  async edited(subject: ResolvedStack): Promise<readonly string[]> {
+    const stack = subject.stack.name;
+    const { desired } = subject.resolved;
     const mounted = desired.services.flatMap((service) =>
       service.mounts.filter((mount) => mount.source.startsWith('/')).map((mount) => mount.source),
     );
@@ -198,6 +211,7 @@ export class Surveyor {
       directory: treeDirOf(settings.stateDir, stack),
       written: store.written(stack),
       mounted,
+      ownership: await loadOwnership(this.#house, subject),
     });
     // Files that were written again already, but whose containers may still see the edit.
     const before = (store.value(editedKey(stack)) as readonly string[] | undefined) ?? [];

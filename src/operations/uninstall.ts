@@ -1,14 +1,16 @@
 // Uninstall: takes a stack's containers and networks away. Volumes stay and are listed as orphaned; files that others wrote stay too.
 // It works from what is on record. Only hooks need the commit that the stack was deployed from: where that is lost, this is said.
+
 import { projectContainers } from '../core/diff/diff.ts';
 import { asFault } from '../core/fault.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
+import type { Written } from '../ports/files.ts';
 import { forgetInstalling } from './gone.ts';
 import { deployedOrLost } from './hook-subject.ts';
 import type { House } from './house.ts';
 import { holdLeases } from './leases.ts';
-import { treeDirOf } from './resolve.ts';
+import { removeTrackedFiles } from './mounted-files/tracked-files.ts';
 import { cutOf, takeUpHooks, uninstallPhases, withHooks } from './steps/run-hook.ts';
 import type { Workbench } from './workbench.ts';
 
@@ -26,12 +28,13 @@ export async function uninstall(
   signal: AbortSignal,
 ): Promise<RunRecord> {
   const { house, look } = bench;
-  const { runtime, store, clock, files, settings } = house;
+  const { runtime, store, clock } = house;
   const leases = holdLeases(house, [applied.stack], undefined, { first: true });
   const index = await look.fresh('known').catch((error) => {
     leases.release();
     throw error;
   });
+  let serviceFiles: Written = {};
   const hooks: HookRecord[] = [];
   const record: RunRecord = {
     id: clock.id(),
@@ -66,6 +69,7 @@ export async function uninstall(
     if (message !== '') tell('HooksLost', message);
     const done: RunRecord = { ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'succeeded', message };
     store.forget(applied.stack);
+    if (Object.keys(serviceFiles).length > 0) store.putWritten(applied.stack, serviceFiles);
     forgetInstalling(store, applied.stack);
     store.putRun(done);
     return done;
@@ -94,13 +98,7 @@ export async function uninstall(
           sinceMs: clock.nowMs(),
         } satisfies Orphan);
     await runtime.down(applied.project, signal);
-    await files.materialize({
-      directory: treeDirOf(settings.stateDir, applied.stack),
-      files: [],
-      before: store.written(applied.stack),
-      read: () => Promise.reject(new Error('nothing is written by an uninstall')),
-      signal,
-    });
+    serviceFiles = await removeTrackedFiles(house, applied.stack, signal);
   }
 }
 

@@ -90,9 +90,12 @@ export class Workbench {
     });
     return Promise.all([
       ...made,
-      ...surveyed.map(async (one) => {
+      ...surveyed.map(async (result) => {
+        // A file conflict with a revision that was rolled back does not concern the one that runs instead.
+        const one =
+          result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.judged ?? result) : result;
         const refused = one.kind === 'judged' ? this.refused(one.name) : null;
-        if (one.kind !== 'judged' || !refused || refused.digest !== one.resolved.desired.digest) return one;
+        if (one.kind !== 'judged' || !refused || refused.digest !== one.resolved.desired.digest) return result;
         const instead = await this.reader.read(refused.instead);
         const [other] = await this.surveyor.survey([one.name], instead, index);
         if (other?.kind !== 'judged') return other ?? one;

@@ -9,7 +9,7 @@ import { SimHouse } from '../sim/sim-house.ts';
 const compose = (more = '') => `services:
   web:
     image: windlass-test/busybox:1
-    volumes: ["./conf:/conf", "./data:/data"]
+    volumes: ["./conf:/conf:ro", "./data:/data"]
 ${more}`;
 const BUILT = '  other: { image: built, build: ./conf }\n';
 const HOOK = 'apiVersion: windlass/v1\nkind: Stack\nhooks: { pre_update: [{ http: { url: "http://10.0.0.9/" } }] }\n';
@@ -149,9 +149,10 @@ describe('the mounted files of a stack', () => {
     mkdirSync(at('data'), { recursive: true });
     writeFileSync(at('data/db'), 'precious');
     push({ 'data/db': 'seed', 'conf/c': '2' });
-    const outcome = await sim.apply();
-    expect(codes(outcome)).toEqual(['FILE_IN_THE_WAY']);
-    expect([...outcome!.failures.values()][0]!.message).toMatch(/data\/db was not written by Windlass/);
+    expect(await sim.survey()).toMatchObject([
+      { fault: { code: 'FILE_IN_THE_WAY', data: { path: 'stacks/shop/data/db' } } },
+    ]);
+    expect(await sim.apply()).toBeNull();
     expect([readFileSync(at('data/db'), 'utf8'), conf()]).toEqual(['precious', '1']);
   });
 
@@ -187,7 +188,8 @@ describe('the mounted files of a stack', () => {
     writeFileSync(at('data/db'), 'precious');
     writeFileSync(at('data/same'), 'of both');
     push({ 'data/db': 'seed', 'data/same': 'of both' });
-    expect(codes(await sim.apply())).toEqual(['FILE_IN_THE_WAY']);
+    expect(await sim.survey()).toMatchObject([{ fault: { code: 'FILE_IN_THE_WAY' } }]);
+    expect(await sim.apply()).toBeNull();
     expect(['db', 'same'].map((name) => readFileSync(at(`data/${name}`), 'utf8'))).toEqual(['precious', 'of both']);
   });
 

@@ -3,20 +3,8 @@
 import { createHash } from 'node:crypto';
 import { type BigIntStats, constants } from 'node:fs';
 import { open, readlink } from 'node:fs/promises';
+import type { KnownFile } from '../../core/state/file-record.ts';
 import type { FileToWrite } from '../../ports/files.ts';
-
-export interface KnownFile {
-  readonly mode: string;
-  readonly oid: string;
-  /** '' when it was meant to be written but is not known to have been. */
-  readonly facts: string;
-}
-
-/** `mode oid facts`; whoever stores an intention puts `?` for the facts. */
-export function parseLine(line: string): KnownFile {
-  const [mode = '', oid = '', facts = ''] = line.split(' ');
-  return { mode, oid, facts: facts === '?' ? '' : facts };
-}
 
 export function formatLine(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: BigIntStats): string {
   return `${file.mode} ${file.oid} ${factsOf(stats)}`;
@@ -26,15 +14,6 @@ export function formatLine(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: BigIn
 export function factsOf(stats: BigIntStats): string {
   return [stats.size, stats.ino, stats.mtimeNs, stats.ctimeNs].join(':');
 }
-
-/** The line of a file that somebody else made: it never is what we wrote. */
-export const lineOfOthers = (file: Pick<FileToWrite, 'mode' | 'oid'>): string => `${file.mode} ${file.oid} ${OTHERS}`;
-
-/** Facts of a file that we did not write. */
-const OTHERS = '-';
-
-/** Is it known that we wrote it? What was only meant to be written may be somebody else's, also with the very same content. */
-export const isOurs = ({ facts }: KnownFile): boolean => facts !== '' && facts !== OTHERS;
 
 /** Is it of the kind and with the executable bit that `mode` asks for? Other permissions are left to the containers. */
 export function hasMode(stats: BigIntStats, mode: string): boolean {

@@ -18,6 +18,8 @@ export class InTheWay extends Error {
   }
 }
 
+type OnCreate = (handle: FileHandle, path: string) => Promise<void>;
+
 export class OpenFolder {
   /** Relative to the project folder; '' is the project folder. */
   readonly path: string;
@@ -36,13 +38,18 @@ export class OpenFolder {
   }
 
   /** Opens the folder at `path` below the root, part by part. Null when it is not there and `create` is false. */
-  static async below(directory: string, path: string, create: boolean): Promise<OpenFolder | null> {
+  static async below(
+    directory: string,
+    path: string,
+    create: boolean,
+    onCreate?: OnCreate,
+  ): Promise<OpenFolder | null> {
     let folder = await OpenFolder.root(directory);
     if (path === '') return folder;
     for (const name of path.split('/')) {
       const outer = folder;
       try {
-        const inner = await outer.#inner(name, create);
+        const inner = await outer.#inner(name, create, onCreate);
         if (inner === null) return null;
         folder = inner;
       } finally {
@@ -77,13 +84,16 @@ export class OpenFolder {
     return 'is not a folder, but a file should be written below it';
   }
 
-  async #inner(name: string, create: boolean): Promise<OpenFolder | null> {
+  async #inner(name: string, create: boolean, onCreate?: OnCreate): Promise<OpenFolder | null> {
     const path = this.show(name);
     for (let tries = 0; ; tries += 1) {
       try {
         const handle = await open(this.at(name), FOLDER_FLAGS | constants.O_NOFOLLOW);
         // The umask must not keep the users of containers out.
-        if (tries > 0) await handle.chmod(FOLDER_MODE);
+        if (tries > 0) {
+          await handle.chmod(FOLDER_MODE);
+          await onCreate?.(handle, path);
+        }
         return new OpenFolder(path, handle, this.at(name));
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;

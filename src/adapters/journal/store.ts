@@ -23,7 +23,7 @@ const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200, journalsPerStac
 
 /** Between two looks for old events and stray journal entries. */
 /** Named values of one stack: `<about>/<stack>/…`. */
-const ABOUT_STACK = ['hook-run', 'hook-once', 'hook-log'];
+const ABOUT_STACK = ['hook-run', 'hook-once', 'hook-log', 'writable'];
 const WRITES_PER_SWEEP = 1_024;
 
 const DEFAULT_PAGE = 200;

@@ -60,6 +60,8 @@ export function formatStatus(io: Painter, one: StackStatus, lastRun: RunRecord |
       `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(lastFault.message)}` : ''}`,
     ]);
   }
+  for (const { path, change } of one.serviceFiles ?? [])
+    rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
   if (one.backup) rows.push(...formatBackup(io, one.backup, nowMs));
   if (one.drill) rows.push(...formatDrill(io, one.drill, nowMs));
   for (const hold of one.holds) rows.push(['hold', formatHold(hold)]);

@@ -1,10 +1,12 @@
 // Step: remember what is deployed. The last of a deploy: "deployed" is true only when everything before it is done.
+
 import { imageNamed } from '../../core/diff/index-observed.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Step } from '../../engine/step.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
 import { forgetInstalling } from '../gone.ts';
 import { hooksDigestOf } from '../hooks-of.ts';
+import { recordWritableFiles } from '../mounted-files/ownership.ts';
 import type { Judged } from '../survey.ts';
 import { isRecorded } from '../workbench.ts';
 import { settledKey } from './settle.ts';
@@ -48,6 +50,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
         store.putValue(`previous/${payload.stack}`, { revision: before.revision, digest: before.desired.digest });
       }
       const health = ctx.cache.get(settledKey.at(payload.stack)) ?? judged.health;
+      await recordWritableFiles(run.house, judged, { deployed: true });
       store.putApplied(appliedOf(run, judged, health.roles));
       store.deleteAttempt(payload.stack);
       forgetInstalling(store, payload.stack);

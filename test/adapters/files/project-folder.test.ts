@@ -541,8 +541,12 @@ describe('what an app writes while its folder is written', () => {
 
   test('is told with what had to make room by then', async () => {
     const before = await write({ x: '1', a: '1' });
-    writeIn('data/db', 'precious');
-    const { fault, cut } = await writeWhile({ 'x/inner': '1', a: '1', 'data/db': 'seed' }, before, () => {});
+    const { fault, cut } = await writeWhile(
+      { 'data/db': 'seed', 'x/inner': '1', a: '1' },
+      before,
+      () => writeIn('data/db', 'precious'),
+      2,
+    );
     expect([fault.code, Object.keys(cut!), existsSync(at('x'))]).toEqual(['FILE_IN_THE_WAY', ['a'], true]);
     await write({ x: '1', a: '1' }, cut!);
     expect(['a', 'x'].map(textOf)).toEqual(['1', '1']);

@@ -1,0 +1,71 @@
+// Detects drift in mounted files. It runs on every reconcile, so it reads a file only when its metadata changed.
+import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseLine } from '../../core/state/file-record.ts';
+import type { Files } from '../../ports/files.ts';
+import { factsOf, hasContent, hasMode } from './file-facts.ts';
+import { isAccessDenied } from './folder-entries.ts';
+
+const MAX_REMEMBERED = 100_000;
+
+type EditedInput = Parameters<Files['edited']>[0];
+
+export class FileDrift {
+  /** Files whose metadata differs from the record although their content does not, by path. */
+  readonly #unedited = new Map<string, string>();
+
+  async findEditedMounts(input: EditedInput): Promise<readonly string[]> {
+    const found: string[] = [];
+    for (const mounted of input.mounted)
+      for (const path of writtenBelow(input, mounted)) {
+        if (!(await this.#isEdited(input, path))) continue;
+        found.push(mounted);
+        break;
+      }
+    return found;
+  }
+
+  async #isEdited({ directory, written, ownership }: EditedInput, relativePath: string): Promise<boolean> {
+    const known = parseLine(written[relativePath]!);
+    if (known.facts === '') return false;
+    const path = join(directory, relativePath);
+    try {
+      const stats = statIfExists(path);
+      const facts = stats && factsOf(stats);
+      if (facts === known.facts) return false;
+      const { keepsEdits, mountFolder } = ownership?.(relativePath) ?? {};
+      if (keepsEdits) {
+        // A service cannot remove its own mount point, so only that is drift.
+        if (mountFolder !== undefined) return !stats && !statIfExists(join(directory, mountFolder));
+        return !stats || (stats.isDirectory() && readdirSync(path).length === 0);
+      }
+      if (!stats || !hasMode(stats, known.mode)) return true;
+      if (this.#unedited.get(path) === `${known.oid} ${facts}`) return false;
+      if (!(await hasContent(path, stats, known.oid, known))) return true;
+      if (this.#unedited.size >= MAX_REMEMBERED) this.#unedited.clear();
+      this.#unedited.set(path, `${known.oid} ${facts}`);
+      return false;
+    } catch (error) {
+      if (isAccessDenied(error) && ownership?.(relativePath).keepsEdits) return false;
+      throw error;
+    }
+  }
+}
+
+/** Synchronous, because a call takes microseconds and a fleet has thousands of files. */
+function statIfExists(path: string): BigIntStats | undefined {
+  try {
+    return lstatSync(path, { bigint: true, throwIfNoEntry: false });
+  } catch (error) {
+    if (['ENOTDIR', 'ELOOP'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
+function writtenBelow({ directory, written }: EditedInput, mounted: string): readonly string[] {
+  if (mounted === directory) return Object.keys(written);
+  if (!mounted.startsWith(`${directory}/`)) return [];
+  const path = mounted.slice(directory.length + 1).replace(/\/+$/, '');
+  if (written[path] !== undefined) return [path];
+  return Object.keys(written).filter((other) => other.startsWith(`${path}/`));
+}

@@ -1,0 +1,132 @@
+// Decides for each tracked file whether to keep it, write it or report a conflict, by comparing three versions:
+// the one that Windlass wrote, the one on disk and the one in git. Plans and deploys share this decision.
+import { type BigIntStats, existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { formatKeptLine, isOurs, type KnownFile, parseLine } from '../../core/state/file-record.ts';
+import type { FilesInput, FileToWrite } from '../../ports/files.ts';
+import { factsOf, formatLine, hasKind, hasMode, oidOf } from './file-facts.ts';
+import { isAccessDenied, STAGED } from './folder-entries.ts';
+import { findChangedFiles, inspectPaths, type PathState } from './inspect-paths.ts';
+import type { OpenFolder } from './open-folder.ts';
+import { keepsPermissions } from './permissions.ts';
+
+export interface PlannedWrite {
+  readonly action: 'write';
+  readonly file: FileToWrite;
+  /** The file to replace. The write fails if it changes first, unless `force` is set. */
+  readonly existing: BigIntStats | null;
+  readonly force?: boolean;
+  readonly modeOnly?: boolean;
+  readonly savesCopy?: boolean;
+  /** An entry that is moved to the saved copies first. */
+  readonly obstacle?: string;
+}
+
+export type PlannedFile =
+  | PlannedWrite
+  | { readonly action: 'keep'; readonly file: FileToWrite; readonly line: string }
+  | { readonly action: 'conflict'; readonly file: FileToWrite; readonly obstacle: string; readonly reason: string };
+
+export function planFiles(
+  input: FilesInput,
+  onFolder?: (folder: OpenFolder) => Promise<void>,
+): Promise<readonly PlannedFile[]> {
+  return inspectPaths(input.directory, input.files, (file, state) => planFile(input, file, state), onFolder);
+}
+
+async function planFile(input: FilesInput, file: FileToWrite, state: PathState): Promise<PlannedFile> {
+  const known = parseLine(input.before[file.path] ?? '');
+  const create: PlannedWrite = { action: 'write', file, existing: null };
+  const planObstacle = (obstacle: string, reason: string): PlannedFile =>
+    known.chosen === file.oid ? { ...create, obstacle } : keepOrConflict(file, known, obstacle, reason);
+  switch (state.kind) {
+    case 'missing':
+      return staysDeleted(input, file, known) ? keep(file, known) : create;
+    case 'unreadable':
+      return keepOrConflict(file, known, file.path, 'is in a folder that Windlass has no permission to read');
+    case 'blocked':
+      if (await isRemovable(input, state.obstacle)) return create;
+      return planObstacle(
+        state.obstacle,
+        state.isLink
+          ? 'is a link where a folder should be; it is not followed'
+          : 'is not a folder, but a file should be written below it',
+      );
+    case 'present':
+      if (!state.stats.isDirectory()) return planExisting(input, file, known, state);
+      if (staysDeleted(input, file, known)) return keep(file, known);
+      // The engine creates an empty folder in place of a missing mount source.
+      if (await holdsOnlyRemovable(input, file.path, state.location)) return create;
+      return planObstacle(file.path, 'is a folder that holds files, but a file should be there');
+  }
+}
+
+async function planExisting(
+  input: FilesInput,
+  file: FileToWrite,
+  known: KnownFile,
+  { stats, location }: Extract<PathState, { kind: 'present' }>,
+): Promise<PlannedFile> {
+  const force = known.chosen === file.oid || (isOurs(known) && !file.keepsEdits);
+  const replace: PlannedWrite = { action: 'write', file, existing: stats, force };
+  const oid = known.facts === factsOf(stats) ? known.oid : await oidOf(location, stats);
+  if (oid === file.oid && hasKind(stats, file.mode))
+    return hasMode(stats, file.mode) || keepsPermissions(file, known.mode)
+      ? { action: 'keep', file, line: formatLine(file, stats) }
+      : { ...replace, modeOnly: true };
+  if ((oid === known.oid && hasKind(stats, known.mode)) || known.pending.includes(oid ?? '')) return replace;
+  if (force) return { ...replace, savesCopy: true };
+  if (known.facts !== '' && file.keepsEdits)
+    return keepOrConflict(file, known, file.path, 'was changed here and in git since it was written');
+  // Without a record, content that git has is an older checkout. A link target is short enough to match by chance.
+  if (oid !== null && stats.isFile() && (await input.isKnown?.(oid))) return { ...replace, savesCopy: true };
+  return keepOrConflict(
+    file,
+    known,
+    file.path,
+    'was not written by Windlass and is not in git, which now has another file of this name',
+  );
+}
+
+const keep = (file: FileToWrite, known: KnownFile): PlannedFile => ({
+  action: 'keep',
+  file,
+  line: formatKeptLine(file, known),
+});
+
+function keepOrConflict(file: FileToWrite, known: KnownFile, obstacle: string, reason: string): PlannedFile {
+  const changedInGit = (known.facts === '' && file.isNew) || (known.oid !== '' && known.oid !== file.oid);
+  const stays = known.declined.includes(file.oid) || (file.keepsEdits && (file.winsConflicts || !changedInGit));
+  return stays ? keep(file, known) : { action: 'conflict', file, obstacle, reason };
+}
+
+/** A new version in git brings a deleted file back, because that destroys nothing. */
+function staysDeleted({ directory }: FilesInput, file: FileToWrite, known: KnownFile): boolean {
+  if (file.mountFolder === undefined || known.facts === '' || known.pending.length > 0) return false;
+  return known.oid === file.oid && known.chosen !== file.oid && existsSync(join(directory, file.mountFolder));
+}
+
+/** Whether the path is an unmodified file of the previous revision. */
+async function isRemovable({ directory, before }: FilesInput, path: string): Promise<boolean> {
+  const line = before[path];
+  if (line === undefined || !isOurs(parseLine(line))) return false;
+  return (await findChangedFiles(directory, { [path]: line })).length === 0;
+}
+
+async function holdsOnlyRemovable(input: FilesInput, path: string, location: string): Promise<boolean> {
+  try {
+    for (const entry of await readdir(location, { withFileTypes: true })) {
+      const child = `${path}/${entry.name}`;
+      const removable = entry.isDirectory()
+        ? Object.keys(input.before).some((tracked) => tracked.startsWith(`${child}/`)) &&
+          (await holdsOnlyRemovable(input, child, `${location}/${entry.name}`))
+        : STAGED.test(entry.name) || (await isRemovable(input, child));
+      if (!removable) return false;
+    }
+    return true;
+  } catch (error) {
+    if (isAccessDenied(error)) return false;
+    throw error;
+  }
+}

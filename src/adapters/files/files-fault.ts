@@ -1,0 +1,36 @@
+// Turns file system errors into Faults that name the project folder and the path.
+import { Fault } from '../../core/fault.ts';
+import { InTheWay } from './open-folder.ts';
+
+/** An entry in git that is unsafe to write, such as a link that leaves the folder. */
+export class NotToWrite extends Error {
+  readonly path: string;
+
+  constructor(path: string, what: string) {
+    super(`${path} ${what}`);
+    this.path = path;
+  }
+}
+
+export function asFilesFault(directory: string, error: unknown, signal: AbortSignal | undefined): Fault {
+  if (error instanceof Fault) return error;
+  if (signal?.aborted) return new Fault('CANCELLED', `writing ${directory} was called off`, { cause: error });
+  if (error instanceof InTheWay || error instanceof NotToWrite) {
+    return new Fault(error instanceof InTheWay ? 'FILE_IN_THE_WAY' : 'FILES_FAILED', `${directory}: ${error.message}`, {
+      data: { directory, path: error.path },
+      cause: error,
+    });
+  }
+  const { code, path } = error as NodeJS.ErrnoException;
+  const what =
+    code === 'ENOSPC' || code === 'EDQUOT'
+      ? 'the disk is full'
+      : error instanceof Error
+        ? error.message
+        : String(error);
+  const shown = what.replaceAll(/\/proc\/self\/fd\/\d+/g, directory);
+  return new Fault('FILES_FAILED', `${directory}: ${shown}`, {
+    data: { directory, ...(path === undefined ? {} : { path: path.replace(/^\/proc\/self\/fd\/\d+/, directory) }) },
+    cause: error,
+  });
+}

@@ -1,0 +1,64 @@
+// Operations on single entries of an open folder. None of them follows a link.
+import type { BigIntStats } from 'node:fs';
+import { link, lstat, type open, readdir, readlink, rename, rmdir, symlink, unlink } from 'node:fs/promises';
+import { InTheWay, type OpenFolder } from './open-folder.ts';
+
+export const STAGED = /^\.wl-new-[0-9a-f]{24}$/;
+/** Error codes of file systems that do not support hard links. */
+const WITHOUT_HARD_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP']);
+
+export const isAccessDenied = (error: unknown): boolean =>
+  ['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
+
+/** False when something lies there, which is left. Never follows a link. */
+export async function putNew(folder: OpenFolder, copy: string, name: string, mode: string): Promise<boolean> {
+  const [from, to] = [folder.at(copy), folder.at(name)];
+  try {
+    // Neither call replaces anything, as a rename would. Some systems follow a link that is given another name.
+    if (mode === '120000') await symlink(await readlink(from, 'buffer'), to);
+    else await link(from, to);
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    if (code === 'EEXIST') return false;
+    if (!WITHOUT_HARD_LINKS.has(code)) throw error;
+    await rename(from, to);
+    return true;
+  }
+  await unlink(from);
+  return true;
+}
+
+export async function writeAll(handle: Awaited<ReturnType<typeof open>>, bytes: Uint8Array): Promise<void> {
+  let at = 0;
+  while (at < bytes.length) at += (await handle.write(bytes, at, bytes.length - at, at)).bytesWritten;
+  await handle.truncate(bytes.length);
+  await handle.sync();
+}
+
+export async function lookAt(folder: OpenFolder, name: string): Promise<BigIntStats | null> {
+  try {
+    return await lstat(folder.at(name), { bigint: true });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw error;
+  }
+}
+
+/** An engine makes an empty folder where a mounted file is missing; that one may go. */
+export async function makeRoom(folder: OpenFolder, name: string): Promise<void> {
+  await rmdir(folder.at(name)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return;
+    throw new InTheWay(folder.show(name), 'is a folder that holds files, but a file should be there');
+  });
+}
+
+/** Copies that a crash left in a folder. */
+export async function removeStaged(folder: OpenFolder): Promise<void> {
+  for (const name of await readdir(folder.at('.'))) if (STAGED.test(name)) await unlinkIfThere(folder.at(name));
+}
+
+export async function unlinkIfThere(path: string): Promise<void> {
+  await unlink(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+  });
+}

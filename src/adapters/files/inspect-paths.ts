@@ -1,0 +1,80 @@
+// Finds out what is at the paths of tracked files, without following links.
+import type { BigIntStats } from 'node:fs';
+import { type KnownFile, parseLine } from '../../core/state/file-record.ts';
+import type { ChangedFile, Written } from '../../ports/files.ts';
+import { factsOf, hasContent, hasKind, oidOf } from './file-facts.ts';
+import { isAccessDenied, lookAt } from './folder-entries.ts';
+import { OpenFolder } from './open-folder.ts';
+import { byFolder, folderOf, nameOf } from './tree-paths.ts';
+
+export type PathState =
+  | { readonly kind: 'missing' }
+  | { readonly kind: 'unreadable' }
+  /** `obstacle` is a file or link where a parent folder should be. */
+  | { readonly kind: 'blocked'; readonly obstacle: string; readonly isLink: boolean }
+  /** `location` is valid only during the visit. */
+  | { readonly kind: 'present'; readonly stats: BigIntStats; readonly location: string };
+
+export async function inspectPaths<Item extends { readonly path: string }, Result>(
+  directory: string,
+  items: readonly Item[],
+  visit: (item: Item, state: PathState) => Promise<Result>,
+  onFolder?: (folder: OpenFolder) => Promise<void>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const [path, group] of byFolder(items, (item) => item.path)) {
+    const folder = await openParent(directory, path).catch(stateOfError);
+    if (!(folder instanceof OpenFolder)) {
+      for (const item of group) results.push(await visit(item, folder));
+      continue;
+    }
+    try {
+      await onFolder?.(folder);
+      for (const item of group)
+        results.push(await visit(item, await inspectEntry(folder, nameOf(item.path)).catch(stateOfError)));
+    } finally {
+      await folder.close();
+    }
+  }
+  return results;
+}
+
+async function inspectEntry(folder: OpenFolder, name: string): Promise<PathState> {
+  const stats = await lookAt(folder, name);
+  return stats === null ? { kind: 'missing' } : { kind: 'present', stats, location: folder.at(name) };
+}
+
+/** Returns the open folder, or the state that all paths in it share. */
+async function openParent(directory: string, path: string): Promise<OpenFolder | PathState> {
+  const folder = await OpenFolder.below(directory, path, false);
+  if (folder !== null) return folder;
+  const outer = await openParent(directory, folderOf(path));
+  if (!(outer instanceof OpenFolder)) return outer;
+  const stats = await lookAt(outer, nameOf(path)).finally(() => outer.close());
+  if (stats === null || stats.isDirectory()) return { kind: 'missing' };
+  return { kind: 'blocked', obstacle: path, isLink: stats.isSymbolicLink() };
+}
+
+function stateOfError(error: unknown): PathState {
+  if (isAccessDenied(error)) return { kind: 'unreadable' };
+  if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { kind: 'missing' };
+  throw error;
+}
+
+export async function findChangedFiles(directory: string, written: Written): Promise<readonly ChangedFile[]> {
+  const records = Object.entries(written).map(([path, line]) => ({ path, known: parseLine(line) }));
+  const changes = await inspectPaths(directory, records, async ({ path, known }, state) => {
+    const change = await classifyChange(known, state);
+    return change === null ? [] : [{ path, change }];
+  });
+  return changes.flat();
+}
+
+async function classifyChange(known: KnownFile, state: PathState): Promise<ChangedFile['change'] | null> {
+  if (state.kind === 'missing') return known.facts === '' ? null : 'deleted';
+  if (state.kind === 'unreadable') return 'unreadable';
+  if (state.kind === 'blocked' || !hasKind(state.stats, known.mode)) return 'replaced';
+  const { location, stats } = state;
+  if (known.facts === factsOf(stats) || (await hasContent(location, stats, known.oid, known))) return null;
+  return known.pending.length > 0 && known.pending.includes((await oidOf(location, stats)) ?? '') ? null : 'modified';
+}

@@ -1,0 +1,80 @@
+// Copies or moves a service's file out of harm's way. Saved copies are private and are never removed by Windlass.
+import { createHash, randomBytes } from 'node:crypto';
+import { constants } from 'node:fs';
+import { cp, type FileHandle, mkdir, open, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { isAccessDenied, lookAt } from './folder-entries.ts';
+import { inspectPaths } from './inspect-paths.ts';
+import { InTheWay, OpenFolder } from './open-folder.ts';
+import { checkPath, folderOf, nameOf } from './tree-paths.ts';
+
+/** Copies to `saveTo/HASH/path`, so equal content is kept once. Returns null for anything but a readable regular file. */
+export async function copyToSaved(directory: string, path: string, saveTo: string): Promise<string | null> {
+  checkPath(path);
+  const [copy = null] = await inspectPaths(directory, [{ path }], async (_item, state) => {
+    if (state.kind !== 'present' || !state.stats.isFile()) return null;
+    const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+    const source = await open(state.location, flags).catch((error: unknown) =>
+      isAccessDenied(error) ? null : Promise.reject(error),
+    );
+    return source && writeCopy(source, path, saveTo).finally(() => source.close());
+  });
+  return copy;
+}
+
+async function writeCopy(source: FileHandle, path: string, saveTo: string): Promise<string> {
+  await mkdir(saveTo, { recursive: true, mode: 0o700 });
+  const partial = join(saveTo, `.partial-${randomBytes(8).toString('hex')}`);
+  const target = await open(partial, 'wx', 0o600);
+  try {
+    const hash = createHash('sha256');
+    // The limit ends the copy of a file that keeps growing.
+    for await (const chunk of source.createReadStream({ autoClose: false, end: (await source.stat()).size })) {
+      hash.update(chunk);
+      await target.writeFile(chunk);
+    }
+    await target.sync();
+    const destination = join(saveTo, hash.digest('hex').slice(0, 16), path);
+    await moveDurably(partial, destination);
+    return destination;
+  } finally {
+    await target.close();
+    await rm(partial, { force: true });
+  }
+}
+
+/** For folders, links and whatever else cannot be copied as a file. A missing entry is no error. */
+export async function moveToSaved(directory: string, path: string, saveTo: string): Promise<void> {
+  await inspectPaths(directory, [{ path }], async (_item, state) => {
+    if (state.kind === 'present') await moveDurably(state.location, join(saveTo, randomBytes(8).toString('hex'), path));
+  });
+}
+
+async function moveDurably(from: string, to: string): Promise<void> {
+  await mkdir(dirname(to), { recursive: true, mode: 0o700 });
+  try {
+    await rename(from, to);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
+    await cp(from, to, { recursive: true, verbatimSymlinks: true, preserveTimestamps: true });
+    await rm(from, { recursive: true });
+  }
+  const folder = await OpenFolder.root(dirname(to));
+  await folder.sync().finally(() => folder.close());
+}
+
+export async function moveWithin(directory: string, from: string, to: string): Promise<void> {
+  checkPath(from);
+  checkPath(to);
+  await inspectPaths(directory, [{ path: from }], async (_item, state) => {
+    if (state.kind !== 'present') throw new InTheWay(from, `cannot be moved: it is ${state.kind}`);
+    const folder = (await OpenFolder.below(directory, folderOf(to), true))!;
+    try {
+      if ((await lookAt(folder, nameOf(to))) !== null) throw new InTheWay(to, 'already exists');
+      await rename(state.location, folder.at(nameOf(to)));
+      await folder.sync();
+    } finally {
+      await folder.close();
+    }
+  });
+}

@@ -1,0 +1,116 @@
+// Which tracked files belong to a service once they change. A file stays the service's after its mount is dropped or
+// made read-only, so the store lists the files that a container can write to or has written to.
+import { join, relative } from 'node:path';
+import { findWritableTargets, isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import { isOurs, parseLine } from '../../core/state/file-record.ts';
+import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
+import type { Store } from '../../ports/store.ts';
+import type { House } from '../house.ts';
+import { treeDirOf } from '../resolve.ts';
+import { followTrackedLinks, listStackMounts, type ResolvedStack, type StackMounts } from './stack-mounts.ts';
+
+interface WritableFiles {
+  /** The desired digest for which the project folder was last prepared. */
+  readonly digest: string;
+  readonly paths: readonly string[];
+}
+
+export interface ServiceFile extends ChangedFile {
+  readonly hostPath: string;
+}
+
+const writableKey = (stack: string): string => `writable/${stack}/files`;
+const readWritable = (store: Store, stack: string): WritableFiles | undefined =>
+  store.value(writableKey(stack)) as WritableFiles | undefined;
+
+const canWrite = (containers: StackMounts, hostPath: string): boolean =>
+  containers.some((mounts) => findWritableTargets(mounts, hostPath).length > 0);
+
+/** Tests whether an earlier revision, deployed or failed, let a container write to a file. */
+function loadWasWritable(store: Store, stack: string, directory: string): (path: string) => boolean {
+  const recorded = new Set(readWritable(store, stack)?.paths);
+  const written = store.written(stack);
+  const deployed = store.applied(stack)?.desired.services.map(listServiceMounts) ?? [];
+  return (path) => {
+    const known = parseLine(written[path] ?? '');
+    return recorded.has(path) || (known.facts !== '' && !isOurs(known)) || canWrite(deployed, join(directory, path));
+  };
+}
+
+/** Returns the rules for a path relative to `directory`. */
+export async function loadOwnership(
+  { store, source, settings }: House,
+  subject: ResolvedStack,
+  directory = treeDirOf(settings.stateDir, subject.stack.name),
+): Promise<(path: string) => FileOwnership> {
+  const { stack, resolved } = subject;
+  const containers = await followTrackedLinks(source, stack, directory, listStackMounts(subject));
+  const innermostFirst = containers
+    .flat()
+    .flatMap((mount) => mount.source ?? [])
+    .sort((a, b) => b.length - a.length);
+  const contents = resolved.desired.services.flatMap((service) => service.mounts);
+  // A reconcile that finds no changed file never asks, and then reads nothing from the store.
+  let wasWritable: ((path: string) => boolean) | undefined;
+  return (path) => {
+    const hostPath = join(directory, path);
+    if (canWrite(containers, hostPath)) {
+      const mount = innermostFirst.find((folder) => isWithin(hostPath, folder)) ?? hostPath;
+      const mayDelete = mount !== hostPath && isWithin(mount, directory);
+      return { keepsEdits: true, ...(mayDelete ? { mountFolder: relative(directory, mount) } : {}) };
+    }
+    wasWritable ??= loadWasWritable(store, stack.name, directory);
+    const readers = contents.filter((mount) => isWithin(hostPath, mount.source));
+    const isIgnored = readers.length > 0 && readers.every(({ onChange }) => onChange.kind === 'ignore');
+    return isIgnored || wasWritable(path) ? { keepsEdits: true, resetsMode: true } : {};
+  };
+}
+
+export function areWritableFilesRecorded({ store, settings }: House, subject: ResolvedStack): boolean {
+  const { stack, resolved } = subject;
+  const directory = treeDirOf(settings.stateDir, stack.name);
+  const hasWritableMount = listStackMounts(subject)
+    .flat()
+    .some(({ source, readOnly }) => !readOnly && source !== null && isWithin(source, directory));
+  return !hasWritableMount || readWritable(store, stack.name)?.digest === resolved.desired.digest;
+}
+
+/**
+ * Runs before a revision's containers start, and again once it is `deployed`. Only then are the old containers gone,
+ * which may write as they stop, and files that they left unchanged return to git's control.
+ */
+export async function recordWritableFiles(
+  house: House,
+  subject: ResolvedStack,
+  { deployed = false } = {},
+): Promise<void> {
+  const { store, files, settings } = house;
+  const { name } = subject.stack;
+  const ownership = await loadOwnership(house, subject);
+  const records = Object.entries(store.written(name)).filter(([path]) => ownership(path).keepsEdits);
+  const paths = new Set(records.map(([path]) => path));
+  if (deployed) {
+    const readOnly = records.filter(([path]) => ownership(path).resetsMode);
+    for (const [path] of readOnly) paths.delete(path);
+    for (const { path } of await files.changed(treeDirOf(settings.stateDir, name), Object.fromEntries(readOnly)))
+      paths.add(path);
+  }
+  const stored = readWritable(store, name);
+  if (stored === undefined && paths.size === 0 && areWritableFilesRecorded(house, subject)) return;
+  const next: WritableFiles = { digest: subject.resolved.desired.digest, paths: [...paths] };
+  if (JSON.stringify(next) !== JSON.stringify(stored)) store.putValue(writableKey(name), next);
+}
+
+/** The tracked files that a service has changed. Needs neither git nor the engine. */
+export async function listServiceFiles(
+  { store, files, settings }: House,
+  stack: string,
+): Promise<readonly ServiceFile[]> {
+  const directory = treeDirOf(settings.stateDir, stack);
+  const wasWritable = loadWasWritable(store, stack, directory);
+  const records = Object.entries(store.written(stack)).filter(([path]) => wasWritable(path));
+  const changed = await files.changed(directory, Object.fromEntries(records));
+  return changed
+    .map((file) => ({ ...file, hostPath: join(directory, file.path) }))
+    .sort((a, b) => (a.path < b.path ? -1 : 1));
+}

@@ -1,0 +1,124 @@
+// Records the operator's choice between a service's version of a file and git's. The next deploy carries it out, so
+// a file of a new revision never reaches a service ahead of that revision's checks and hooks.
+import { join, relative, resolve } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
+import type { House } from '../house.ts';
+import { holdLeases, isHeld } from '../leases.ts';
+import { FILE_BYTES, InvalidStack, treeDirOf } from '../resolve.ts';
+import { editedKey, type Judged, type Surveyed } from '../survey.ts';
+import { type Conflict, findConflicts } from './conflicts.ts';
+import { listFileRoots } from './roots.ts';
+import { savedDirOf } from './tracked-files.ts';
+import { listWritablePaths } from './writable-paths.ts';
+
+export interface Resolution {
+  readonly path: string;
+  readonly kept: Side;
+  /** The copy of the service's version. Null for a folder or link, which is moved to the saved copies when it is replaced. */
+  readonly copy: string | null;
+}
+
+type Selected = Omit<Conflict, 'detail'>;
+
+const LEASE_WAIT_MS = 30_000;
+const LEASE_POLL_MS = 200;
+
+/** Without `paths` it resolves every conflict. A path may also name a service's file that has no conflict. */
+export async function resolveConflicts(
+  house: House,
+  surveyed: Surveyed,
+  { side, paths, signal }: { readonly side: Side; readonly paths: readonly string[]; readonly signal: AbortSignal },
+): Promise<readonly Resolution[]> {
+  const subject = requireEvaluated(surveyed);
+  const { store, files, settings, clock } = house;
+  const { name } = subject;
+  // A running controller may be healing the stack right now.
+  for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isHeld(house, name); waitedMs += LEASE_POLL_MS)
+    await clock.sleep(LEASE_POLL_MS, signal);
+  const leases = holdLeases(house, [name], undefined, { first: true });
+  try {
+    const resolutions: Resolution[] = [];
+    for (const selected of await selectFiles(house, subject, paths)) {
+      const { directory, path } = selected;
+      const copy = await files.saveCopy(directory, path, savedDirOf(settings.stateDir, name));
+      await applyChoice(house, subject, selected, side);
+      resolutions.push({ path, kept: side, copy });
+      store.appendEvent({
+        atMs: clock.nowMs(),
+        stack: name,
+        level: 'info',
+        reason: 'FileConflictResolved',
+        message: house.redact(
+          `${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`,
+        ),
+        revision: subject.at.revision.commit,
+      });
+    }
+    return resolutions;
+  } finally {
+    leases.release();
+  }
+}
+
+function requireEvaluated(surveyed: Surveyed): Judged {
+  if (surveyed.kind === 'judged') return surveyed;
+  if (surveyed.kind === 'invalid') throw new InvalidStack(surveyed.diagnostics);
+  if (surveyed.judged === null) throw surveyed.fault;
+  return surveyed.judged;
+}
+
+async function selectFiles(house: House, subject: Judged, paths: readonly string[]): Promise<readonly Selected[]> {
+  const candidates: Selected[] = [...(await findConflicts(house, subject))];
+  if (paths.length === 0) return candidates;
+  for (const root of listFileRoots(house, subject.name)) {
+    const { directory, files } = await root.describe(subject);
+    for (const { path } of await root.listServiceFiles())
+      if (files.some((file) => file.path === path)) candidates.push({ root, directory, path });
+  }
+  const stackFolder = relative(treeDirOf(house.settings.stateDir, subject.name), subject.resolved.desired.projectDir);
+  const selected = paths.map((given) => {
+    const [found] = ['', stackFolder].flatMap((base) =>
+      candidates.filter(({ directory, path }) => join(directory, path) === resolve(directory, base, given)),
+    );
+    if (found) return found;
+    throw new Fault('NOT_FOUND', `${given} has no conflict and was not changed by a service of ${subject.name}`, {
+      data: { stack: subject.name, files: [...new Set(candidates.map(({ path }) => path))] },
+    });
+  });
+  return [...new Set(selected)];
+}
+
+async function applyChoice(house: House, subject: Judged, selected: Selected, side: Side): Promise<void> {
+  const { root, path, renamedTo } = selected;
+  const input = await root.describe(subject);
+  const file = input.files.find((candidate) => candidate.path === (renamedTo ?? path))!;
+  const { [path]: line, ...others } = input.before;
+  if (renamedTo === undefined) {
+    root.putWritten({ ...others, [path]: recordChoice(line, file, side) });
+    if (side === 'git' && isUpToDate(line, file)) await resetFile(house, subject, selected);
+  } else if (side === 'git') root.putWritten(others);
+  else {
+    // A crash after the move leaves an ordinary conflict at the new path.
+    await house.files.move(input.directory, path, renamedTo);
+    root.putWritten({ ...others, [renamedTo]: recordChoice(undefined, file, side) });
+  }
+}
+
+/** No deploy is due for a file that git did not change. It is written now, and its services count as drifted. */
+async function resetFile(house: House, subject: Judged, { root, path }: Selected): Promise<void> {
+  const { store, files, source, settings } = house;
+  const { name } = subject;
+  const { directory, files: tracked, before } = await root.describe(subject);
+  const edited = (store.value(editedKey(name)) as readonly string[] | undefined) ?? [];
+  store.putValue(editedKey(name), [...edited, join(directory, path)]);
+  const written = await files.materialize({
+    directory,
+    files: tracked.filter((file) => file.path === path),
+    before: { [path]: before[path]! },
+    writable: await listWritablePaths(subject, directory),
+    saveTo: savedDirOf(settings.stateDir, name),
+    read: (oid) => source.blob(oid, FILE_BYTES),
+  });
+  root.putWritten({ ...before, ...written });
+}

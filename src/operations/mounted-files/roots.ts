@@ -1,0 +1,26 @@
+// The folders that hold tracked files of a stack. Conflict detection, `get` and `resolve` cover all of them.
+import type { FilesInput, Written } from '../../ports/files.ts';
+import type { House } from '../house.ts';
+import { listServiceFiles, type ServiceFile } from './ownership.ts';
+import type { ResolvedStack } from './stack-mounts.ts';
+import { describeFiles } from './tracked-files.ts';
+
+export interface FileRoot {
+  /** What a deploy of `subject` would pass to `Files.materialize`. */
+  describe(subject: ResolvedStack): Promise<FilesInput>;
+  putWritten(written: Written): void;
+  listServiceFiles(): Promise<readonly ServiceFile[]>;
+}
+
+export function listFileRoots(house: House, stack: string): readonly FileRoot[] {
+  const projectFolder: FileRoot = {
+    describe: (subject) => describeFiles(house, subject),
+    putWritten: (written) => house.store.putWritten(stack, written),
+    listServiceFiles: () => listServiceFiles(house, stack),
+  };
+  return [projectFolder];
+}
+
+export async function listAllServiceFiles(house: House, stack: string): Promise<readonly ServiceFile[]> {
+  return (await Promise.all(listFileRoots(house, stack).map((root) => root.listServiceFiles()))).flat();
+}

@@ -1,0 +1,74 @@
+// The mounts of every container that a stack can start: its services, and its jobs that declare their own volumes.
+import { dirname, join, resolve } from 'node:path';
+import { flattened } from '../../core/hook/action.ts';
+import type { ContainerJob } from '../../core/hook/job.ts';
+import { mountOf } from '../../core/hook/mount.ts';
+import type { HookPhase } from '../../core/hook/phase.ts';
+import { renderHooks } from '../../core/render/hooks.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { type ContainerMount, isWithin, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
+import type { Source } from '../../ports/source.ts';
+import type { FleetAt } from '../fleet-at.ts';
+import { FILE_BYTES, type Resolved } from '../resolve.ts';
+
+export interface ResolvedStack {
+  readonly stack: LoadedStack;
+  readonly at: FleetAt;
+  readonly resolved: Resolved;
+}
+
+/** One list of mounts per container. */
+export type StackMounts = readonly (readonly ContainerMount[])[];
+
+const MAX_LINK_HOPS = 40;
+const jobsByStack = new WeakMap<LoadedStack, readonly ContainerJob[]>();
+
+export function listContainerJobs({ stack, at }: ResolvedStack): readonly ContainerJob[] {
+  const jobs =
+    jobsByStack.get(stack) ??
+    ([...new Set([...Object.keys(stack.hooks), 'pre_backup'])] as HookPhase[])
+      .flatMap((phase) => flattened(renderHooks(stack, at.fleet.stacks, phase).actions))
+      .flatMap((action) => (action.kind === 'job' && action.job.context === 'container' ? [action.job] : []));
+  jobsByStack.set(stack, jobs);
+  return jobs;
+}
+
+export function listJobMounts(job: ContainerJob, projectDir: string): readonly ContainerMount[] {
+  return (job.volumes ?? [])
+    .flatMap((text) => mountOf(text) ?? [])
+    .map(({ kind, source, target, readOnly }) => ({
+      source: kind === 'bind' ? resolve(projectDir, source) : null,
+      target: trimSlashes(target),
+      readOnly,
+    }));
+}
+
+export function listStackMounts(subject: ResolvedStack): StackMounts {
+  const { services, projectDir } = subject.resolved.desired;
+  return [
+    ...services.map(listServiceMounts),
+    ...listContainerJobs(subject).map((job) => listJobMounts(job, projectDir)),
+  ];
+}
+
+/** The engine follows links in a mount source, so the container writes to the files that a tracked link points to. */
+export async function followTrackedLinks(
+  git: Pick<Source, 'blob'>,
+  stack: LoadedStack,
+  directory: string,
+  containers: StackMounts,
+): Promise<StackMounts> {
+  const links = stack.files
+    .filter(({ mode }) => mode === '120000')
+    .map(({ path, oid }) => ({ path: join(directory, path), oid }));
+  if (links.length === 0) return containers;
+  const follow = async (mount: ContainerMount, hops: number): Promise<ContainerMount> => {
+    const { source, readOnly } = mount;
+    if (source === null || readOnly || hops === MAX_LINK_HOPS) return mount;
+    const link = links.find(({ path }) => isWithin(source, path));
+    if (!link) return mount;
+    const target = Buffer.from(await git.blob(link.oid, FILE_BYTES)).toString();
+    return follow({ ...mount, source: resolve(dirname(link.path), target) + source.slice(link.path.length) }, hops + 1);
+  };
+  return Promise.all(containers.map((mounts) => Promise.all(mounts.map((mount) => follow(mount, 0)))));
+}

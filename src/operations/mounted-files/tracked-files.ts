@@ -1,0 +1,92 @@
+// The tracked files that a stack's project folder should hold, each with the rules for writing it.
+import { dirname, join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { isWithin } from '../../core/state/bind-mounts.ts';
+import { isUpToDate, lineOfOthers, parseLine, recordIntent } from '../../core/state/file-record.ts';
+import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
+import type { Source } from '../../ports/source.ts';
+import type { Store } from '../../ports/store.ts';
+import { filesInPlace, generationOf } from '../archive/generations.ts';
+import type { House } from '../house.ts';
+import { FILE_BYTES, filesToWrite, treeDirOf } from '../resolve.ts';
+import { listServiceFiles, loadOwnership } from './ownership.ts';
+import type { ResolvedStack } from './stack-mounts.ts';
+
+/** Beside the project folder, where no relative mount reaches it. */
+export const savedDirOf = (stateDir: string, stack: string): string =>
+  join(dirname(treeDirOf(stateDir, stack)), 'saved');
+
+/** Compares with the stored record only. */
+export function areWritten(store: Store, stack: LoadedStack): boolean {
+  const written = store.written(stack.name);
+  const wanted = filesInPlace(filesToWrite(stack), generationOf(store, stack.name));
+  return wanted.length === Object.keys(written).length && wanted.every((file) => isUpToDate(written[file.path], file));
+}
+
+export async function describeFiles(house: House, subject: ResolvedStack): Promise<FilesInput> {
+  const { store, settings, source } = house;
+  const { stack, at, resolved } = subject;
+  const directory = treeDirOf(settings.stateDir, stack.name);
+  const before = store.written(stack.name);
+  const ownership = await loadOwnership(house, subject);
+  const generation = generationOf(store, stack.name);
+  const replacedByRestore = Object.keys(generation?.folders ?? {});
+  const isFromArchive = Boolean(source.variant?.(at.revision.commit));
+  const isDeployedHere = store.applied(stack.name)?.desired.projectDir === resolved.desired.projectDir;
+  const mounts = resolved.desired.services.flatMap((service) => service.mounts);
+
+  const tracked = filesToWrite(stack).map((file) => ({
+    ...file,
+    isNew: isDeployedHere && parseLine(before[file.path] ?? '').facts === '',
+  }));
+  const files = filesInPlace(tracked, generation).map((file): FileToWrite => {
+    const rules = ownership(file.path);
+    const hostPath = join(directory, file.path);
+    const reactions = mounts.filter((mount) => mount.source === hostPath).map(({ onChange }) => onChange.kind);
+    // A single-file mount holds on to the inode: after a rename, the running service's writes would be lost.
+    // Executables are still renamed, because they may be running.
+    const isChosen = parseLine(before[file.path] ?? '').chosen === file.oid;
+    const keepsWrites =
+      rules.keepsEdits === true && file.mode === '100644' && reactions.some((kind) => kind === 'ignore' || !isChosen);
+    return {
+      ...file,
+      ...rules,
+      inPlace: keepsWrites || reactions.includes('signal'),
+      winsConflicts:
+        isFromArchive || replacedByRestore.some((folder) => file.path !== folder && isWithin(file.path, folder)),
+    };
+  });
+  return { directory, files, before, isKnown: (oid) => isInGit(source, oid) };
+}
+
+export async function isInGit(source: Pick<Source, 'blob'>, oid: string): Promise<boolean> {
+  try {
+    await source.blob(oid, FILE_BYTES);
+    return true;
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return true;
+    if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING') return false;
+    throw error;
+  }
+}
+
+/** Removes the unmodified files. Returns records for the service's files, by which a reinstall detects conflicts. */
+export async function removeTrackedFiles(house: House, stack: string, signal: AbortSignal): Promise<Written> {
+  const { store, files, settings } = house;
+  const before = store.written(stack);
+  store.putWritten(stack, recordIntent(before, []));
+  await files.materialize({
+    directory: treeDirOf(settings.stateDir, stack),
+    files: [],
+    before,
+    read: () => Promise.reject(new Error('an uninstall writes no file')),
+    signal,
+  });
+  const remaining = (await listServiceFiles(house, stack)).filter(({ change }) => change !== 'deleted');
+  // The removal stays pending, so a reinstall writes any file that the operator has deleted in between.
+  return recordIntent(
+    Object.fromEntries(remaining.map(({ path }) => [path, lineOfOthers(parseLine(before[path] ?? ''))])),
+    [],
+  );
+}
