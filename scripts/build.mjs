@@ -1,33 +1,43 @@
-// `npm run build`: src/ as JavaScript in dist/, made anew, with dist/main.js an executable of its own.
+// Compiles src/ into dist/. `npm run build` also checks the types and loads the result. With --prepare this is npm's
+// `prepare` script, which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { main, root, run, say } from './set-up.mjs';
+import { ensureDependencies, isPresent, main, root, run, say } from './set-up.mjs';
 
 const dist = path.join(root, 'dist');
 const entry = path.join(dist, 'main.js');
-const firstLine = '#!/usr/bin/env node\n';
+const isPrepare = process.argv.includes('--prepare');
+
+// The shell runs the second line; JavaScript reads it as a string and a comment. Node.js 20 cannot replace its own
+// process, and a parent process would duplicate Ctrl-C and leave the controller running after a SIGKILL.
+const LAUNCHER = `#!/bin/sh
+':' //; self=$(readlink -f "$0") && runtime=$(node "\${self%/*}/select-node.js") && exec "$runtime" "$self" "$@"; exit
+`;
 
 await main(async () => {
+  // The `npm ci` of ensureDependencies runs `prepare` too, and needs no build.
+  if (isPrepare && process.env.WINDLASS_INSTALLING_DEPENDENCIES) return 0;
+  if (!isPresent('node_modules', 'typescript')) await ensureDependencies();
   const since = performance.now();
   rmSync(dist, { recursive: true, force: true });
-  const code = await run('tsc', ['--project', 'tsconfig.build.json']);
+  const code = await run('tsc', ['--project', 'tsconfig.build.json', ...(isPrepare ? ['--noCheck'] : [])]);
   if (code !== 0) {
-    say('build: the sources have type errors');
+    say('build: the sources do not compile');
     return code;
   }
-  if (!existsSync(entry)) {
-    say('build: src/main.ts is missing, so there is no dist/main.js');
-    return 1;
-  }
-  const text = readFileSync(entry, 'utf8');
-  if (!text.startsWith('#!')) writeFileSync(entry, firstLine + text);
+  writeFileSync(entry, LAUNCHER + readFileSync(entry, 'utf8').replace(/^#!.*\n/, ''));
   chmodSync(entry, 0o755);
-  // The suites run the sources; that the compiler made of them something that runs shows only here.
-  for (const file of readdirSync(dist, { recursive: true }))
-    if (file.endsWith('.js') && file !== 'main.js') await import(pathToFileURL(path.join(dist, file)).href);
-  execFileSync(process.execPath, [entry, 'catalog', 'show', 'postgres']);
+  if (!isPrepare) await loadCompiledModules();
   say(`build: dist/main.js (${((performance.now() - since) / 1000).toFixed(1)} s)`);
   return 0;
 });
+
+/** Most tests run the sources, so they would miss a module that only fails once compiled. */
+async function loadCompiledModules() {
+  for (const file of readdirSync(dist, { recursive: true }))
+    if (file.endsWith('.js') && !['main.js', 'select-node.js'].includes(file))
+      await import(pathToFileURL(path.join(dist, file)).href);
+  execFileSync(entry, ['catalog', 'show', 'postgres']);
+}

@@ -118,8 +118,11 @@ async function install() {
   const [command, first] = inNpm ? [process.execPath, [process.env.npm_execpath]] : ['npm', []];
   // Our Node and its `node` package are newer than the installed one: npm's words about that are noise.
   const args = [...first, 'ci', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
+  // An outer `npm install --global` or `npm pack --dry-run` passes its flags down through the environment.
+  args.push('--global=false', '--location=project', '--dry-run=false');
+  const env = { ...process.env, WINDLASS_INSTALLING_DEPENDENCIES: '1' };
   try {
-    const code = await run(command, args, { env: process.env, stdio: ['ignore', 2, 2] });
+    const code = await run(command, args, { env, stdio: ['ignore', 2, 2] });
     if (code !== 0) throw new SetUpError(`dependencies: npm ci failed with exit code ${code}`, code);
   } finally {
     clearInterval(heartbeat);
