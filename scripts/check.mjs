@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { isPresent, main, projectEnvironment, root } from './set-up.mjs';
 
 const checks = [
-  { name: 'types', command: ['tsc', '--noEmit'] },
+  { name: 'types', command: ['tsc', '--project', 'tsconfig.source.json'] },
   { name: 'lint and format', command: ['biome', 'check', '--colors=off'] },
   { name: 'schemas', command: ['node', 'scripts/schemas.ts', '--check'], needs: ['scripts', 'schemas.ts'] },
 ].filter((check) => check.needs === undefined || isPresent(...check.needs));

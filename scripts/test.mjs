@@ -1,5 +1,6 @@
-// `npm test`: set-up, checks, then every suite. With arguments it passes them to `vitest run` and skips the
+// `npm test`: set-up, checks, then the unit and e2e projects. With arguments it passes them to `vitest run` and skips the
 // checks; the engine is then set up only when a suite that needs it is among the chosen ones.
+// With --integration (`npm run test:integration`) it runs test/integration instead, without the checks.
 // The last line is the count of real results, "N passed, N failed".
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
@@ -16,7 +17,8 @@ import {
   scratchFolder,
 } from './set-up.mjs';
 
-const given = process.argv.slice(2);
+const isIntegration = process.argv[2] === '--integration';
+const given = process.argv.slice(isIntegration ? 3 : 2);
 // The options of vitest whose next word is their value, not a file filter.
 const withValue =
   /^(-t|--testNamePattern|--project|--reporter|--outputFile|--testTimeout|--bail|--retry|--maxWorkers|--shard)$/;
@@ -25,7 +27,7 @@ const filters = given.filter((word, at) => !word.startsWith('-') && !withValue.t
 await main(async () => {
   await ensureDependencies();
   if (needsEngine()) await setUpEngine();
-  const checked = given.length > 0 ? 0 : await run('node', ['scripts/check.mjs']);
+  const checked = isIntegration || given.length > 0 ? 0 : await run('node', ['scripts/check.mjs']);
   const folder = scratchFolder('test');
   try {
     const results = path.join(folder, 'results.json');
@@ -33,7 +35,7 @@ await main(async () => {
     // Tests start the CLI some hundred times; without this each start compiles all modules anew.
     process.env.NODE_COMPILE_CACHE ??= path.join(folder, 'compiled');
     await bundle(folder);
-    const tested = await run('vitest', ['run', ...reporters, ...given]);
+    const tested = await run('vitest', ['run', ...reporters, ...selectProjects(), ...given]);
     if (checked !== 0) console.log('the checks before the tests failed, see above');
     const failed = printCount(results);
     return checked || tested || (failed > 0 ? 1 : 0);
@@ -42,10 +44,17 @@ await main(async () => {
   }
 });
 
+function selectProjects() {
+  if (isIntegration) return ['--project=integration'];
+  const hasSelection = filters.length > 0 || given.some((word) => word.startsWith('--project'));
+  return hasSelection ? [] : ['--project=unit', '--project=e2e'];
+}
+
 function needsEngine() {
+  if (isIntegration) return true;
   const project = given.find((word, at) => word.startsWith('--project=') || given[at - 1] === '--project');
   if (project !== undefined) return !project.endsWith('unit');
-  const files = ['test/e2e', 'test/contract'].flatMap((folder) => filesUnder(folder));
+  const files = ['test/e2e', 'test/contract', 'test/integration'].flatMap((folder) => filesUnder(folder));
   return filters.length === 0 || files.some((file) => filters.some((filter) => matches(file, filter)));
 }
 
@@ -67,7 +76,7 @@ async function setUpEngine() {
     await ensureImages();
   } catch (error) {
     if (!(error instanceof SetUpError)) throw error;
-    say(`${error.message}: the suites in test/e2e and test/contract will fail`);
+    say(`${error.message}: the tests that need Docker will fail`);
   }
 }
 

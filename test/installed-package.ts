@@ -11,7 +11,9 @@ const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'test']);
 /** The environment of a user's shell: without npm's script variables, and with the host's Node.js before the project's. */
 export const userEnvironment: NodeJS.ProcessEnv = {
   ...Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^(npm_(?!config_)|npm_config_(\w+_)?prefix$|NODE_ENV$)/.test(name)),
+    Object.entries(process.env).filter(
+      ([name]) => !/^(npm_(?!config_)|npm_config_(\w+_)?prefix$|NODE_ENV$)/.test(name),
+    ),
   ),
   PATH: (process.env['PATH'] ?? '')
     .split(delimiter)

@@ -1,5 +1,4 @@
-// Real servers on loopback for tests of what is kept on other machines. scripts/servers gets their programs; where it cannot, it says why,
-// and who needs one is skipped with these words: they come from conda-forge, which not everybody can reach.
+// Real servers on loopback, for test/integration. scripts/servers fetches the programs; a test fails if it cannot.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -14,20 +13,17 @@ const NOBODY = 65_534;
 
 export type ServerName = 'minio' | 'vault' | 'sops' | 'sshd' | 'docker-registry';
 
-/** A program, or why there is none. */
-export type Program = { readonly path: string } | { readonly missing: string };
+export interface Program {
+  readonly path: string;
+}
 
 export function programOf(name: ServerName): Program {
   const { status, stdout, stderr } = spawnSync('bash', [SCRIPT, name], { encoding: 'utf8' });
   if (status === 0) return { path: stdout.trim() };
-  if (status === 3) return { missing: stderr.trim() };
   throw new Error(`scripts/servers ${name} ended with ${status}: ${stderr}`);
 }
 
-export const pathOf = (program: Program): string => {
-  if ('path' in program) return program.path;
-  throw new Error(program.missing);
-};
+export const pathOf = (program: Program): string => program.path;
 
 export async function freePort(): Promise<number> {
   const server = createServer();

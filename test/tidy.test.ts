@@ -44,7 +44,7 @@ const CONFINED: Record<string, readonly string[]> = {
 };
 
 /** Files that are entered from outside the import graph. */
-const ENTRIES = new Set(['main.ts']);
+const ENTRIES = new Set(['main.ts', 'select-node.ts']);
 
 function filesBelow(folder: string): string[] {
   return readdirSync(folder).flatMap((name) => {

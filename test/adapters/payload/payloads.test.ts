@@ -1,5 +1,5 @@
 // Payloads without an engine: a socket answers what an engine would say of its volumes, tar is the real one or a script that misbehaves.
-// What only a real engine can show (helper containers, owners, setuid) is in test/e2e/payload.test.ts.
+// What only a real engine can show (helper containers, owners, setuid) is in test/integration/payload.test.ts.
 import { createHash, randomBytes } from 'node:crypto';
 import {
   chmodSync,

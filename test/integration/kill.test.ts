@@ -1,7 +1,7 @@
 // kill -9 of the controller at random moments of a ten-stack rollout: after every restart it goes on, and in the end exactly what was
 // declared runs. WINDLASS_KILLS=50 for the long form; the moments come from the printed seed.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { containersOf, docker, Fleet, sleep, until } from './fleet.ts';
+import { containersOf, docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
 const STACKS = Array.from({ length: 10 }, (_, index) => `wlt-kill-${index}`);
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 12);

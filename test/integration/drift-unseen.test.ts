@@ -1,8 +1,8 @@
 // Rows of the drift matrix (ENGINE.md D 1.6) that `docker compose up` does not see or gets wrong, and changes in git that concern one service.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { containersOf, docker, Fleet, inspect, until } from './fleet.ts';
-import { repairs } from './repairs.ts';
+import { containersOf, docker, Fleet, inspect, until } from '../e2e/fleet.ts';
+import { repairs } from '../e2e/repairs.ts';
 
 const P = 'wlt-unseen';
 const IMAGE = 'windlass-test/unseen:1';

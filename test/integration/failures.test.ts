@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { containersOf, docker, Fleet, inspect, until } from './fleet.ts';
+import { containersOf, docker, Fleet, inspect, until } from '../e2e/fleet.ts';
 
 const web = (image = 'windlass-test/busybox:1', command = 'sleep 2147483647', more = '') =>
   `services:\n  web:\n    image: ${image}\n    command: ${command}\n    network_mode: none\n    init: true\n    stop_grace_period: 0s\n${more}`;

@@ -9,7 +9,7 @@ import { restore } from '../../src/operations/archive/restore.ts';
 import { planPurge, purge } from '../../src/operations/trust/purge.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import { openHouse } from '../../src/wire.ts';
-import { containersOf, docker, Fleet, until } from './fleet.ts';
+import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-byreq';
 const TARGET = 'wlt-byreq2';

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { recoverRecord } from '../../src/operations/archive/recover.ts';
 import { restoreRecord } from '../../src/operations/archive/restore.ts';
 import { openHouse } from '../../src/wire.ts';
+import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
-import { docker, Fleet, inspect } from './fleet.ts';
 
 const STACK = 'wlt-rkill';
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 10);

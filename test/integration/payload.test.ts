@@ -32,7 +32,7 @@ import { type TarEntry, TarListing } from '../../src/core/archive/tar-listing.ts
 import { Fault } from '../../src/core/fault.ts';
 import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../../src/ports/payloads.ts';
 import { file, folder, type MadeEntry, tarOf } from '../adapters/payload/made-tar.ts';
-import { docker, Fleet, sleep, until } from './fleet.ts';
+import { docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
 const P = 'wlt-payload';
 const IMAGE = `${P}-tar:1`;

@@ -10,7 +10,7 @@ import { planRestore, type RestoreRequest } from '../../src/operations/archive/p
 import { restore, restoreRecord } from '../../src/operations/archive/restore.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import { type OpenHouse, openHouse } from '../../src/wire.ts';
-import { docker, Fleet, inspect } from './fleet.ts';
+import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-restore';
 const OTHER = 'wlt-restore-copy';

@@ -15,13 +15,13 @@ import {
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type ProgramInput, type Programs, run, spawnStream } from '../../../src/adapters/process/run.ts';
-import { ResticRepository, type ResticRepositoryOptions } from '../../../src/adapters/restic/repository.ts';
-import type { InRepository } from '../../../src/core/archive/payload.ts';
-import { Fault } from '../../../src/core/fault.ts';
-import type { PutBlob } from '../../../src/ports/blob-repository.ts';
-import { readAll, saidOf } from '../archive/store-fixture.ts';
-import { ensureRestic, fakeRestic, makeWorld, PASSWORD, type ResticWorld } from './real-restic.ts';
+import { type ProgramInput, type Programs, run, spawnStream } from '../../src/adapters/process/run.ts';
+import { ResticRepository, type ResticRepositoryOptions } from '../../src/adapters/restic/repository.ts';
+import type { InRepository } from '../../src/core/archive/payload.ts';
+import { Fault } from '../../src/core/fault.ts';
+import type { PutBlob } from '../../src/ports/blob-repository.ts';
+import { readAll, saidOf } from '../adapters/archive/store-fixture.ts';
+import { ensureRestic, fakeRestic, makeWorld, PASSWORD, type ResticWorld } from '../adapters/restic/real-restic.ts';
 
 const TIMEOUT_MS = 90_000;
 const signal = new AbortController().signal;
@@ -397,7 +397,7 @@ describe('a payload that does not come to its end', { timeout: TIMEOUT_MS }, () 
     const child = spawn(
       process.execPath,
       [
-        resolve(import.meta.dirname, 'crashing-writer.ts'),
+        resolve(import.meta.dirname, '../adapters/restic/crashing-writer.ts'),
         join(world.dir, 'traces'),
         world.repository,
         world.passwordFile,

@@ -16,7 +16,7 @@ import { Workbench } from '../../src/operations/workbench.ts';
 import { type OpenHouse, openHouse } from '../../src/wire.ts';
 import { file, folder, type MadeEntry, tarOf } from '../adapters/payload/made-tar.ts';
 import { ensureRestic, fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
-import { docker, Fleet, inspect } from './fleet.ts';
+import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-restic';
 const COPY = 'wlt-restic-copy';

@@ -1,7 +1,7 @@
 // A drill on the real engine: a server on a real PostgreSQL is rehearsed from its archives beside the running originals, which notice nothing;
 // nothing of it stays, also after kill -9.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from './fleet.ts';
+import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from '../e2e/fleet.ts';
 
 const DB = 'wlt-dr-db';
 const SSO = 'wlt-dr-sso';

@@ -11,7 +11,7 @@ import { backupGroup } from '../../src/operations/archive/backup-group.ts';
 import { doWork, planWork } from '../../src/operations/trust/request-work.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import { type OpenHouse, openHouse } from '../../src/wire.ts';
-import { containersOf, docker, Fleet, inspect, sleep } from './fleet.ts';
+import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
 
 const DB = 'wlt-rec-db';
 const SITE = 'wlt-rec-site';

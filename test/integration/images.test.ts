@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { docker, Fleet } from '../e2e/fleet.ts';
 import { programOf, REGISTRY_PASSWORD, type Running, startRegistry } from '../servers.ts';
-import { docker, Fleet } from './fleet.ts';
 
 const STACK = 'wlt-images';
 /** Of three lengths in a row: base64 pads each in another way. */
@@ -46,12 +46,11 @@ describe('an image of a private registry', () => {
   let registry: Running | undefined;
   let address = '';
   beforeAll(async () => {
-    if ('path' in program) registry = await startRegistry(program.path, USERS);
+    registry = await startRegistry(program.path, USERS);
     address = `127.0.0.1:${registry?.port}`;
     vi.stubEnv('DOCKER_CONFIG', fleet.dir);
   });
-  beforeEach((context) => {
-    if ('missing' in program) context.skip(program.missing);
+  beforeEach(() => {
     logIn('ci');
   });
   afterAll(() => registry?.stop());

@@ -1,0 +1,84 @@
+import { join } from 'node:path';
+import { afterAll, describe } from 'vitest';
+import type { RemoteObjects } from '../../src/adapters/archive/remote-objects.ts';
+import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
+import type { S3Place } from '../../src/adapters/archive/s3-call.ts';
+import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
+import { fingerprintOf, pinnedKey } from '../../src/adapters/archive/sftp-host-key.ts';
+import type { SftpPlace } from '../../src/adapters/archive/sftp-link.ts';
+import { SftpObjects } from '../../src/adapters/archive/sftp-objects.ts';
+import { type Harness, MIB, pathOf, testArchiveStore } from '../contract/archive-store-contract.ts';
+import { MINIO_KEYS, programOf, type Running, type ServerName, startMinio, startSshd } from '../servers.ts';
+
+/** One server for the whole file; each harness has a folder of its own on it. */
+const running = new Map<ServerName, Promise<Running>>();
+afterAll(async () => {
+  for (const server of running.values()) await (await server).stop();
+});
+
+function onServer<R extends Running>(name: ServerName, start: (path: string) => Promise<R>): Promise<R> {
+  if (!running.has(name)) running.set(name, start(programOf(name).path));
+  return running.get(name) as Promise<R>;
+}
+
+let folders = 0;
+
+/** `spoil` goes through `objects`, as somebody else with the same rights would. */
+function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean): Harness {
+  const opened: RemoteStore[] = [];
+  const again = () => {
+    const store = new RemoteStore({ objects: open() });
+    opened.push(store);
+    return store;
+  };
+  return {
+    store: again(),
+    knowsSpace,
+    again,
+    spoil: async (kind, digest, how) => {
+      const objects = open();
+      const key = pathOf[kind](digest);
+      if (how === 'gone') await objects.remove(key);
+      else {
+        const bytes = Buffer.from((await objects.read(key, 64 * 1024 * 1024)) ?? '');
+        bytes[bytes.length >> 1]! ^= 1;
+        await objects.write(key, bytes);
+      }
+      await objects.close();
+    },
+    dispose: async () => {
+      for (const store of opened) await store.close();
+    },
+  };
+}
+
+const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
+  's3 on MinIO': async () => {
+    const { port } = await onServer('minio', startMinio);
+    const place: S3Place = {
+      endpoint: `http://127.0.0.1:${port}`,
+      bucket: 'archives',
+      region: 'us-east-1',
+      prefix: `fleet ${folders++}`,
+      pathStyle: true,
+      ca: null,
+      credentials: async () => MINIO_KEYS,
+    };
+    // The least that S3 takes, so that one blob of the suite goes up in several.
+    return remoteHarness(() => new S3Objects({ place, partBytes: 5 * MIB, copyPartBytes: 5 * MIB }), false);
+  },
+  'sftp on OpenSSH': async () => {
+    const { port, folder, username, clientKey, hostKey } = await onServer('sshd', startSshd);
+    const place: SftpPlace = {
+      host: '127.0.0.1',
+      port,
+      username,
+      path: join(folder, `store ${folders++}`, 'archives'),
+      hostKeys: async () => pinnedKey(fingerprintOf(hostKey)),
+      login: async () => ({ privateKey: clientKey }),
+    };
+    return remoteHarness(() => new SftpObjects({ place }), true);
+  },
+};
+
+describe.each(Object.entries(STORES))('the archive store %s', (_name, make) => testArchiveStore(make));

@@ -1,0 +1,110 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { type Kv2Input, openKv2 } from '../../src/adapters/vault/kv2.ts';
+import type { Vault } from '../../src/ports/vault.ts';
+import { clock, policy, redactor, testVault } from '../contract/vault-contract.ts';
+import { programOf, type Running, startVault, VAULT_TOKEN } from '../servers.ts';
+
+const program = programOf('vault');
+let server: Running | null = null;
+beforeAll(async () => {
+  server = await startVault(program.path);
+});
+afterAll(() => server?.stop());
+
+let folders = 0;
+const openOnServer = (more: Partial<Kv2Input> = {}): Vault =>
+  openKv2({
+    address: `http://127.0.0.1:${server?.port}`,
+    mount: 'secret',
+    prefix: `windlass/${folders}`,
+    token: () => VAULT_TOKEN,
+    clock,
+    redactor,
+    ...more,
+  });
+
+describe('the KV v2 vault', () => {
+  testVault(() => {
+    folders += 1;
+    return { open: openOnServer, dispose() {} };
+  });
+});
+
+describe('a real KV v2 store', () => {
+  beforeEach(() => {
+    folders += 1;
+  });
+
+  const api = async (method: string, path: string, body?: object): Promise<void> => {
+    const answer = await fetch(`http://127.0.0.1:${server?.port}/v1/${path}`, {
+      method,
+      headers: { 'X-Vault-Token': VAULT_TOKEN },
+      ...(body ? { body: JSON.stringify(body) } : {}),
+    });
+    if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${await answer.text()}`);
+  };
+
+  it('whose newest version was deleted there has no such secret, and gets a new one over it', async () => {
+    const first = await openOnServer().mint('db', 'fleet', policy);
+    await api('DELETE', `secret/data/windlass/${folders}/fleet/db`);
+    expect(await openOnServer().find('db', ['fleet'])).toBeNull();
+    expect(await openOnServer().mark('db', ['fleet'])).toBeNull();
+    const second = await openOnServer().mint('db', 'fleet', policy);
+    expect(second).not.toBe(first);
+    expect(await openOnServer().find('db', ['fleet'])).toBe(second);
+  });
+
+  it('that asks every writer for the version it saw takes what is put and minted', async () => {
+    await openOnServer().mint('db', 'fleet', policy);
+    await api('POST', `secret/metadata/windlass/${folders}/fleet/db`, { cas_required: true });
+    await openOnServer().put('db', 'fleet', 'by hand');
+    expect(await openOnServer().find('db', ['fleet'])).toBe('by hand');
+  });
+
+  it('that denies, or has no such mount, is never taken for an empty one', async () => {
+    const denied = { code: 'VAULT_DENIED' };
+    await expect(openOnServer({ token: () => 'hvs.of-nobody' }).find('db', ['fleet'])).rejects.toMatchObject(denied);
+    await expect(openOnServer({ token: () => 'hvs.of-nobody' }).mint('db', 'fleet', policy)).rejects.toMatchObject(
+      denied,
+    );
+    await expect(openOnServer({ mount: 'elsewhere' }).find('db', ['fleet'])).rejects.toMatchObject({
+      code: 'VAULT_UNREACHABLE',
+    });
+  });
+
+  it('of version 1 is told as one, for it would say of everything that it is not there', async () => {
+    const unreachable = { code: 'VAULT_UNREACHABLE', message: expect.stringContaining('vault kv enable-versioning') };
+    await api('POST', 'sys/mounts/old', { type: 'kv', options: { version: '1' } });
+    const old = openOnServer({ mount: 'old' });
+    await expect(old.find('db', ['fleet'])).rejects.toMatchObject(unreachable);
+    await expect(old.mint('db', 'fleet', policy)).rejects.toMatchObject(unreachable);
+    await expect(old.mark('db', ['fleet'])).rejects.toMatchObject(unreachable);
+  });
+
+  it('that lets the controller read and write its own folder alone is enough for it', async () => {
+    const own = (kind: string) => `path "secret/${kind}/windlass/${folders}/*"`;
+    const rules = `${own('data')} { capabilities = ["create", "read", "update"] }
+${own('metadata')} { capabilities = ["read", "list", "delete"] }`;
+    await api('PUT', 'sys/policies/acl/windlass', { policy: rules });
+    await api('POST', 'auth/token/create', {
+      id: 'of-the-controller',
+      policies: ['windlass'],
+      no_default_policy: true,
+    });
+    const vault = openOnServer({ token: () => 'of-the-controller' });
+    await vault.check();
+    const minted = await vault.mint('db', 'stack/shop', policy);
+    expect(await vault.find('db', ['stack/shop', 'fleet'])).toBe(minted);
+    expect((await vault.list()).map((one) => one.key)).toEqual(['db']);
+    expect(await vault.remove('db', 'stack/shop')).toBe(true);
+  });
+
+  it('that is sealed cannot be asked', async () => {
+    await openOnServer().put('db', 'fleet', 'v');
+    await api('PUT', 'sys/seal');
+    await expect(openOnServer().find('db', ['fleet'])).rejects.toMatchObject({
+      code: 'VAULT_UNREACHABLE',
+      message: expect.stringContaining('sealed'),
+    });
+  });
+});
