@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { undoNestedGlobalInstall } from './global-git-install.mjs';
 import { ensureDependencies, isPresent, main, root, run, say } from './set-up.mjs';
 
 const dist = path.join(root, 'dist');
@@ -19,6 +20,7 @@ const LAUNCHER = `#!/bin/sh
 await main(async () => {
   // The `npm ci` of ensureDependencies runs `prepare` too, and needs no build.
   if (isPrepare && process.env.WINDLASS_INSTALLING_DEPENDENCIES) return 0;
+  if (isPrepare) undoNestedGlobalInstall();
   if (!isPresent('node_modules', 'typescript')) await ensureDependencies();
   const since = performance.now();
   rmSync(dist, { recursive: true, force: true });
