@@ -5,7 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Seconds that each took beside the others of its suite, from 20 on. */
 const SECONDS: Readonly<Record<string, number>> = {
-  'integration/round-trip': 131,
+  'e2e/round-trip': 131,
   'integration/restore': 124,
   'integration/drift-unseen': 104,
   'integration/restore-kill': 103,
@@ -20,7 +20,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'contract/runtime': 62,
   'contract/archive-store': 59,
   'e2e/backup': 56,
-  'e2e/trust': 56,
+  'integration/trust': 56,
   'integration/one-shots': 55,
   'e2e/compose-fleet': 47,
   'integration/kill': 42,

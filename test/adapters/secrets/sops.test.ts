@@ -238,9 +238,6 @@ it('its mark is that of the file at the commit, and opens nothing', async () => 
 
 describe('a file that sops itself wrote', () => {
   const program = programOf('sops');
-  beforeEach((context) => {
-    if ('missing' in program) context.skip(program.missing);
-  });
   const encrypted = (type: string, input: string): string =>
     execFileSync(pathOf(program), ['encrypt', '--age', `${other},${recipient}`, '--filename-override', `a.${type}`], {
       input,

@@ -17,8 +17,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openHouse } from '../../src/wire.ts';
 import { People } from '../cli/trust-people.ts';
-import { containersOf, docker, inspect, sleep, until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
+import { containersOf, docker, inspect, sleep, until } from './fleet.ts';
 
 const DB = 'wlt-rt-db';
 const SSO = 'wlt-rt-sso';

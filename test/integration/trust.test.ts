@@ -7,8 +7,8 @@ import type { AddressInfo } from 'node:net';
 import { join, normalize } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { People } from '../cli/trust-people.ts';
+import { docker, until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
-import { docker, until } from './fleet.ts';
 
 const PROJECT = 'wlt-trust-shop';
 const VOLUME = `${PROJECT}_data`;
