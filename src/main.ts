@@ -40,6 +40,7 @@ async function main(): Promise<number> {
   const stop = new AbortController();
   const now = new AbortController();
   let drains = false;
+  let checksPaths = false;
   const leave = (): void => {
     setTimeout(() => process.exit(1), GRACE_MS).unref();
     now.abort(new Fault('CANCELLED', 'stopped at once'));
@@ -66,8 +67,10 @@ async function main(): Promise<number> {
     now: now.signal,
     onCommand: (command) => {
       drains = command.drains ?? false;
+      // The commands that drain are those that change containers.
+      checksPaths = drains || command.words[0] === 'doctor';
     },
-    open: (flags, needs) => open(flags, needs, (line) => io.words(line)),
+    open: (flags, needs) => open(flags, needs, checksPaths, (line) => io.words(line)),
   });
   process.off('SIGINT', onSignal);
   process.off('SIGTERM', onSignal);
@@ -75,7 +78,7 @@ async function main(): Promise<number> {
 }
 
 /** What a command works on: which repository and state directory are meant. Throws UsageError and Faults of the state directory. */
-async function open(flags: Flags, needs: Needs, say: (line: string) => void): Promise<Opened> {
+async function open(flags: Flags, needs: Needs, checksPaths: boolean, say: (line: string) => void): Promise<Opened> {
   const { cloneAround, settingsOf } = await import('./settings.ts');
   const detached = needs === 'scratch' || needs === 'snapshot';
   const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
@@ -110,6 +113,13 @@ async function open(flags: Flags, needs: Needs, say: (line: string) => void): Pr
       house = await openHouse({ ...options, source: remembered });
     } else house = { ...house, source: unnamedSource(nowhere.name) };
   }
+  if (checksPaths)
+    await house.checkSharedPaths().catch(async (error: { code?: string }) => {
+      // The command reports an unreachable engine itself, and the check runs again before the first deploy.
+      if (error.code !== 'PATH_NOT_SHARED') return;
+      await house.close();
+      throw error;
+    });
   return {
     surface: new Surface(house),
     ...(pollMs === undefined ? {} : { pollMs }),

@@ -11,6 +11,7 @@ import { withReplicas } from './adapters/archive/with-replicas.ts';
 import { RealClock } from './adapters/clock/real-clock.ts';
 import { openOneShots } from './adapters/compose/one-shot.ts';
 import { openRuntime } from './adapters/compose/runtime.ts';
+import { createSharedPathCheck } from './adapters/compose/shared-paths.ts';
 import { LocalHostFiles } from './adapters/files/host-files.ts';
 import { ProjectFolders } from './adapters/files/project-folder.ts';
 import { readThrough, writeWhole } from './adapters/files/whole-file.ts';
@@ -107,6 +108,8 @@ export interface TrustOptions extends Pick<TrustHouse, 'deploy' | 'anchor'> {
 }
 
 export interface OpenHouse extends House {
+  /** Throws PATH_NOT_SHARED in a container whose state or overlay directory the engine sees differently. */
+  checkSharedPaths(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -154,6 +157,8 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     redact: (text) => redactor.redact(text),
     ...(options.host ? { host: options.host } : {}),
   });
+  const overlay = options.overlay === undefined ? storedOverlay(store) : options.overlay;
+  const checkSharedPaths = createSharedPathCheck(options.host, { state: stateDir, overlay });
   const oneShots = openOneShots({ clock, ...(options.host ? { host: options.host } : {}) });
   const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
   const source = openSource({
@@ -211,7 +216,8 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
       sops: sopsSecrets({ ...sopsKeys, blob: (oid, maxBytes) => source.blob(oid, maxBytes) }),
       sopsFiles: sopsFiles(sopsKeys),
     },
-    runtime,
+    checkSharedPaths,
+    runtime: { ...runtime, up: (input) => checkSharedPaths().then(() => runtime.up(input)) },
     oneShots,
     net: { http: httpCall, lookup },
     payloads,
@@ -219,7 +225,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     trust: options.trust ? trustOf(options.trust, ledger) : null,
     source,
     files: new ProjectFolders(stateDir),
-    hostFiles: new LocalHostFiles(options.overlay === undefined ? storedOverlay(store) : options.overlay, [
+    hostFiles: new LocalHostFiles(overlay, [
       ...(options.envFileDirectories ?? []),
       ...(options.secrets?.directory ? [options.secrets.directory] : []),
     ]),

@@ -94,6 +94,10 @@ export const FAULTS = {
   HISTORY_REWRITTEN: { retry: 'person', help: 'check who rewrote the branch, then `windlass trust accept TIP`' },
   TREE_REFUSED: { retry: 'person', help: 'rename or remove the file that the message names' },
   FILES_FAILED: { retry: 'retry', help: 'check free space and permissions of the state directory' },
+  PATH_NOT_SHARED: {
+    retry: 'person',
+    help: 'bind-mount a host directory at the same path in the container (`-v DIR:DIR`) and name it with --state or --overlay; if the current directory holds data, copy it there before you remove the container',
+  },
   STATE_CORRUPT: {
     retry: 'person',
     help: 'put that file back from a copy, or move it away with its -wal and -shm files and start anew; never put an older ledger.db back. Keep the rest of the state directory: it holds the vault, archives and mounted folders',

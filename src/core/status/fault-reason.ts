@@ -37,6 +37,7 @@ export const FAULT_REASONS = {
   NOT_VERIFIED: 'NotVerified',
   HISTORY_REWRITTEN: 'HistoryRewritten',
   TREE_REFUSED: 'InvalidSpec',
+  PATH_NOT_SHARED: 'Failed',
   FILES_FAILED: 'Failed',
   STATE_CORRUPT: 'Failed',
   STATE_TOO_NEW: 'Failed',

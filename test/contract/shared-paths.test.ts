@@ -1,0 +1,29 @@
+// The path check where Windlass and the engine share a file system. test/integration/container.test.ts has the refusals.
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createSharedPathCheck } from '../../src/adapters/compose/shared-paths.ts';
+
+function enterContainer(): string {
+  const state = mkdtempSync(join(tmpdir(), 'wlt-shared-'));
+  vi.stubEnv('KUBERNETES_SERVICE_HOST', 'localhost');
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    rmSync(state, { recursive: true });
+  });
+  return state;
+}
+
+it('accepts directories that the engine sees, and leaves nothing in them', async () => {
+  const state = enterContainer();
+  await createSharedPathCheck(undefined, { state, overlay: state })();
+  expect(readdirSync(state)).toEqual([]);
+});
+
+it('does not count an unreachable engine as a passed check', async () => {
+  const state = enterContainer();
+  const check = createSharedPathCheck(`unix://${state}/absent.sock`, { state, overlay: null });
+  await expect(check()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
+  await expect(check()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
+});

@@ -1,0 +1,57 @@
+// Installs from a fresh clone in each supported way, with the host's own Node.js and npm.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { copySources, runNpm, userEnvironment } from '../installed-package.ts';
+import { programOf } from '../servers.ts';
+
+const scratch = mkdtempSync(join(tmpdir(), 'wlt-install-'));
+const clone = join(scratch, 'clone');
+
+beforeAll(() => {
+  copySources(clone);
+  const identity = ['-c', 'user.name=Test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false'];
+  for (const args of [
+    ['init', '-qb', 'main'],
+    ['add', '-A'],
+    ['commit', '-qm', 'Sources'],
+  ])
+    execFileSync('git', ['-C', clone, ...identity, ...args]);
+});
+afterAll(() => rmSync(scratch, { recursive: true, force: true }));
+
+function expectWorkingCommand(command: string): void {
+  const options = { cwd: scratch, env: userEnvironment, encoding: 'utf8' } as const;
+  expect(execFileSync(command, ['catalog', 'list'], options)).toContain('postgres');
+}
+
+describe('npm install', { timeout: 600_000 }, () => {
+  it('installs a tarball packed without node_modules, then upgrades globally from a git URL', async () => {
+    const prefix = mkdtempSync(join(scratch, 'global-'));
+    const tarball = (await runNpm(clone, 'pack', '--silent', '--pack-destination', scratch)).trim().split('\n').at(-1)!;
+    for (const source of [join(scratch, tarball), `git+file://${clone}`]) {
+      await runNpm(scratch, 'install', '--global', '--prefix', prefix, source);
+      expectWorkingCommand(join(prefix, 'bin/windlass'));
+      for (const file of ['LICENSE', 'deploy/windlass.service'])
+        expect(existsSync(join(prefix, 'lib/node_modules/windlass', file)), file).toBe(true);
+    }
+  });
+
+  it('installs a git URL into a project, which can import the plan engine', async () => {
+    const project = mkdtempSync(join(scratch, 'project-'));
+    writeFileSync(join(project, 'package.json'), '{}');
+    await runNpm(project, 'install', `git+file://${clone}`);
+    expectWorkingCommand(join(project, 'node_modules/.bin/windlass'));
+    const script = "console.log(Object.keys(await import('windlass/dist/engine/plan.js')).join())";
+    const exported = execFileSync(process.execPath, ['--input-type=module', '-e', script], { cwd: project });
+    expect(String(exported).trim().split(',')).toEqual(Object.keys(await import('../../src/engine/plan.ts')).sort());
+  });
+});
+
+it('ships a unit that systemd accepts without warnings', () => {
+  const args = ['verify', '--recursive-errors=no', join(clone, 'deploy/windlass.service')];
+  const { status, stderr } = spawnSync(programOf('systemd-analyze').path, args, { encoding: 'utf8' });
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+});
