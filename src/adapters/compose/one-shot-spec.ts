@@ -2,7 +2,7 @@
 // Pure. It never takes a service's ports, labels, aliases, healthcheck, restart policy or limits.
 import { isAbsolute, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { mountOf } from '../../core/hook/mount.ts';
+import { createsHostPath, type MountOptions, mountOf, parseMountOptions } from '../../core/hook/mount.ts';
 import { readRaw, toJs } from '../../core/render/config-hash.ts';
 import type { OneShotInput } from '../../ports/one-shots.ts';
 import { composeLabel } from './reading.ts';
@@ -18,7 +18,7 @@ export function isBelow(home: string, labels: Readonly<Record<string, string>> |
 }
 
 export interface OneShotMount {
-  readonly kind: 'bind' | 'volume' | 'tmpfs';
+  readonly kind: 'bind' | 'volume' | 'tmpfs' | 'image';
   /** '' for an anonymous volume and tmpfs. */
   readonly source: string;
   readonly target: string;
@@ -26,6 +26,14 @@ export interface OneShotMount {
   /** Key in the project of a volume that may have to be made; null otherwise. */
   readonly key: string | null;
   readonly createsHostPath: boolean;
+  readonly options: MountOptions;
+}
+
+/** An entry of `volumes_from`. */
+export interface VolumesFrom {
+  readonly kind: 'service' | 'container';
+  readonly name: string;
+  readonly readOnly: boolean;
 }
 
 export interface OneShotFile {
@@ -49,6 +57,7 @@ export interface OneShotSpec {
   /** `host`, `none`, `service:NAME`; null = by `networks`. */
   readonly networkMode: string | null;
   readonly mounts: readonly OneShotMount[];
+  readonly volumesFrom: readonly VolumesFrom[];
   /** Configs and secrets without a file on this host. */
   readonly files: readonly OneShotFile[];
   readonly labels: Readonly<Record<string, string>>;
@@ -86,6 +95,7 @@ export function oneShotSpec(input: OneShotInput): OneShotSpec {
     networks,
     networkMode,
     mounts,
+    volumesFrom: input.volumes === null ? listVolumesFrom(service) : [],
     files,
     labels: {
       [composeLabel.project]: desired.project,
@@ -109,6 +119,25 @@ function given(environment: Loose): Record<string, string> {
   );
 }
 
+function listVolumesFrom(service: { readonly volumes_from?: readonly string[] }): readonly VolumesFrom[] {
+  return (service.volumes_from ?? []).map((entry) => {
+    const [name = '', mode] = entry.replace(/^container:/, '').split(':');
+    return { kind: entry.startsWith('container:') ? 'container' : 'service', name, readOnly: mode === 'ro' };
+  });
+}
+
+/** Includes what `volumes_from` services declare: before a deploy, their containers are missing or out of date. */
+function listVolumes(project: Loose, service: Loose): Loose[] {
+  const inherited = listVolumesFrom(service)
+    .filter(({ kind }) => kind === 'service')
+    .flatMap(({ name, readOnly }) =>
+      listVolumes(project, project.services[name] ?? {})
+        .filter((volume) => volume.source)
+        .map((volume) => (readOnly ? { ...volume, read_only: true } : volume)),
+    );
+  return [...new Map([...inherited, ...(service.volumes ?? [])].map((volume) => [volume.target, volume])).values()];
+}
+
 function contentsOf(
   input: OneShotInput,
   project: Loose,
@@ -116,9 +145,11 @@ function contentsOf(
   refuse: (what: string) => never,
 ): { readonly mounts: readonly OneShotMount[]; readonly files: readonly OneShotFile[] } {
   const declared: Loose[] =
-    input.volumes === null ? (service.volumes ?? []) : input.volumes.map((text) => shortVolume(text, input, refuse));
+    input.volumes === null
+      ? listVolumes(project, service)
+      : input.volumes.map((text) => shortVolume(text, input, refuse));
   const mounts: OneShotMount[] = declared.map((volume) => {
-    const common = { target: String(volume.target), readOnly: volume.read_only === true };
+    const common = { target: String(volume.target), readOnly: volume.read_only === true, options: volume };
     switch (volume.type) {
       case 'bind':
         return {
@@ -126,7 +157,7 @@ function contentsOf(
           kind: 'bind',
           source: String(volume.source),
           key: null,
-          createsHostPath: volume.bind?.create_host_path === true,
+          createsHostPath: createsHostPath(volume, input.desired.composeVersion),
         };
       case 'volume': {
         if (!volume.source) return { ...common, kind: 'volume', source: '', key: null, createsHostPath: false };
@@ -136,6 +167,8 @@ function contentsOf(
       }
       case 'tmpfs':
         return { ...common, kind: 'tmpfs', source: '', key: null, createsHostPath: false };
+      case 'image':
+        return { ...common, kind: 'image', source: String(volume.source), key: null, createsHostPath: false };
       default:
         return refuse(`a mount of type ${volume.type} cannot be taken over`);
     }
@@ -153,6 +186,7 @@ function contentsOf(
             source: definition.file,
             target,
             readOnly: true,
+            options: {},
             key: null,
             createsHostPath: false,
           });
@@ -169,7 +203,7 @@ function contentsOf(
 
 function shortVolume(text: string, input: OneShotInput, refuse: (what: string) => never): Loose {
   const { kind, source, target, readOnly } = mountOf(text) ?? refuse(`not a mount: ${text}`);
-  if (kind === 'volume') return { type: 'volume', source, target, read_only: readOnly };
+  if (kind === 'volume') return { type: 'volume', source, target, read_only: readOnly, ...parseMountOptions(text) };
   const path = isAbsolute(source) ? source : join(input.desired.projectDir, source);
-  return { type: 'bind', source: path, target, read_only: readOnly, bind: { create_host_path: true } };
+  return { type: 'bind', source: path, target, read_only: readOnly, ...parseMountOptions(text) };
 }

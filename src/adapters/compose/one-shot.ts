@@ -1,4 +1,5 @@
 // One-shots on a real engine, through its API: made as Compose would make them, watched through their log, ended and seen to be gone.
+
 import { posix } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -7,6 +8,7 @@ import type { OneShotInput, OneShots } from '../../ports/one-shots.ts';
 import type { LogLine } from '../../ports/runtime.ts';
 import { type ApiClient, openApiClient } from './api-client.ts';
 import { type Environment, findHost } from './host.ts';
+import { toEngineMounts } from './job-mounts.ts';
 import { FrameReader } from './lines.ts';
 import {
   isBelow,
@@ -88,6 +90,18 @@ export function openOneShots(options: OneShotsOptions): OneShots {
   const started = (name: string, signal: AbortSignal) =>
     client.send({ method: 'POST', path: path(name, '/start'), accept: [304], signal });
 
+  /** A service without a container has no anonymous volumes yet, and its other mounts are in `spec.mounts`. */
+  async function resolveVolumesFrom(input: OneShotInput, spec: OneShotSpec, signal: AbortSignal): Promise<string[]> {
+    const labels = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.oneOff}=False`];
+    const entries: string[] = [];
+    for (const { kind, name, readOnly } of spec.volumesFrom) {
+      const container =
+        kind === 'container' ? name : (await list([...labels, `${composeLabel.service}=${name}`], signal))[0]?.Id;
+      if (container !== undefined) entries.push(readOnly ? `${container}:ro` : container);
+    }
+    return entries;
+  }
+
   async function start(input: OneShotInput, signal: AbortSignal): Promise<void> {
     const before = await stateOf(input.name, signal);
     if (before !== null && before.Status !== 'created') return;
@@ -96,6 +110,10 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     const ours = [`${jobLabels.owner}=${input.owner}`, `${composeLabel.project}=${input.desired.project}`];
     for (const { Id, Labels } of await list(ours, signal)) if (isBelow(input.home, Labels)) await remove(Id, signal);
     const spec = oneShotSpec(input);
+    const mounts = {
+      ...toEngineMounts(spec.mounts, (await client.version()).api),
+      VolumesFrom: await resolveVolumesFrom(input, spec, signal),
+    };
     for (const key of spec.networks) await ensureNetwork(client, input, spec, key, signal);
     for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
     const [first, ...others] = spec.networks.map((key) => networkName(input, spec, key));
@@ -103,7 +121,7 @@ export function openOneShots(options: OneShotsOptions): OneShots {
       method: 'POST',
       path: '/containers/create',
       query: { name: spec.name },
-      body: createBody(spec, first ?? (await networkModeOf(client, input, spec, signal))),
+      body: createBody(spec, mounts, first ?? (await networkModeOf(client, input, spec, signal))),
       signal,
     });
     // One by one: older engines take only one network at the creation.
@@ -206,7 +224,7 @@ export function openOneShots(options: OneShotsOptions): OneShots {
   };
 }
 
-function createBody(spec: OneShotSpec, networkMode: string): Loose {
+function createBody(spec: OneShotSpec, mounts: object, networkMode: string): Loose {
   const { service } = spec;
   return {
     Image: spec.image,
@@ -220,7 +238,7 @@ function createBody(spec: OneShotSpec, networkMode: string): Loose {
     Tty: false,
     HostConfig: {
       NetworkMode: networkMode,
-      Mounts: spec.mounts.map(mountOf),
+      ...mounts,
       RestartPolicy: { Name: 'no' },
       // Reaps what a script leaves behind.
       Init: true,
@@ -245,16 +263,6 @@ function createBody(spec: OneShotSpec, networkMode: string): Loose {
         }),
       ),
     },
-  };
-}
-
-function mountOf(mount: OneShotMount): Loose {
-  return {
-    Type: mount.kind,
-    Target: mount.target,
-    ReadOnly: mount.readOnly,
-    ...(mount.source === '' ? {} : { Source: mount.source }),
-    ...(mount.kind === 'bind' ? { BindOptions: { CreateMountpoint: mount.createsHostPath } } : {}),
   };
 }
 

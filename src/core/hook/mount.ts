@@ -19,3 +19,38 @@ export function mountOf(text: string): Mount | null {
   const kind = /^[./~]/.test(first) ? 'bind' : 'volume';
   return { kind, source: first, target, readOnly: (mode ?? '').split(',').includes('ro') };
 }
+
+/** The options of a mount in Compose's long syntax. */
+export interface MountOptions {
+  readonly consistency?: string;
+  readonly bind?: {
+    readonly create_host_path?: boolean;
+    readonly propagation?: string | undefined;
+    readonly selinux?: string | undefined;
+    readonly recursive?: string;
+  };
+  readonly volume?: {
+    readonly nocopy?: boolean;
+    readonly subpath?: string;
+    readonly labels?: Readonly<Record<string, string>>;
+  };
+  readonly tmpfs?: { readonly size?: string | number; readonly mode?: number };
+  readonly image?: { readonly subpath?: string };
+}
+
+/** Reads the flags after the second colon of the short syntax. */
+export function parseMountOptions(text: string): MountOptions {
+  const flags = text.split(':')[2]?.split(',') ?? [];
+  return {
+    bind: {
+      create_host_path: true,
+      propagation: flags.find((flag) => /^r?(shared|slave|private)$/.test(flag)),
+      selinux: flags.find((flag) => flag === 'z' || flag === 'Z'),
+    },
+    volume: { nocopy: flags.includes('nocopy') },
+  };
+}
+
+/** In its output, Compose 2 omits `create_host_path` when it is false, and later versions when it is true. */
+export const createsHostPath = ({ bind }: MountOptions, composeVersion: string): boolean =>
+  bind !== undefined && (bind.create_host_path ?? Number(/\d+/.exec(composeVersion)?.[0]) > 2);

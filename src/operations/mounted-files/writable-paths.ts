@@ -1,5 +1,7 @@
 // The writable bind sources in a project folder, with the numeric users that need access to them.
+
 import { relative } from 'node:path';
+import { createsHostPath } from '../../core/hook/mount.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
 import type { NumericUser, WritablePath } from '../../ports/files.ts';
 import { listContainerJobs, listJobMounts, listStackMounts, type ResolvedStack } from './stack-mounts.ts';
@@ -34,8 +36,9 @@ export async function listWritablePaths(
       paths.push({ path: relative(directory, source), user, createsFolder: mayCreate && user !== null });
   };
   const addService = ({ volumes }: ComposeService, user: NumericUser | null): void => {
-    for (const { type, source, read_only: readOnly, bind } of volumes ?? [])
-      if (type === 'bind' && !readOnly) add(source, user, bind !== undefined && bind.create_host_path !== false);
+    for (const mount of volumes ?? [])
+      if (mount.type === 'bind' && !mount.read_only)
+        add(mount.source, user, createsHostPath(mount, resolved.desired.composeVersion));
   };
   for (const { source, readOnly } of listStackMounts(subject).flat()) if (!readOnly) add(source, null, false);
 
