@@ -26,6 +26,7 @@ const filters = given.filter((word, at) => !word.startsWith('-') && !withValue.t
 
 await main(async () => {
   await ensureDependencies();
+  await run('node', ['scripts/test-tools.ts']);
   if (needsEngine()) await setUpEngine();
   const checked = isIntegration || given.length > 0 ? 0 : await run('node', ['scripts/check.mjs']);
   const folder = scratchFolder('test');

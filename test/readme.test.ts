@@ -25,7 +25,7 @@ const anchorsOf = (text: string): readonly string[] =>
 describe('the README and its pages', () => {
   it('name only npm scripts that exist', () => {
     const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
-    const named = [...ALL.matchAll(/npm (?:run )?(demo|test|start|bench|build|windlass|check|[a-z]+)\b/g)].map(
+    const named = [...ALL.matchAll(/npm (?:run )?(?!(?:ci|install|pack|root)\b)([a-z:]+)\b/g)].map(
       (match) => match[1]!,
     );
     expect(named.length).toBeGreaterThan(5);
