@@ -6,6 +6,25 @@ export interface HostFileStat {
   readonly fingerprint: string;
 }
 
+export interface MountSourceInfo {
+  readonly kind: HostFileStat['kind'];
+  readonly realPath: string;
+  readonly inode: string;
+  /** A file without content or a directory without entries. A directory that may not be listed is not empty. */
+  readonly isEmpty: boolean;
+}
+
+export interface HostEntry {
+  /** Relative to where the walk began; '' is that path itself. */
+  readonly path: string;
+  /** A directory that may not be listed is `other`. */
+  readonly kind: HostFileStat['kind'];
+  readonly uid: number;
+  readonly mode: number;
+  /** The id that git would give the content; null when it is unreadable or too large. */
+  blobId(): Promise<string | null>;
+}
+
 /** Paths are absolute. Every method throws HOST_FILE_UNREADABLE when it cannot find the answer. */
 export interface HostFiles {
   /** A directory laid out like the repository, typically the old checkout. */
@@ -16,4 +35,8 @@ export interface HostFiles {
   stat(path: string): Promise<HostFileStat | null>;
   /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
   read(path: string, maxBytes: number): Promise<Uint8Array>;
+  /** Like `stat`, but a dangling link at or above the path throws OVERLAY_UNAVAILABLE: its disk may be unmounted. */
+  inspect(path: string): Promise<MountSourceInfo | null>;
+  /** Lazily lists the path and everything below it except `.git`. Links below the path are not followed. */
+  walk(path: string): AsyncIterable<HostEntry>;
 }

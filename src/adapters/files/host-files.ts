@@ -1,9 +1,10 @@
 // Host files on the local file system.
-import { constants } from 'node:fs';
-import { open, realpath, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { type BigIntStats, constants, type Dir } from 'node:fs';
+import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { HostFileStat, HostFiles } from '../../ports/host-files.ts';
+import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
+import { oidOf } from './file-facts.ts';
 import { readUpTo } from './read-up-to.ts';
 
 export class LocalHostFiles implements HostFiles {
@@ -20,7 +21,7 @@ export class LocalHostFiles implements HostFiles {
     if (stats === null) return null;
     if (stats.isFile())
       return { kind: 'file', fingerprint: [stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs].join(':') };
-    const kind = stats.isDirectory() ? 'directory' : 'other';
+    const kind = kindOf(stats);
     return { kind, fingerprint: kind };
   }
 
@@ -45,6 +46,25 @@ export class LocalHostFiles implements HostFiles {
     }
   }
 
+  async inspect(path: string): Promise<MountSourceInfo | null> {
+    const stats = await unlessMissing(path, stat(path, { bigint: true }));
+    if (stats === null) {
+      await refuseDanglingLink(path);
+      return null;
+    }
+    return {
+      kind: kindOf(stats),
+      realPath: (await unlessMissing(path, realpath(path))) ?? path,
+      inode: String(stats.ino),
+      isEmpty: stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n,
+    };
+  }
+
+  async *walk(path: string): AsyncIterable<HostEntry> {
+    const root = await unlessMissing(path, realpath(path));
+    if (root !== null) yield* walkBelow(root, '');
+  }
+
   async #isAllowed(target: string): Promise<boolean> {
     for (const directory of this.allowedDirectories) {
       const root = await unlessMissing(directory, realpath(directory));
@@ -52,6 +72,58 @@ export class LocalHostFiles implements HostFiles {
     }
     return false;
   }
+}
+
+function kindOf(stats: BigIntStats): HostFileStat['kind'] {
+  if (stats.isFile()) return 'file';
+  return stats.isDirectory() ? 'directory' : 'other';
+}
+
+async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> {
+  const absolute = join(root, path);
+  const stats = await unlessMissing(absolute, lstat(absolute, { bigint: true }));
+  if (stats === null) return;
+  const directory = stats.isDirectory() ? await openIfPermitted(absolute) : null;
+  try {
+    yield {
+      path,
+      kind: stats.isDirectory() && directory === null ? 'other' : kindOf(stats),
+      uid: Number(stats.uid),
+      mode: Number(stats.mode),
+      blobId: () => oidOf(absolute, stats),
+    };
+    for (let entry = await directory?.read(); entry; entry = await directory?.read())
+      if (entry.name !== '.git') yield* walkBelow(root, join(path, entry.name));
+  } finally {
+    await directory?.close();
+  }
+}
+
+/** A database directory is usually closed to a controller that is not root, although the engine can mount it. */
+async function openIfPermitted(path: string): Promise<Dir | null> {
+  try {
+    return await opendir(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EACCES') return null;
+    throw unreadable(path, error);
+  }
+}
+
+async function isEmptyDirectory(path: string): Promise<boolean> {
+  const directory = await openIfPermitted(path);
+  if (directory === null) return false;
+  try {
+    return (await directory.read()) === null;
+  } finally {
+    await directory.close();
+  }
+}
+
+async function refuseDanglingLink(path: string): Promise<void> {
+  const stats = await unlessMissing(path, lstat(path));
+  if (stats === null) return refuseDanglingLink(dirname(path));
+  if (stats.isSymbolicLink() && (await unlessMissing(path, stat(path))) === null)
+    throw new Fault('OVERLAY_UNAVAILABLE', `${path} is a link whose target does not exist`, { data: { path } });
 }
 
 async function unlessMissing<Result>(path: string, operation: Promise<Result>): Promise<Result | null> {

@@ -1,15 +1,44 @@
 // The state remembers the overlay, so that a later command without `--overlay` sees the same files.
+import { Fault } from '../../core/fault.ts';
 import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
+import { type Pin, wasReplacedByEmptyDirectory } from './pins.ts';
 
 const OVERLAY_KEY = 'overlay';
 
-export function storedOverlay(store: Store): string | null {
-  return (store.value(OVERLAY_KEY) as string | undefined) ?? null;
+const readPin = (store: Store): Pin | undefined => store.value(OVERLAY_KEY) as Pin | undefined;
+
+export const storedOverlay = (store: Store): string | null => readPin(store)?.location ?? null;
+
+/** Throws OVERLAY_UNAVAILABLE for a missing overlay, whose files would otherwise all count as deleted. */
+export async function requireOverlay({ store, hostFiles }: Pick<House, 'store' | 'hostFiles'>): Promise<Pin | null> {
+  const path = hostFiles.overlay;
+  if (path === null) return null;
+  const unavailable = (reason: string): Fault =>
+    new Fault('OVERLAY_UNAVAILABLE', `the overlay ${path} ${reason}`, { data: { path } });
+  const info = await hostFiles.inspect(path);
+  if (info?.kind !== 'directory') throw unavailable(info ? 'is not a directory' : 'does not exist');
+  const pin = readPin(store);
+  if (pin && wasReplacedByEmptyDirectory(pin, info)) throw unavailable('is empty and is not the directory used before');
+  return { location: path, inode: info.inode };
 }
 
-export function rememberOverlay({ store, hostFiles }: Pick<House, 'store' | 'hostFiles'>): void {
+export async function rememberOverlay(house: House): Promise<void> {
+  const pin = await requireOverlay(house);
+  if (JSON.stringify(pin) === JSON.stringify(readPin(house.store) ?? null)) return;
+  if (pin === null) house.store.deleteValue(OVERLAY_KEY);
+  else house.store.putValue(OVERLAY_KEY, pin);
+}
+
+/** For a run that may deploy nothing. A mistyped overlay must not replace the one that stacks are running on. */
+export async function rememberOverlayIfSafe(house: House): Promise<void> {
+  const { store, hostFiles } = house;
   if (hostFiles.overlay === storedOverlay(store)) return;
-  if (hostFiles.overlay === null) store.deleteValue(OVERLAY_KEY);
-  else store.putValue(OVERLAY_KEY, hostFiles.overlay);
+  if (store.allApplied().some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay)) return;
+  try {
+    await rememberOverlay(house);
+  } catch (error) {
+    // Each stack reports an unavailable overlay when it is resolved.
+    if (!(error instanceof Fault)) throw error;
+  }
 }

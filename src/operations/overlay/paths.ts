@@ -1,0 +1,19 @@
+// Paths relative to the repository root, where '' is the root.
+import { basename } from 'node:path';
+
+const KEEP_FILES: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore']);
+
+/** Whether the file only exists so that git keeps its directory. */
+export const isKeepFile = (path: string): boolean => KEEP_FILES.has(basename(path));
+
+export const leavesRepository = (path: string): boolean => `${path}/`.startsWith('../');
+
+export const isAtOrBelow = (path: string, folder: string): boolean =>
+  folder === '' ? !leavesRepository(path) : `${path}/`.startsWith(`${folder}/`);
+
+export function trackedBelow<File extends { readonly path: string }>(
+  files: readonly File[],
+  folder: string,
+): readonly File[] {
+  return files.filter(({ path }) => path === folder || (isAtOrBelow(path, folder) && !isKeepFile(path)));
+}

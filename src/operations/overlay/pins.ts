@@ -1,0 +1,41 @@
+// A deploy pins each mount that it uses in place, so that later changes in git or on disk cannot move it silently.
+import { join } from 'node:path';
+import type { Desired } from '../../core/state/desired.ts';
+import type { MountSourceInfo } from '../../ports/host-files.ts';
+import type { Store } from '../../ports/store.ts';
+import type { House } from '../house.ts';
+
+export interface Pin {
+  /** Absolute. */
+  readonly location: string;
+  readonly inode: string;
+}
+
+const pinsKey = (stack: string): string => `overlay-pins/${stack}`;
+
+/** By repository path. */
+export function readPins(store: Store, stack: string): ReadonlyMap<string, Pin> {
+  return new Map(store.value(pinsKey(stack)) as readonly [string, Pin][] | undefined);
+}
+
+export function arePinned(store: Store, { stack, overlay }: Desired): boolean {
+  const pins = readPins(store, stack);
+  if (!overlay) return true;
+  return overlay.paths.every((path) => pins.get(path)?.location === join(overlay.directory, path));
+}
+
+/** Pins of mounts that this revision lacks are kept, because a rollback may bring the mounts back. */
+export async function pinMounts({ store, hostFiles }: House, { stack, overlay }: Desired): Promise<void> {
+  if (!overlay) return;
+  const pins = new Map(readPins(store, stack));
+  for (const path of overlay.paths) {
+    const location = join(overlay.directory, path);
+    pins.set(path, { location, inode: (await hostFiles.inspect(location))?.inode ?? '' });
+  }
+  store.putValue(pinsKey(stack), [...pins]);
+}
+
+/** An unmounted disk leaves an empty mount point behind, and the engine recreates a missing bind source empty. */
+export function wasReplacedByEmptyDirectory(pin: Pin, info: MountSourceInfo): boolean {
+  return info.kind === 'directory' && info.isEmpty && pin.inode !== '' && pin.inode !== info.inode;
+}

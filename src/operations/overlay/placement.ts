@@ -1,0 +1,131 @@
+// Decides for each relative mount source whether it is used in place from the overlay or lives in the state directory.
+import { join, relative } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import type { Variant } from '../../core/render/variant.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { House } from '../house.ts';
+import { findLocalData, hasCustomPermissions } from './local-data.ts';
+import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
+import { type Pin, readPins, wasReplacedByEmptyDirectory } from './pins.ts';
+
+export interface RelativeMount {
+  /** Relative to the repository root. */
+  readonly path: string;
+  readonly isWritable: boolean;
+}
+
+export interface PlacementContext {
+  readonly house: House;
+  readonly stack: LoadedStack;
+  readonly treeDir: string;
+  readonly variant: Variant;
+  /** True for a restore, clone or drill. */
+  readonly isFromArchive: boolean;
+}
+
+/** Maps the paths that are used in place to their paths in the overlay. Throws OVERLAY_UNAVAILABLE or OVERLAY_CONFLICT. */
+export async function placeMounts(
+  context: PlacementContext,
+  mounts: readonly RelativeMount[],
+): Promise<ReadonlyMap<string, string>> {
+  const { house, stack, variant } = context;
+  const isTrial = variant.isolated === true || variant.enclosed !== undefined;
+  const pins = isTrial ? new Map<string, Pin>() : readPins(house.store, stack.name);
+  const placed = new Map<string, string>();
+  if (house.hostFiles.overlay === null && pins.size === 0) return placed;
+  // Sorting puts a directory before the mounts inside it, which must see the same files.
+  for (const declared of [...new Set(mounts.map(({ path }) => path))].sort()) {
+    if (Object.hasOwn(variant.generation?.folders ?? {}, declared)) continue;
+    const path = await followTrackedLinks(context, declared);
+    const mount = { path, isWritable: isWrittenTo(declared, mounts) };
+    const pin = pins.get(path);
+    if (!pin && mount.isWritable && (context.isFromArchive || isTrial)) continue;
+    const isNested = [...placed.values()].some((outer) => isAtOrBelow(path, outer));
+    if (await (pin ? staysInOverlay(context, mount, pin) : entersOverlay(context, mount, isNested)))
+      placed.set(declared, path);
+  }
+  return placed;
+}
+
+/** Whether a service can write at or below the path through any of its stack's mounts. */
+export function isWrittenTo(path: string, mounts: readonly RelativeMount[]): boolean {
+  return mounts.some((mount) => mount.isWritable && (isAtOrBelow(path, mount.path) || isAtOrBelow(mount.path, path)));
+}
+
+/** Behind a committed link, it is the target that git tracks or does not track. */
+async function followTrackedLinks({ house: { hostFiles }, stack }: PlacementContext, path: string): Promise<string> {
+  const { overlay } = hostFiles;
+  if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path))) return path;
+  const [root, target] = await Promise.all([hostFiles.inspect(overlay), hostFiles.inspect(join(overlay, path))]);
+  const followed = root && target ? relative(root.realPath, target.realPath) : path;
+  return leavesRepository(followed) ? path : followed;
+}
+
+async function staysInOverlay(context: PlacementContext, mount: RelativeMount, pin: Pin): Promise<boolean> {
+  const { house, stack, treeDir } = context;
+  const { hostFiles } = house;
+  const location = join(hostFiles.overlay ?? treeDir, mount.path);
+  const current = hostFiles.overlay === null ? null : await hostFiles.inspect(location);
+  if (location !== pin.location) {
+    const previous = await hostFiles.inspect(pin.location);
+    if (previous && !previous.isEmpty && previous.realPath !== current?.realPath)
+      throw conflict(stack, pin.location, location);
+  }
+  if (current && !wasReplacedByEmptyDirectory(pin, current)) {
+    if (await hasDataInState(context, mount)) throw conflict(stack, join(treeDir, mount.path), location);
+    return true;
+  }
+  // The operator moved the data into the state directory, or replaced a read-only file with a committed one.
+  if (await hasDataInState(context, mount)) return false;
+  if (!mount.isWritable && stack.files.some((file) => file.path === mount.path)) return false;
+  throw new Fault(
+    'OVERLAY_UNAVAILABLE',
+    `${stack.name} was deployed with ${pin.location}, which ${current ? 'was replaced by an empty directory' : 'no longer exists'}`,
+    { data: { stack: stack.name, path: pin.location } },
+  );
+}
+
+async function entersOverlay(context: PlacementContext, mount: RelativeMount, isNested: boolean): Promise<boolean> {
+  const { house, stack, treeDir } = context;
+  const { overlay } = house.hostFiles;
+  if (overlay === null) return false;
+  const location = join(overlay, mount.path);
+  const inState = join(treeDir, mount.path);
+  const isTracked = trackedBelow(stack.files, mount.path).length > 0;
+  // Unfinished edits in the checkout must not move a mount that is already served from git.
+  if (isTracked && isDeployedFrom(context, inState)) return false;
+  const info = await house.hostFiles.inspect(location);
+  if (info === null && !isNested) return false;
+  const hasData = async (): Promise<boolean> =>
+    (await findLocalData(house, { ...mount, location, files: stack.files })).length > 0;
+  if (await hasDataInState(context, mount)) {
+    if (await hasData()) throw conflict(stack, inState, location);
+    return false;
+  }
+  if (!isTracked || (isNested && mount.isWritable) || (await hasData())) return true;
+  if (!mount.isWritable) return false;
+  const isPlaceholder = info?.kind === 'file' && info.isEmpty;
+  const mayBeShared = stack.layout.kind === 'compose' && !isAtOrBelow(mount.path, stack.layout.directory);
+  return isPlaceholder || mayBeShared || hasCustomPermissions(house, location);
+}
+
+function isDeployedFrom({ house, stack }: PlacementContext, location: string): boolean {
+  const services = house.store.applied(stack.name)?.desired.services ?? [];
+  return services.some(({ mounts }) => mounts.some(({ source }) => relative(source, location) === ''));
+}
+
+async function hasDataInState({ house, stack, treeDir }: PlacementContext, mount: RelativeMount): Promise<boolean> {
+  if (leavesRepository(mount.path)) return false;
+  // The state directory holds the files of the last deploy, which the revision being resolved may have changed.
+  const files = Object.entries(house.store.written(stack.name)).map(([path, line]) => ({
+    path,
+    oid: line.split(' ')[1] ?? '',
+  }));
+  return (await findLocalData(house, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
+}
+
+function conflict({ name }: LoadedStack, from: string, to: string): Fault {
+  return new Fault('OVERLAY_CONFLICT', `${name} has data in ${from}, but would now mount ${to} instead`, {
+    data: { stack: name, from, to },
+  });
+}
