@@ -2,9 +2,11 @@
 // or with another password. Reads only: moving data is for a person.
 import { projectContainers } from '../core/diff/diff.ts';
 import { asFault, Fault } from '../core/fault.ts';
-import { declaredMounts } from '../core/render/mount-targets.ts';
-import { formatUnset } from '../core/state/desired.ts';
-import { filesInPlace, generationOf } from './archive/generations.ts';
+import { join, relative, resolve } from 'node:path';
+import { listMountSources } from '../core/render/mount-sources.ts';
+import { checkAdoption } from './overlay/adoption.ts';
+import { findLocalData, listWrittenFiles } from './overlay/local-data.ts';
+import { generationOf } from './archive/generations.ts';
 import type { House } from './house.ts';
 import { treeDirOf } from './resolve.ts';
 import type { Judged } from './survey.ts';
@@ -20,7 +22,7 @@ export async function leftBehind(house: House, judged: Judged): Promise<Fault | 
   // What comes from an archive brings its data and its secrets along.
   if (judged.diff.changes.length === 0 || house.source.variant?.(judged.at.revision.commit)) return null;
   try {
-    return ofLostSecrets(house, judged) ?? (await ofMovedFolder(house, judged)) ?? (await ofAdopted(house, judged));
+    return ofLostSecrets(house, judged) ?? (await ofMovedFolder(house, judged)) ?? (await checkMovedOverlayData(house, judged)) ?? (await checkAdoption(house, judged));
   } catch (error) {
     return asFault(error, 'FILES_FAILED');
   }
@@ -70,54 +72,25 @@ async function ofMovedFolder(
   return null;
 }
 
-/** `./data` and `.env` of a project that was started in another folder lie there, and not below the state directory. */
-async function ofAdopted(house: House, { name, stack, resolved, index, diff }: Judged): Promise<Fault | null> {
+/** When a stack's folder moves in git, its data in the overlay stays at the old path. */
+async function checkMovedOverlayData(house: House, { name, applied, resolved }: Judged): Promise<Fault | null> {
+  const { desired } = resolved;
+  if (!applied?.desired.overlay || applied.desired.projectDir === desired.projectDir) return null;
+  const { directory, paths } = applied.desired.overlay;
   const tree = treeDirOf(house.settings.stateDir, name);
-  const adopted = projectContainers(index, resolved.desired.project).filter(
-    ({ id, workingDir }) =>
-      !isBelow(workingDir, tree) && diff.changes.some((change) => change.repair === 'recreate' && change.id === id),
-  );
-  if (adopted.length === 0) return null;
-  const unset = formatUnset(resolved.desired);
-  const dotenv = `${adopted[0]?.workingDir}/.env`;
-  if (unset !== null && (await house.files.exists(dotenv)))
-    return new Fault('DATA_NOT_ADOPTED', `${name} was started with ${dotenv}, and here there is ${unset}`, {
-      data: {
-        stack: name,
-        cure: 'give each its value in `vars`, a secret as `ref+vault://KEY` after `windlass vault set KEY`; "" where empty is meant',
-      },
-    });
-  const wanted = declaredMounts(await resolved.shown());
-  const moves = new Map<string, string>();
-  for (const { service, mounts } of adopted)
-    for (const { kind, source, destination } of mounts) {
-      const to = wanted.find((one) => one.service === service && one.target === destination)?.source ?? '';
-      if (kind === 'bind' && isBelow(to, tree) && to !== source) moves.set(source, to);
-    }
-  const ofGit = filesInPlace(stack.files, generationOf(house.store, name)).map(({ path }) => `${tree}/${path}`);
-  const told: string[] = [];
-  for (const [from, to] of moves) {
-    const brought = ofGit.filter((path) => isBelow(path, to)).map((path) => path.slice(to.length + 1));
-    const what = await stayingIn(house, from, to, brought);
-    if (what !== null) told.push(`${from} (${what}) would be looked for in ${to}`);
+  const mounted = new Set(listMountSources(await resolved.shown()).map(({ path }) => resolve(path)));
+  for (const path of paths) {
+    const from = join(directory, path);
+    if (mounted.has(from)) continue;
+    const files = listWrittenFiles(house.store, name);
+    const left = await findLocalData(house, { location: from, path, files, isWritable: true }, LEFT_SHOWN);
+    if (left.length === 0) continue;
+    const to = join(directory, relative(tree, desired.projectDir), relative(applied.desired.projectDir, join(tree, path)));
+    return new Fault(
+      'DATA_LEFT_BEHIND',
+      `the folder of ${name} moved, and ${shown(left)} would stay behind in ${from}: the new place is ${to}`,
+      { data: { stack: name, from, to, left } },
+    );
   }
-  if (told.length === 0) return null;
-  return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${told.join('; ')}`, {
-    data: { stack: name },
-  });
-}
-
-/** In words; null when nothing stays. `brought`: what git puts at the new place, relative to it. */
-async function stayingIn(
-  { files }: House,
-  from: string,
-  to: string,
-  brought: readonly string[],
-): Promise<string | null> {
-  // Not to be seen is not the same as moved: the engine may run on another host, or this process in a container.
-  if (!(await files.exists(from)))
-    return brought.length > 0 || (await files.exists(to)) ? null : 'cannot be seen from here';
-  const written = Object.fromEntries(brought.map((path) => [path, '']));
-  const left = await files.others({ directory: from, written, folder: from, except: `${from}/.git`, most: LEFT_SHOWN });
-  return left.length === 0 ? null : `not in git: ${shown(left)}`;
+  return null;
 }

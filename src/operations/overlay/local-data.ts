@@ -3,6 +3,7 @@ import { basename, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
+import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
 import { isKeepFile, trackedBelow } from './paths.ts';
 
@@ -33,6 +34,11 @@ export async function findLocalData(house: House, query: LocalDataQuery, limit =
     if (found.length >= limit) break;
   }
   return found;
+}
+
+/** The tracked files of the stack's last deploy. */
+export function listWrittenFiles(store: Store, stack: string): LocalDataQuery['files'] {
+  return Object.entries(store.written(stack)).map(([path, line]) => ({ path, oid: line.split(' ')[1] ?? '' }));
 }
 
 /** Whether an owner or mode below `location` differs from what a fresh copy would get, as with `chmod 600 acme.json`. */

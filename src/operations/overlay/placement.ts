@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { House } from '../house.ts';
-import { findLocalData, hasCustomPermissions } from './local-data.ts';
+import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { type Pin, readPins, wasReplacedByEmptyDirectory } from './pins.ts';
 
@@ -72,7 +72,8 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
       throw conflict(stack, pin.location, location);
   }
   if (current && !wasReplacedByEmptyDirectory(pin, current)) {
-    if (await hasDataInState(context, mount)) throw conflict(stack, join(treeDir, mount.path), location);
+    const isLive = house.store.applied(stack.name)?.desired.overlay?.paths.includes(mount.path);
+    if (!isLive && (await hasDataInState(context, mount))) throw conflict(stack, join(treeDir, mount.path), location);
     return true;
   }
   // The operator moved the data into the state directory, or replaced a read-only file with a committed one.
@@ -117,10 +118,7 @@ function isDeployedFrom({ house, stack }: PlacementContext, location: string): b
 async function hasDataInState({ house, stack, treeDir }: PlacementContext, mount: RelativeMount): Promise<boolean> {
   if (leavesRepository(mount.path)) return false;
   // The state directory holds the files of the last deploy, which the revision being resolved may have changed.
-  const files = Object.entries(house.store.written(stack.name)).map(([path, line]) => ({
-    path,
-    oid: line.split(' ')[1] ?? '',
-  }));
+  const files = listWrittenFiles(house.store, stack.name);
   return (await findLocalData(house, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
 }
 

@@ -1,0 +1,114 @@
+// Refuses to take over containers when their replacements would not see the same data or variables.
+import { join, relative, resolve } from 'node:path';
+import { projectContainers } from '../../core/diff/diff.ts';
+import { Fault } from '../../core/fault.ts';
+import { declaredMounts } from '../../core/render/mount-targets.ts';
+import { formatUnset } from '../../core/state/desired.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import { filesInPlace, generationOf } from '../archive/generations.ts';
+import type { House } from '../house.ts';
+import { treeDirOf } from '../resolve.ts';
+import type { Judged } from '../survey.ts';
+import { findLocalData } from './local-data.ts';
+import { isAtOrBelow, trackedBelow } from './paths.ts';
+
+const MAX_FILES_SHOWN = 5;
+
+interface MountMove {
+  readonly from: string;
+  readonly to: string;
+  /** Relative to the repository root. */
+  readonly path: string;
+  readonly isWritable: boolean;
+}
+
+/** Returns DATA_NOT_ADOPTED, or null when the takeover is safe. */
+export async function checkAdoption(house: House, judged: Judged): Promise<Fault | null> {
+  const { name, resolved, index, diff, applied } = judged;
+  const tree = treeDirOf(house.settings.stateDir, name);
+  // After the state was lost, Windlass's own containers are adopted too, and may mount a forgotten overlay.
+  const adopted = projectContainers(index, resolved.desired.project).filter(
+    ({ id, workingDir }) =>
+      (applied === null || !isAtOrBelow(workingDir, tree)) &&
+      diff.changes.some((change) => change.repair === 'recreate' && change.id === id),
+  );
+  if (adopted.length === 0) return null;
+  const workingDir = adopted.find((container) => !isAtOrBelow(container.workingDir, tree))?.workingDir;
+  const lostVariables = workingDir ? await checkDotenv(house, judged, workingDir, tree) : null;
+  if (lostVariables) return lostVariables;
+
+  const losses: string[] = [];
+  let overlay: string | null = null;
+  for (const move of await listMoves(judged, adopted, tree)) {
+    const loss = await describeLoss(house, judged, move);
+    if (loss === null) continue;
+    losses.push(`${move.from} (${loss}) would be looked for in ${move.to}`);
+    overlay ??= checkoutRoot(move.from, move.path);
+  }
+  if (losses.length === 0) return null;
+  return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
+    data: { stack: name, ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}` } : {}) },
+  });
+}
+
+async function checkDotenv(house: House, judged: Judged, workingDir: string, tree: string): Promise<Fault | null> {
+  const { name, stack, resolved } = judged;
+  const { hostFiles } = house;
+  const folder = relative(tree, resolved.desired.projectDir);
+  const dotenv = join(workingDir, '.env');
+  const previous = await hostFiles.stat(dotenv);
+  if (previous === null) return null;
+  const isTracked = stack.files.some(({ path }) => path === join(folder, '.env'));
+  if (!isTracked && hostFiles.overlay !== null && (await hostFiles.stat(join(hostFiles.overlay, folder, '.env')))) return null;
+  const unset = formatUnset(resolved.desired);
+  if (unset === null) return null;
+  if (isTracked) {
+    const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true };
+    if ((await findLocalData(house, query)).length === 0) return null;
+  }
+  const overlay = isTracked ? null : checkoutRoot(workingDir, folder);
+  const useVars =
+    'give each its value in `vars`, a secret as `ref+vault://KEY` after `windlass vault set KEY`; "" where empty is meant';
+  return new Fault('DATA_NOT_ADOPTED', `${name} was started with ${dotenv}, and here there is ${unset}`, {
+    data: { stack: name, ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}, or ${useVars}` } : { cure: useVars }) },
+  });
+}
+
+/** The directory in which `location` has the repository path `path`; null when it is laid out differently. */
+function checkoutRoot(location: string, path: string): string | null {
+  if (path === '') return location;
+  return location.endsWith(`/${path}`) ? location.slice(0, -path.length - 1) || '/' : null;
+}
+
+async function listMoves(
+  { resolved }: Judged,
+  containers: readonly ObservedContainer[],
+  tree: string,
+): Promise<readonly MountMove[]> {
+  const { overlay } = resolved.desired;
+  const declared = declaredMounts(await resolved.shown()).filter(({ type }) => type === 'bind');
+  const moves = new Map<string, MountMove>();
+  for (const { service, mounts } of containers)
+    for (const { kind, source: from, destination } of mounts) {
+      const mount = declared.find((other) => other.service === service && resolve(other.target) === destination);
+      if (kind !== 'bind' || !mount || isAtOrBelow(from, tree)) continue;
+      const to = resolve(mount.source);
+      const path = isAtOrBelow(to, tree)
+        ? relative(tree, to)
+        : overlay?.paths.find((other) => join(overlay.directory, other) === to);
+      if (path === undefined || to === from) continue;
+      moves.set(from, { from, to, path, isWritable: !mount.isReadOnly || moves.get(from)?.isWritable === true });
+    }
+  return [...moves.values()];
+}
+
+async function describeLoss(house: House, { name, stack }: Judged, move: MountMove): Promise<string | null> {
+  const files = filesInPlace(stack.files, generationOf(house.store, name));
+  const [from, to] = await Promise.all([house.hostFiles.inspect(move.from), house.hostFiles.inspect(move.to)]);
+  // An invisible path was not necessarily moved: the engine may run on another host, or this process in a container.
+  if (from === null) return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'cannot be seen from here';
+  if (from.realPath === to?.realPath) return null;
+  const left = await findLocalData(house, { ...move, location: move.from, files }, MAX_FILES_SHOWN);
+  if (left.length === 0) return null;
+  return `not in git: ${left.join(', ')}${left.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
+}
