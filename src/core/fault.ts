@@ -62,7 +62,7 @@ export const FAULTS = {
   },
   OVERLAY_UNAVAILABLE: {
     retry: 'retry',
-    help: 'mount the disk, put the path back, or correct `--overlay`; to start without the data, create the path empty',
+    help: 'mount the disk, put the path back, or correct `--overlay`; to start without the data, create the directory with a .keep file in it',
   },
   OVERLAY_CONFLICT: {
     retry: 'person',

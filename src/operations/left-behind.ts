@@ -1,13 +1,14 @@
 // Left behind: data that a deploy would take from a service without destroying it, because the service would look for it in another place,
 // or with another password. Reads only: moving data is for a person.
+
+import { join, relative, resolve } from 'node:path';
 import { projectContainers } from '../core/diff/diff.ts';
 import { asFault, Fault } from '../core/fault.ts';
-import { join, relative, resolve } from 'node:path';
 import { listMountSources } from '../core/render/mount-sources.ts';
-import { checkAdoption } from './overlay/adoption.ts';
-import { findLocalData, listWrittenFiles } from './overlay/local-data.ts';
 import { generationOf } from './archive/generations.ts';
 import type { House } from './house.ts';
+import { checkAdoption } from './overlay/adoption.ts';
+import { findLocalData, listWrittenFiles } from './overlay/local-data.ts';
 import { treeDirOf } from './resolve.ts';
 import type { Judged } from './survey.ts';
 
@@ -22,7 +23,12 @@ export async function leftBehind(house: House, judged: Judged): Promise<Fault | 
   // What comes from an archive brings its data and its secrets along.
   if (judged.diff.changes.length === 0 || house.source.variant?.(judged.at.revision.commit)) return null;
   try {
-    return ofLostSecrets(house, judged) ?? (await ofMovedFolder(house, judged)) ?? (await checkMovedOverlayData(house, judged)) ?? (await checkAdoption(house, judged));
+    return (
+      ofLostSecrets(house, judged) ??
+      (await ofMovedFolder(house, judged)) ??
+      (await checkMovedOverlayData(house, judged)) ??
+      (await checkAdoption(house, judged))
+    );
   } catch (error) {
     return asFault(error, 'FILES_FAILED');
   }
@@ -85,7 +91,11 @@ async function checkMovedOverlayData(house: House, { name, applied, resolved }: 
     const files = listWrittenFiles(house.store, name);
     const left = await findLocalData(house, { location: from, path, files, isWritable: true }, LEFT_SHOWN);
     if (left.length === 0) continue;
-    const to = join(directory, relative(tree, desired.projectDir), relative(applied.desired.projectDir, join(tree, path)));
+    const to = join(
+      directory,
+      relative(tree, desired.projectDir),
+      relative(applied.desired.projectDir, join(tree, path)),
+    );
     return new Fault(
       'DATA_LEFT_BEHIND',
       `the folder of ${name} moved, and ${shown(left)} would stay behind in ${from}: the new place is ${to}`,

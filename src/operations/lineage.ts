@@ -1,6 +1,7 @@
 // Lineage: does a tip go on from what was accepted last? A branch that was rewritten, or another repository, is a person's to accept.
 import { Fault } from '../core/fault.ts';
 import type { House } from './house.ts';
+import { rememberOverlayIfSafe } from './overlay/setting.ts';
 
 export const acceptedKey = (source: string): string => `accepted/${source}`;
 /** Which repository a state directory was last deployed from: a SourceSpec. */
@@ -60,4 +61,5 @@ export async function accept(house: House, tip: string, options: { readonly rewr
   await source.pin('accepted', tip);
   store.putValue(acceptedKey(source.spec.name), tip);
   store.putValue(SOURCE_KEY, source.spec);
+  await rememberOverlayIfSafe(house);
 }

@@ -1,4 +1,15 @@
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { listMountSources } from '../../src/core/render/mount-sources.ts';
@@ -81,7 +92,8 @@ describe('an untracked mount source', () => {
   it('redeploys its service when it is an edited secret file', async () => {
     write(inOverlay('token'), 'first-token');
     push({
-      'compose.yaml': 'services: { web: { image: "windlass-test/busybox:1", secrets: [token] } }\nsecrets: { token: { file: ./token } }',
+      'compose.yaml':
+        'services: { web: { image: "windlass-test/busybox:1", secrets: [token] } }\nsecrets: { token: { file: ./token } }',
     });
     await converge();
     write(inOverlay('token'), 'first-token');
@@ -130,7 +142,7 @@ describe('data that is deployed from the overlay', () => {
 
   it('is not overwritten by a committed file of the same name', async () => {
     push({ 'data/db': 'empty' });
-    expect(await sources()).toBe('FILE_CONFLICT');
+    expect(await sources()).toBe('FILE_IN_THE_WAY');
   });
 
   it('is not left behind when the stack moves in git', async () => {
@@ -161,7 +173,7 @@ describe('a tracked mount source', () => {
     await converge();
     expect(await sources()).toEqual([inOverlay('acme.json')]);
     push({ 'acme.json': '[]' });
-    expect(await sources()).toBe('FILE_CONFLICT');
+    expect(await sources()).toBe('FILE_IN_THE_WAY');
     push({ 'acme.json': null });
     await converge();
     expect([read('acme.json'), statSync(inOverlay('acme.json')).mode & 0o777]).toEqual(['certificates', 0o600]);

@@ -25,6 +25,9 @@ export interface ServiceExtension {
   readonly oneShot?: boolean;
 }
 
+/** What identifies the content of a mount from the overlay: the files that git tracks there, or the version of an untracked file. */
+export type OverlayContent = { readonly trackedPath: string } | { readonly version: string };
+
 export interface ProjectContext {
   readonly stack: string;
   readonly revision: string;
@@ -35,6 +38,8 @@ export interface ProjectContext {
   readonly inputDigest: string;
   readonly composeVersion: string;
   readonly files: readonly TreeEntry[];
+  /** By absolute mount source. */
+  readonly overlayContent?: ReadonlyMap<string, OverlayContent>;
   readonly extensions: Readonly<Record<string, ServiceExtension>>;
   /** Owners of volumes by their key in the Compose file. */
   readonly owners: readonly VolumeOwner[];
@@ -58,6 +63,11 @@ const sha = (...parts: readonly string[]): string => {
 /** Digest of what lies at an absolute path of the stable tree; null when it is not from the repository. */
 function contentDigest(context: ProjectContext, path: string): string | null {
   const root = `${context.treeDir}/`;
+  const overlay = context.overlayContent?.get(path);
+  if (overlay)
+    return 'version' in overlay
+      ? sha(context.salt, overlay.version)
+      : contentDigest(context, root + overlay.trackedPath);
   if (path !== context.treeDir && !path.startsWith(root)) return null;
   const inside = path === context.treeDir ? '' : path.slice(root.length).replace(/\/+$/, '');
   const under: string[] = [];

@@ -4,7 +4,6 @@ import { spelledByGo } from './token.ts';
 
 export interface MountSource {
   readonly kind: 'bind' | 'device' | 'secret' | 'config';
-  /** Absolute. */
   readonly path: string;
   readonly isWritable: boolean;
 }

@@ -1,5 +1,6 @@
 // Desired: what a revision asks for of one stack, resolved by Compose and hashed. Plain JSON without secrets, so it may rest in the
 // state store. The resolved model itself (which may hold secrets) is `Model` and lives in memory only.
+import type { MountSource } from '../render/mount-sources.ts';
 
 export interface Resources {
   /** Bytes; 0 = no limit. */
@@ -130,6 +131,8 @@ export interface Desired {
   readonly unset?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */
   readonly overlay?: OverlayMounts;
+  /** Lets the resolve cache recheck the overlay without Compose. The paths are relative to the repository root. */
+  readonly placement?: { readonly sources: readonly MountSource[]; readonly digest: string };
 }
 
 /** Mostly those of a `.env` that is kept out of git. Null when there are none. */

@@ -59,7 +59,8 @@ async function checkDotenv(house: House, judged: Judged, workingDir: string, tre
   const previous = await hostFiles.stat(dotenv);
   if (previous === null) return null;
   const isTracked = stack.files.some(({ path }) => path === join(folder, '.env'));
-  if (!isTracked && hostFiles.overlay !== null && (await hostFiles.stat(join(hostFiles.overlay, folder, '.env')))) return null;
+  if (!isTracked && hostFiles.overlay !== null && (await hostFiles.stat(join(hostFiles.overlay, folder, '.env'))))
+    return null;
   const unset = formatUnset(resolved.desired);
   if (unset === null) return null;
   if (isTracked) {
@@ -70,7 +71,10 @@ async function checkDotenv(house: House, judged: Judged, workingDir: string, tre
   const useVars =
     'give each its value in `vars`, a secret as `ref+vault://KEY` after `windlass vault set KEY`; "" where empty is meant';
   return new Fault('DATA_NOT_ADOPTED', `${name} was started with ${dotenv}, and here there is ${unset}`, {
-    data: { stack: name, ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}, or ${useVars}` } : { cure: useVars }) },
+    data: {
+      stack: name,
+      ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}, or ${useVars}` } : { cure: useVars }),
+    },
   });
 }
 
@@ -106,7 +110,8 @@ async function describeLoss(house: House, { name, stack }: Judged, move: MountMo
   const files = filesInPlace(stack.files, generationOf(house.store, name));
   const [from, to] = await Promise.all([house.hostFiles.inspect(move.from), house.hostFiles.inspect(move.to)]);
   // An invisible path was not necessarily moved: the engine may run on another host, or this process in a container.
-  if (from === null) return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'cannot be seen from here';
+  if (from === null)
+    return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'cannot be seen from here';
   if (from.realPath === to?.realPath) return null;
   const left = await findLocalData(house, { ...move, location: move.from, files }, MAX_FILES_SHOWN);
   if (left.length === 0) return null;

@@ -55,7 +55,8 @@ export function isWrittenTo(path: string, mounts: readonly RelativeMount[]): boo
 /** Behind a committed link, it is the target that git tracks or does not track. */
 async function followTrackedLinks({ house: { hostFiles }, stack }: PlacementContext, path: string): Promise<string> {
   const { overlay } = hostFiles;
-  if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path))) return path;
+  if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path)))
+    return path;
   const [root, target] = await Promise.all([hostFiles.inspect(overlay), hostFiles.inspect(join(overlay, path))]);
   const followed = root && target ? relative(root.realPath, target.realPath) : path;
   return leavesRepository(followed) ? path : followed;

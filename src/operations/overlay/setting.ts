@@ -34,7 +34,8 @@ export async function rememberOverlay(house: House): Promise<void> {
 export async function rememberOverlayIfSafe(house: House): Promise<void> {
   const { store, hostFiles } = house;
   if (hostFiles.overlay === storedOverlay(store)) return;
-  if (store.allApplied().some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay)) return;
+  if (store.allApplied().some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay))
+    return;
   try {
     await rememberOverlay(house);
   } catch (error) {

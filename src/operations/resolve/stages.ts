@@ -1,4 +1,5 @@
 // The pluggable stages of the resolve pipeline, in the order in which they run.
+import { relocateMounts } from '../overlay/relocate-mounts.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Returns the plaintext of an env file that Compose is about to read, or null if the file needs no decoding. */
@@ -12,4 +13,4 @@ export type ModelRewrite = (resolution: Resolution, model: string) => Promise<st
 
 export const ENV_FILE_DECODERS: readonly EnvFileDecoder[] = [];
 
-export const MODEL_REWRITES: readonly ModelRewrite[] = [];
+export const MODEL_REWRITES: readonly ModelRewrite[] = [relocateMounts];

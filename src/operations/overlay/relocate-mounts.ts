@@ -1,0 +1,164 @@
+// The resolve stage that points mount sources at the overlay.
+import { createHash } from 'node:crypto';
+import { join, relative, resolve } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import type { OverlayContent } from '../../core/render/desired.ts';
+import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mount-sources.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { House } from '../house.ts';
+import { treeDirOf } from '../resolve/paths.ts';
+import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
+import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
+import { isWrittenTo, placeMounts } from './placement.ts';
+import { requireOverlay } from './setting.ts';
+
+/** A larger secret or config file is compared by its metadata. */
+const MAX_CONTENT_BYTES = 1024 * 1024;
+/** Redacting a shorter value would garble unrelated output. */
+const MIN_SECRET_LENGTH = 6;
+
+interface OverlayMount extends MountSource {
+  /** Differs from `path` behind a committed link. */
+  readonly overlayPath: string;
+  readonly location: string;
+  readonly isTracked: boolean;
+  /** Changes whenever the content may have changed. Null when a change needs no new container. */
+  readonly fingerprint: string | null;
+}
+
+/** Both runs of the stage must agree, even if the overlay changes in between. */
+const locationsByResolution = new WeakMap<Resolution, ReadonlyMap<string, string>>();
+
+/** A source that leaves the repository must be spelled `TREE/../path` in `model`. */
+export async function relocateMounts(resolution: Resolution, model: string): Promise<string> {
+  const { treeDir } = resolution;
+  const locations = locationsByResolution.get(resolution) ?? (await planLocations(resolution, model));
+  locationsByResolution.set(resolution, locations);
+  if (locations.size === 0) return model;
+  return rewriteMountSources(model, ({ path }) =>
+    isAtOrBelow(path, treeDir) ? locations.get(relative(treeDir, path)) : undefined,
+  );
+}
+
+/** Whether a cached result still matches the overlay. Throws when its mounts are no longer safe to use. */
+export async function isPlacementCurrent(
+  house: House,
+  request: ResolveRequest,
+  { placement }: Desired,
+): Promise<boolean> {
+  await requireOverlay(house);
+  return (
+    !placement ||
+    placement.digest === sha256(JSON.stringify(await findOverlayMounts(house, request, placement.sources)))
+  );
+}
+
+async function planLocations(resolution: Resolution, model: string): Promise<ReadonlyMap<string, string>> {
+  const { house, treeDir } = resolution;
+  await requireOverlay(house);
+  const sources = listMountSources(model)
+    .filter(({ path }) => isAtOrBelow(path, treeDir))
+    .map((source) => ({ ...source, path: relative(treeDir, source.path) }));
+  const mounts = await findOverlayMounts(house, resolution, sources);
+  await recordMounts(resolution, sources, mounts);
+  const locations = new Map(mounts.map(({ path, location }) => [path, location]));
+  for (const { path } of sources) {
+    if (!leavesRepository(path) || locations.has(path)) continue;
+    // A clone gets a private folder instead of the original's.
+    locations.set(path, join(treeDir, '.outside', path.replaceAll('..', '__')));
+    if (isFromArchive(house, resolution)) continue;
+    const { overlay } = house.hostFiles;
+    resolution.block({
+      code: 'PATH_OUTSIDE',
+      summary: `the mount source ${path} is outside the repository${overlay ? `, and ${resolve(overlay, path)} does not exist` : ''}`,
+      help: `${overlay ? 'create it' : 'pass the checkout that it is relative to as `--overlay`'}, or use an absolute path`,
+    });
+  }
+  return locations;
+}
+
+async function recordMounts(
+  resolution: Resolution,
+  sources: readonly MountSource[],
+  mounts: readonly OverlayMount[],
+): Promise<void> {
+  const directory = resolution.house.hostFiles.overlay;
+  if (directory === null) return;
+  const paths = [...new Set(mounts.map(({ overlayPath }) => overlayPath))].sort();
+  resolution.desiredFields = {
+    ...resolution.desiredFields,
+    placement: { sources, digest: sha256(JSON.stringify(mounts)) },
+    ...(paths.length > 0 ? { overlay: { directory, paths } } : {}),
+  };
+  const overlayContent = new Map<string, OverlayContent>();
+  for (const mount of mounts) {
+    const { kind, location, fingerprint } = mount;
+    if (mount.isTracked) overlayContent.set(location, { trackedPath: mount.overlayPath });
+    if (fingerprint === null) continue;
+    const content = await readContent(resolution.house, location);
+    if (kind === 'bind') {
+      if (!overlayContent.has(location)) overlayContent.set(location, { version: fingerprint });
+    } else overlayContent.set(location, { version: sha256(content ?? fingerprint) });
+    if (content === null) continue;
+    resolution.hostFiles.set(location, {
+      path: location,
+      repositoryPath: mount.path,
+      kind: kind === 'secret' ? kind : 'config',
+    });
+    const text = Buffer.from(content).toString().trim();
+    if (kind === 'secret' && text.length >= MIN_SECRET_LENGTH) resolution.house.hide(text);
+  }
+  resolution.contextFields = { ...resolution.contextFields, overlayContent };
+}
+
+/** `sources` are relative to the repository root. */
+async function findOverlayMounts(
+  house: House,
+  request: ResolveRequest,
+  sources: readonly MountSource[],
+): Promise<readonly OverlayMount[]> {
+  const { stack, variant } = request;
+  const treeDir = treeDirOf(house.settings.stateDir, stack.name);
+  const placed = await placeMounts(
+    { house, stack, treeDir, variant, isFromArchive: isFromArchive(house, request) },
+    sources,
+  );
+  const { overlay } = house.hostFiles;
+  const mounts: OverlayMount[] = [];
+  for (const source of sources) {
+    const overlayPath = placed.get(source.path);
+    if (overlay === null || overlayPath === undefined) continue;
+    const location = join(overlay, overlayPath);
+    const isTracked = trackedBelow(stack.files, overlayPath).length > 0;
+    const isData = source.kind === 'device' || (source.kind === 'bind' && isWrittenTo(source.path, sources));
+    const fingerprint = isTracked || isData ? null : await fingerprintFile(house, source.kind, location);
+    mounts.push({ ...source, overlayPath, location, isTracked, fingerprint });
+  }
+  return mounts;
+}
+
+async function fingerprintFile(
+  { hostFiles }: House,
+  kind: MountSource['kind'],
+  location: string,
+): Promise<string | null> {
+  const stat = await hostFiles.stat(location);
+  if (stat?.kind !== 'file') return null;
+  // A bound file may be a growing log. The container sees such writes, and only misses a replacement of the file.
+  return kind === 'bind' ? ((await hostFiles.inspect(location))?.inode ?? null) : stat.fingerprint;
+}
+
+/** Null for a file that the engine can mount but Windlass may not read. */
+async function readContent({ hostFiles }: House, location: string): Promise<Uint8Array | null> {
+  try {
+    return await hostFiles.read(location, MAX_CONTENT_BYTES);
+  } catch (error) {
+    if (error instanceof Fault && ['HOST_FILE_REFUSED', 'HOST_FILE_UNREADABLE'].includes(error.code)) return null;
+    throw error;
+  }
+}
+
+const isFromArchive = ({ source }: House, { snapshot }: ResolveRequest): boolean =>
+  Boolean(source.variant?.(snapshot.revision.commit));
+
+const sha256 = (content: string | Uint8Array): string => createHash('sha256').update(content).digest('hex');
