@@ -104,6 +104,8 @@ export interface VolumeOwner {
 /** The mount sources that a stack uses in place. Each is at `join(directory, path)`. */
 export interface OverlayMounts {
   readonly directory: string;
+  /** The project folder, relative to the repository root. */
+  readonly projectPath: string;
   /** Relative to the repository root: '' is the root itself, and a path that leaves it starts with `..`. */
   readonly paths: readonly string[];
 }

@@ -1,6 +1,7 @@
 // The folders that hold tracked files of a stack. Conflict detection, `get` and `resolve` cover all of them.
 import type { FilesInput, Written } from '../../ports/files.ts';
 import type { House } from '../house.ts';
+import { openOverlayRoot } from '../overlay/tracked-files.ts';
 import { listServiceFiles, type ServiceFile } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 import { describeFiles } from './tracked-files.ts';
@@ -18,7 +19,8 @@ export function listFileRoots(house: House, stack: string): readonly FileRoot[] 
     putWritten: (written) => house.store.putWritten(stack, written),
     listServiceFiles: () => listServiceFiles(house, stack),
   };
-  return [projectFolder];
+  const overlay = openOverlayRoot(house, stack);
+  return overlay ? [projectFolder, overlay] : [projectFolder];
 }
 
 export async function listAllServiceFiles(house: House, stack: string): Promise<readonly ServiceFile[]> {

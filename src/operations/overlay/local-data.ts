@@ -48,7 +48,7 @@ export async function hasCustomPermissions({ hostFiles }: House, location: strin
   return false;
 }
 
-async function hasBlob(source: Source, oid: string): Promise<boolean> {
+export async function hasBlob(source: Source, oid: string): Promise<boolean> {
   try {
     await source.blob(oid, 1024 * 1024);
     return true;

@@ -6,7 +6,7 @@ import type { OverlayContent } from '../../core/render/desired.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mount-sources.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { House } from '../house.ts';
-import { treeDirOf } from '../resolve/paths.ts';
+import { projectPathOf, treeDirOf } from '../resolve/paths.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { isWrittenTo, placeMounts } from './placement.ts';
@@ -88,7 +88,7 @@ async function recordMounts(
   resolution.desiredFields = {
     ...resolution.desiredFields,
     placement: { sources, digest: sha256(JSON.stringify(mounts)) },
-    ...(paths.length > 0 ? { overlay: { directory, paths } } : {}),
+    ...(paths.length > 0 ? { overlay: { directory, projectPath: projectPathOf(resolution.stack), paths } } : {}),
   };
   const overlayContent = new Map<string, OverlayContent>();
   for (const mount of mounts) {

@@ -10,6 +10,7 @@ import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../mounted-files/ownership.ts';
 import { areWritten, describeFiles, savedDirOf } from '../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../mounted-files/writable-paths.ts';
+import { openOverlayRoot } from '../overlay/tracked-files.ts';
 import { FILE_BYTES, treeDirOf } from '../resolve.ts';
 import { editedKey, type Judged } from '../survey.ts';
 
@@ -27,7 +28,8 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       // After an execute the folder was just written: what is edited again meanwhile is the next pass's.
       const there = await files.exists(judged.resolved.desired.projectDir);
       const isRecorded = areWritten(store, judged.stack) && areWritableFilesRecorded(run.house, judged);
-      return { satisfied: isRecorded && there && (ctx.fresh || !edited) };
+      const isOverlayWritten = openOverlayRoot(run.house, judged.name)?.isWritten(judged) ?? true;
+      return { satisfied: isRecorded && isOverlayWritten && there && (ctx.fresh || !edited) };
     },
     async execute(ctx, { payload }) {
       const judged = await judgedOf(run, ctx, payload.stack);
@@ -109,5 +111,6 @@ async function writeFiles(
   });
   store.putWritten(name, written);
   await recordWritableFiles(house, judged);
+  await openOverlayRoot(house, name)?.write(judged, signal, left);
   await files.ensureFolder(judged.resolved.desired.projectDir);
 }

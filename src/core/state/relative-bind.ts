@@ -1,0 +1,13 @@
+import { isAbsolute, join, resolve } from 'node:path';
+import { isWithin } from './bind-mounts.ts';
+import type { Desired } from './desired.ts';
+
+/** Where a job's bind source is on the host. A job must see the same `./data` as the stack's services. */
+export function locateBindSource({ projectDir, overlay }: Desired, source: string): string {
+  if (isAbsolute(source)) return source;
+  if (overlay) {
+    const location = resolve(overlay.directory, overlay.projectPath, source);
+    if (overlay.paths.some((path) => isWithin(location, join(overlay.directory, path)))) return location;
+  }
+  return resolve(projectDir, source);
+}

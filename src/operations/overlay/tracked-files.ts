@@ -1,0 +1,149 @@
+// Writes git's changes into the mounts that are used in place, as `git pull` would. Local changes are never overwritten.
+import { join } from 'node:path';
+import { isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
+import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
+import type { House } from '../house.ts';
+import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
+import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
+import { savedDirOf } from '../mounted-files/tracked-files.ts';
+import { FILE_BYTES, filesToWrite } from '../resolve/paths.ts';
+import { findLocalData, hasBlob } from './local-data.ts';
+import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
+import { arePinned, pinMounts } from './pins.ts';
+import { rememberOverlay } from './setting.ts';
+
+interface OverlayRecord {
+  readonly written: Written;
+  /** Files that were in use before git tracked them. Reverting that commit must not delete them. */
+  readonly preexisting: readonly string[];
+}
+
+export class OverlayRoot {
+  readonly #house: House;
+  readonly #stack: string;
+  readonly #directory: string;
+  readonly #key: string;
+
+  constructor(house: House, stack: string, directory: string) {
+    this.#house = house;
+    this.#stack = stack;
+    this.#directory = directory;
+    this.#key = `overlay-files/${stack}`;
+  }
+
+  async describe(subject: ResolvedStack): Promise<FilesInput> {
+    const house = this.#house;
+    const directory = this.#directory;
+    const paths = listManagedPaths(house, subject);
+    const tracked = listTrackedFiles(subject, paths);
+    const before = this.#relevantRecords(paths, tracked);
+    const ownership = await loadOwnership(house, subject, directory);
+    const deployed = house.store.applied(this.#stack)?.desired.overlay?.paths ?? [];
+    const files: FileToWrite[] = [];
+    for (const file of tracked) {
+      if (await this.#wasCheckedOut(file, before[file.path])) delete before[file.path];
+      files.push({
+        ...file,
+        ...ownership(file.path),
+        keepsEdits: true,
+        isNew: parseLine(before[file.path] ?? '').facts === '' && deployed.some((path) => isAtOrBelow(file.path, path)),
+        // A single-file mount holds on to the inode.
+        inPlace: file.mode === '100644' && paths.includes(file.path),
+      });
+    }
+    return { directory, files, before, isKnown: (oid) => hasBlob(house.source, oid) };
+  }
+
+  putWritten(written: Written): void {
+    this.#house.store.putValue(this.#key, { ...this.#read(), written });
+  }
+
+  async listServiceFiles(): Promise<readonly ServiceFile[]> {
+    const { store, files, hostFiles } = this.#house;
+    if (!store.applied(this.#stack)?.desired.overlay || !(await hostFiles.stat(this.#directory))) return [];
+    const changed = await files.changed(this.#directory, this.#read().written);
+    return changed.map((file) => ({ ...file, hostPath: join(this.#directory, file.path) }));
+  }
+
+  /** Compares with the stored records only. */
+  isWritten(subject: ResolvedStack): boolean {
+    const paths = listManagedPaths(this.#house, subject);
+    if (paths.length === 0) return true;
+    const tracked = listTrackedFiles(subject, paths);
+    const written = this.#relevantRecords(paths, tracked);
+    return (
+      arePinned(this.#house.store, subject.resolved.desired) &&
+      tracked.length === Object.keys(written).length &&
+      tracked.every((file) => isUpToDate(written[file.path], file))
+    );
+  }
+
+  async write(subject: ResolvedStack, signal?: AbortSignal, left?: (path: string, why: string) => void): Promise<void> {
+    const house = this.#house;
+    await rememberOverlay(house);
+    const paths = listManagedPaths(house, subject);
+    if (paths.length === 0) return;
+    await pinMounts(house, subject.resolved.desired);
+    const input = await this.describe(subject);
+    const record = this.#read();
+    const preexisting: string[] = [];
+    for (const { path, isNew } of input.files) {
+      const isFound = isNew && !record.written[path] && (await house.files.exists(join(this.#directory, path)));
+      if (isFound || record.preexisting.includes(path)) preexisting.push(path);
+    }
+    house.store.putValue(this.#key, { written: recordIntent(input.before, input.files), preexisting });
+    if (input.files.length + Object.keys(input.before).length === 0) return;
+    const written = await house.files.materialize({
+      ...input,
+      // This keeps a mounted folder from being removed with its last tracked file.
+      writable: paths
+        .filter((path) => !leavesRepository(path))
+        .map((path) => ({ path, user: null, createsFolder: false })),
+      saveTo: savedDirOf(house.settings.stateDir, this.#stack),
+      read: (oid) => house.source.blob(oid, FILE_BYTES),
+      cut: (placed) => this.putWritten(placed),
+      ...(left ? { left } : {}),
+      ...(signal ? { signal } : {}),
+    });
+    this.putWritten(written);
+  }
+
+  #read(): OverlayRecord {
+    return (this.#house.store.value(this.#key) as OverlayRecord | undefined) ?? { written: {}, preexisting: [] };
+  }
+
+  /** A record without a tracked file causes a deletion, which is right only inside a folder that is still mounted. */
+  #relevantRecords(paths: readonly string[], tracked: readonly FileToWrite[]): Record<string, string> {
+    const { written, preexisting } = this.#read();
+    const wanted = new Set(tracked.map(({ path }) => path));
+    const mayDelete = (file: string): boolean =>
+      !paths.includes(file) && !preexisting.includes(file) && paths.some((path) => isAtOrBelow(file, path));
+    return Object.fromEntries(Object.entries(written).filter(([file]) => wanted.has(file) || mayDelete(file)));
+  }
+
+  /** Whether git, run in the overlay, left another committed version of a file that is about to change. That is no conflict. */
+  async #wasCheckedOut({ path, oid }: FileToWrite, line: string | undefined): Promise<boolean> {
+    if (line === undefined) return false;
+    const known = parseLine(line);
+    if (known.oid === oid || known.declined.includes(oid)) return false;
+    const [changed] = await this.#house.files.changed(this.#directory, { [path]: line });
+    if (changed?.change !== 'modified') return false;
+    const query = { location: join(this.#directory, path), path, files: [{ path, oid }], isWritable: true };
+    return (await findLocalData(this.#house, query)).length === 0;
+  }
+}
+
+export function openOverlayRoot(house: House, stack: string): OverlayRoot | null {
+  const { overlay } = house.hostFiles;
+  return overlay === null ? null : new OverlayRoot(house, stack, overlay);
+}
+
+/** The files of an archive are never written to the overlay. */
+function listManagedPaths({ source }: House, { at, resolved }: ResolvedStack): readonly string[] {
+  return source.variant?.(at.revision.commit) ? [] : (resolved.desired.overlay?.paths ?? []);
+}
+
+function listTrackedFiles({ stack }: ResolvedStack, paths: readonly string[]): readonly FileToWrite[] {
+  const files = filesToWrite(stack);
+  return [...new Set(paths.flatMap((path) => trackedBelow(files, path)))];
+}
