@@ -13,6 +13,7 @@ import { openOneShots } from './adapters/compose/one-shot.ts';
 import { openRuntime } from './adapters/compose/runtime.ts';
 import { createSharedPathCheck } from './adapters/compose/shared-paths.ts';
 import { LocalHostFiles } from './adapters/files/host-files.ts';
+import { localPlaintextFiles } from './adapters/files/plaintext-files.ts';
 import { ProjectFolders } from './adapters/files/project-folder.ts';
 import { readThrough, writeWhole } from './adapters/files/whole-file.ts';
 import { credentialsFrom, type SourceAccess } from './adapters/git/access.ts';
@@ -224,6 +225,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     archives,
     trust: options.trust ? trustOf(options.trust, ledger) : null,
     source,
+    plaintextFiles: localPlaintextFiles,
     files: new ProjectFolders(stateDir),
     hostFiles: new LocalHostFiles(overlay, [
       ...(options.envFileDirectories ?? []),

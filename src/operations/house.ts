@@ -7,6 +7,7 @@ import type { HostFiles } from '../ports/host-files.ts';
 import type { Net } from '../ports/net.ts';
 import type { OneShots } from '../ports/one-shots.ts';
 import type { Payloads } from '../ports/payloads.ts';
+import type { PlaintextFiles } from '../ports/plaintext-files.ts';
 import type { Runtime } from '../ports/runtime.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
@@ -45,6 +46,7 @@ export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'inter
 export interface House {
   readonly clock: Clock;
   readonly files: Files;
+  readonly plaintextFiles: PlaintextFiles;
   readonly hostFiles: HostFiles;
   readonly runtime: Runtime;
   /** Jobs of hooks. */

@@ -28,6 +28,7 @@ import { loadOwnership } from './mounted-files/ownership.ts';
 import type { ResolvedStack } from './mounted-files/stack-mounts.ts';
 import { clashesOf, type Leaving, NONE_LEAVING } from './ports-claimed.ts';
 import { InvalidStack, type Resolved, type Resolver, treeDirOf } from './resolve.ts';
+import { findDamagedPlaintext } from './sops/plaintext.ts';
 
 export const editedKey = (stack: string): string => `edited/${stack}`;
 export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
@@ -215,7 +216,7 @@ export class Surveyor {
     });
     // Files that were written again already, but whose containers may still see the edit.
     const before = (store.value(editedKey(stack)) as readonly string[] | undefined) ?? [];
-    return [...new Set([...now, ...before])];
+    return [...new Set([...now, ...before, ...(await findDamagedPlaintext(this.#house, desired))])];
   }
 }
 

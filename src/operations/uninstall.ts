@@ -11,6 +11,7 @@ import { deployedOrLost } from './hook-subject.ts';
 import type { House } from './house.ts';
 import { holdLeases } from './leases.ts';
 import { removeTrackedFiles } from './mounted-files/tracked-files.ts';
+import { removePlaintext } from './sops/plaintext.ts';
 import { cutOf, takeUpHooks, uninstallPhases, withHooks } from './steps/run-hook.ts';
 import type { Workbench } from './workbench.ts';
 
@@ -98,6 +99,7 @@ export async function uninstall(
           sinceMs: clock.nowMs(),
         } satisfies Orphan);
     await runtime.down(applied.project, signal);
+    await removePlaintext(house, applied.stack);
     serviceFiles = await removeTrackedFiles(house, applied.stack, signal);
   }
 }

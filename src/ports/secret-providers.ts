@@ -10,8 +10,8 @@ export interface SecretProvider {
 
 export interface SopsFiles {
   /**
-   * Returns what `sops -d` prints. Throws VAULT_KEY_WRONG when no key fits (`data.keysConfigured` is false when there is none
-   * at all), and SECRET_REFUSED when the file is damaged or unsupported.
+   * Returns what `sops -d` prints. Throws VAULT_KEY_WRONG when no key fits,
+   * and SECRET_REFUSED when the file is damaged or unsupported.
    */
   decrypt(path: string, bytes: Uint8Array): Promise<Uint8Array>;
 }

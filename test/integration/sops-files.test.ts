@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, expect, it } from 'vitest';
+import { sopsSecrets } from '../../src/adapters/secrets/sops.ts';
 import { sopsFiles } from '../../src/adapters/secrets/sops-decrypt.ts';
 import { pathOf, programOf } from '../servers.ts';
 
@@ -13,7 +14,8 @@ const directory = mkdtempSync(join(tmpdir(), 'wlt-sops-'));
 const key = await generateX25519Identity();
 const recipient = await identityToRecipient(key);
 const env = { SOPS_AGE_KEY: key, SOPS_DISABLE_VERSION_CHECK: '1', HOME: directory };
-const files = sopsFiles({ env, identity: () => null, redactor: { add() {} } });
+const keys = { env, identity: () => null, redactor: { add() {} } };
+const files = sopsFiles(keys);
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const STRINGS = [
@@ -58,6 +60,9 @@ it.each<[string, string | Buffer, string[]]>([
   ['mac.yaml', YAML, [...PARTLY, '--mac-only-encrypted']],
   ['by-comment.yaml', YAML, ['--encrypted-comment-regex', 'nested']],
   ['documents.yaml', 'a: 1\n---\n# second\na: two\n', []],
+  ['anchors.yaml', 'a: &a horse\nagain: *a\nlist:\n  - a\n  - b # second\n  - c: d # third\n', []],
+  ['numbers.yaml', 'password: x\nsmall: 0.0000025\nbig: 1.5e24\n"10": x\n', PARTLY],
+  ['numbers.json', '{"password":"x","small":0.0000025,"big":1.5e24,"10":"x"}', PARTLY],
   ['all.json', JSON_TEXT, []],
   ['partly.json', JSON_TEXT, PARTLY],
   ['data.json', '{"data":"x"}', []],
@@ -73,4 +78,19 @@ it.each<[string, string | Buffer, string[]]>([
   const encrypted = sops('-e', '--age', recipient, ...flags);
   writeFileSync(path, encrypted);
   expect(Buffer.from(await files.decrypt(name, encrypted)).toString('latin1')).toBe(sops('-d').toString('latin1'));
+});
+
+it.each([
+  ['a.yaml', YAML, '/users/0/name', 'a'],
+  ['a.json', JSON_TEXT, '/deep/list/2', 'true'],
+  ['a.env', DOTENV, 'LINES', 'a\nb'],
+  ['a.ini', INI, '/other/url', 'a=b'],
+])('ref+sops reads a value of %s, unless another was removed', async (path, input, pointer, value) => {
+  const args = ['encrypt', '--age', recipient, '--filename-override', path];
+  const encrypted = execFileSync(program, args, { env, input, encoding: 'utf8' });
+  const listing = { commit: '', entries: [{ path, mode: '100644' as const, oid: '' }], trees: new Map() };
+  const read = (text: string): Promise<string | null> =>
+    sopsSecrets({ ...keys, blob: async () => Buffer.from(text) }).read(`${path}#${pointer}`, listing);
+  expect(await read(encrypted)).toBe(value);
+  await expect(read(encrypted.replace(/^.*password.*\n/im, ''))).rejects.toMatchObject({ code: 'SECRET_REFUSED' });
 });

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SimulatedClock } from '../../src/adapters/clock/simulated-clock.ts';
 import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
+import { localPlaintextFiles } from '../../src/adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
 import { openStore } from '../../src/adapters/journal/store.ts';
 import { openSimOneShots } from '../../src/adapters/sim/one-shot.ts';
@@ -37,6 +38,7 @@ export class SimHouse {
   #open(): House {
     return {
       clock: this.clock,
+      plaintextFiles: localPlaintextFiles,
       files: new ProjectFolders(this.dir),
       hostFiles: this.hostFiles,
       runtime: openSimRuntime(this.world),

@@ -57,6 +57,6 @@ async function decryptDataKey(input: SopsKeysInput, path: string, keys: readonly
   throw new Fault(
     'VAULT_KEY_WRONG',
     `cannot decrypt the SOPS file ${path}: ${reasons.join('; ')}. Set SOPS_AGE_KEY_FILE, or add the recipient from \`windlass vault key\` with \`sops updatekeys\``,
-    { data: { path, recipients, keysConfigured: identities.size + problems.length > 0 } },
+    { data: { path, recipients } },
   );
 }

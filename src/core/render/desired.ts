@@ -23,6 +23,7 @@ import { withLabels } from './variant.ts';
 export interface ServiceExtension {
   readonly onFileChange?: OnFileChange;
   readonly oneShot?: boolean;
+  readonly decrypt?: boolean;
 }
 
 /** What identifies the content of a mount from the overlay: the files that git tracks there, or the version of an untracked file. */
@@ -38,6 +39,7 @@ export interface ProjectContext {
   readonly inputDigest: string;
   readonly composeVersion: string;
   readonly files: readonly TreeEntry[];
+  readonly decrypted?: Desired['decrypted'];
   /** By absolute mount source. */
   readonly overlayContent?: ReadonlyMap<string, OverlayContent>;
   readonly extensions: Readonly<Record<string, ServiceExtension>>;
@@ -62,6 +64,8 @@ const sha = (...parts: readonly string[]): string => {
 
 /** Digest of what lies at an absolute path of the stable tree; null when it is not from the repository. */
 function contentDigest(context: ProjectContext, path: string): string | null {
+  const decrypted = context.decrypted?.find((file) => file.path === path.replaceAll('$$', '$'));
+  if (decrypted) return decrypted.digest;
   const root = `${context.treeDir}/`;
   const overlay = context.overlayContent?.get(path);
   if (overlay)

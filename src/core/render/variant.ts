@@ -195,9 +195,9 @@ function moved(mount: RawValue, sources: ReadonlyMap<string, string>): RawValue 
 
 const scalar = (value: string): RawValue => ({ kind: 'scalar', raw: JSON.stringify(value) });
 
-function mapEntries(value: RawValue, change: (entry: RawEntry) => RawEntry): RawValue {
+export function mapEntries(value: RawValue, change: (entry: RawEntry) => RawEntry): RawValue {
   return value.kind === 'object' ? { kind: 'object', entries: value.entries.map(change) } : value;
 }
 
-const mapField = (value: RawValue, key: string, change: (field: RawValue) => RawValue): RawValue =>
+export const mapField = (value: RawValue, key: string, change: (field: RawValue) => RawValue): RawValue =>
   mapEntries(value, (entry) => (entry.key === key ? { ...entry, value: change(entry.value) } : entry));

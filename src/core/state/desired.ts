@@ -110,6 +110,21 @@ export interface OverlayMounts {
   readonly paths: readonly string[];
 }
 
+/** A SOPS file that containers mount as plaintext. */
+export interface DecryptedFile {
+  /** The absolute path of the plaintext. */
+  readonly path: string;
+  /** The absolute path that the ciphertext would have been mounted from. */
+  readonly source: string;
+  /** The ciphertext's path in the repository or on the host. */
+  readonly name: string;
+  /** The ciphertext's blob; null when it is not in git. */
+  readonly oid: string | null;
+  /** Of the ciphertext and its mode. */
+  readonly digest: string;
+  readonly executable: boolean;
+}
+
 export interface Desired {
   readonly stack: string;
   /** Compose project name. */
@@ -129,6 +144,8 @@ export interface Desired {
   readonly networks: readonly DesiredNetwork[];
   readonly volumes: readonly DesiredVolume[];
   readonly owners: readonly VolumeOwner[];
+  /** Absent: none. */
+  readonly decrypted?: readonly DecryptedFile[];
   /** Variables that Compose took for empty; no part of the digests. Absent: none. */
   readonly unset?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */

@@ -49,10 +49,12 @@ export async function describeFiles(house: House, subject: ResolvedStack): Promi
     const isChosen = parseLine(before[file.path] ?? '').chosen === file.oid;
     const keepsWrites =
       rules.keepsEdits === true && file.mode === '100644' && reactions.some((kind) => kind === 'ignore' || !isChosen);
+    // Renaming over a mount point detaches the mount, and the running container would see the ciphertext.
+    const isUnderPlaintext = resolved.desired.decrypted?.some(({ oid }) => oid === file.oid) ?? false;
     return {
       ...file,
       ...rules,
-      inPlace: keepsWrites || reactions.includes('signal'),
+      inPlace: isUnderPlaintext || keepsWrites || reactions.includes('signal'),
       winsConflicts:
         isFromArchive || replacedByRestore.some((folder) => file.path !== folder && isWithin(file.path, folder)),
     };

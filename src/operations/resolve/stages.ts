@@ -1,5 +1,7 @@
 // The pluggable stages of the resolve pipeline, in the order in which they run.
 import { relocateMounts } from '../overlay/relocate-mounts.ts';
+import { decodeEnvFile } from '../sops/decrypt.ts';
+import { mountDecryptedFiles } from '../sops/mounts.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Returns the plaintext of an env file that Compose is about to read, or null if the file needs no decoding. */
@@ -11,6 +13,6 @@ export type EnvFileDecoder = (resolution: Resolution, path: string, bytes: Uint8
  */
 export type ModelRewrite = (resolution: Resolution, model: string) => Promise<string>;
 
-export const ENV_FILE_DECODERS: readonly EnvFileDecoder[] = [];
+export const ENV_FILE_DECODERS: readonly EnvFileDecoder[] = [decodeEnvFile];
 
-export const MODEL_REWRITES: readonly ModelRewrite[] = [relocateMounts];
+export const MODEL_REWRITES: readonly ModelRewrite[] = [relocateMounts, mountDecryptedFiles];

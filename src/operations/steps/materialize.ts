@@ -12,6 +12,7 @@ import { areWritten, describeFiles, savedDirOf } from '../mounted-files/tracked-
 import { listWritablePaths } from '../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../overlay/tracked-files.ts';
 import { FILE_BYTES, treeDirOf } from '../resolve.ts';
+import { isPlaintextCurrent, writePlaintext } from '../sops/plaintext.ts';
 import { editedKey, type Judged } from '../survey.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
@@ -29,7 +30,8 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const there = await files.exists(judged.resolved.desired.projectDir);
       const isRecorded = areWritten(store, judged.stack) && areWritableFilesRecorded(run.house, judged);
       const isOverlayWritten = openOverlayRoot(run.house, judged.name)?.isWritten(judged) ?? true;
-      return { satisfied: isRecorded && isOverlayWritten && there && (ctx.fresh || !edited) };
+      const isDecrypted = await isPlaintextCurrent(run.house, judged.resolved.desired);
+      return { satisfied: isRecorded && isDecrypted && isOverlayWritten && there && (ctx.fresh || !edited) };
     },
     async execute(ctx, { payload }) {
       const judged = await judgedOf(run, ctx, payload.stack);
@@ -111,6 +113,7 @@ async function writeFiles(
   });
   store.putWritten(name, written);
   await recordWritableFiles(house, judged);
+  await writePlaintext(house, judged.resolved.desired);
   await openOverlayRoot(house, name)?.write(judged, signal, left);
   await files.ensureFolder(judged.resolved.desired.projectDir);
 }

@@ -1,10 +1,8 @@
-import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { sopsSecrets } from '../../../src/adapters/secrets/sops.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
-import { pathOf, programOf } from '../../servers.ts';
 import { type Clear, type SealOptions, sealSops, sealValue } from './seal-sops.ts';
 
 let identity: string;
@@ -234,31 +232,4 @@ it('its mark is that of the file at the commit, and opens nothing', async () => 
   expect(await one.mark('#smtp')).not.toBe(await one.mark('#port'));
   expect(await one.mark('#smtp')).not.toBe(await two.mark('#smtp'));
   expect(reads).toBe(0);
-});
-
-describe('a file that sops itself wrote', () => {
-  const program = programOf('sops');
-  const encrypted = (type: string, input: string): string =>
-    execFileSync(pathOf(program), ['encrypt', '--age', `${other},${recipient}`, '--filename-override', `a.${type}`], {
-      input,
-      encoding: 'utf8',
-    });
-
-  it.each([
-    ['all kinds of values', 'json', JSON.stringify({ ...CLEAR, smtp: 'horse' })],
-    ['all kinds of values', 'yaml', JSON.stringify({ ...CLEAR, smtp: 'horse' })],
-    ['comments', 'yaml', '# above\nsmtp: horse # beside\nmore:\n  # inside\n  a: b\n'],
-    ['a comment in a list', 'yaml', 'smtp: horse\nlist:\n  # first\n  - a\n  - b # second\n'],
-    ['dates', 'yaml', 'smtp: horse\nexpires: 2027-01-31\nmade_unencrypted: 2026-01-02T03:04:05Z\n'],
-    ['anchors and lines', 'yaml', 'smtp: &a horse\nagain: *a\npem: |\n  one\n  zwölf\n'],
-    ['variables', 'env', '# mail\nsmtp=horse\nEMPTY=\nURL=a=b\\nc\nPORT_unencrypted=25\n'],
-  ])('with %s is read as %s, and not once a value is taken out', async (_what, type, text) => {
-    const file = encrypted(type, text);
-    expect(await repository(file).read('#smtp')).toBe('horse');
-    await expect(repository(file.replace(/^.*smtp.*\n/m, '')).read('#smtp')).rejects.toThrow(/MAC does not fit/);
-  });
-
-  it('counts no comment among the items of a list', async () => {
-    expect(await repository(encrypted('yaml', 'list:\n  # first\n  - a\n  - b\n')).read('#/list/1')).toBe('b');
-  });
 });

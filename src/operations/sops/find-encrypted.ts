@@ -1,0 +1,102 @@
+// Finds the encrypted files that a mount source exposes, in git or on the host.
+import { createHash } from 'node:crypto';
+import { dirname, join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { detectEncryption } from '../../core/spec/encrypted-file.ts';
+import { FILE_BYTES, filesToWrite, pathWithin } from '../resolve/paths.ts';
+import type { Resolution } from '../resolve/resolution.ts';
+import type { EncryptedFile } from './decrypt.ts';
+import { MAX_ENCRYPTED_BYTES } from './plaintext.ts';
+
+export interface MountedCiphertext extends EncryptedFile {
+  /** Relative to the mount source; empty when the file itself is mounted. */
+  readonly subpath: string;
+  /** Null for content that is not in git. */
+  readonly oid: string | null;
+  readonly executable: boolean;
+}
+
+const MAX_LINK_HOPS = 40;
+/** A host folder may be a database or a media library, so the search in it is bounded. */
+const MAX_SEARCHED_ENTRIES = 1000;
+const MAX_SEARCHED_BYTES = 256 * 1024;
+
+export async function findEncrypted(resolution: Resolution, source: string): Promise<readonly MountedCiphertext[]> {
+  const path = pathWithin(resolution.treeDir, source);
+  if (path !== null) return findInGit(resolution, path, 0);
+  const isAllowed = resolution.house.hostFiles.allowedDirectories.some((root) => pathWithin(root, source) !== null);
+  return isAllowed ? findOnHost(resolution, source) : [];
+}
+
+async function findInGit(resolution: Resolution, path: string, hops: number): Promise<readonly MountedCiphertext[]> {
+  const { source } = resolution.house;
+  const found: MountedCiphertext[] = [];
+  for (const { path: name, mode, oid } of filesToWrite(resolution.stack)) {
+    if (mode === '120000') {
+      // The engine follows links in the source. Links inside a mounted folder are resolved in the container.
+      const rest = pathWithin(name, path);
+      if (rest === null || hops === MAX_LINK_HOPS) continue;
+      const target = Buffer.from(await source.blob(oid, FILE_BYTES)).toString();
+      return findInGit(resolution, join(dirname(name), target, rest, '.').replace(/^\.$/, ''), hops + 1);
+    }
+    const subpath = path === '' ? name : pathWithin(path, name);
+    if (subpath === null) continue;
+    const bytes = await source.blob(oid, FILE_BYTES);
+    const encryption = detectEncryption(name, bytes);
+    if (encryption) found.push({ name, bytes, encryption, subpath, oid, executable: mode === '100755' });
+  }
+  return found;
+}
+
+async function findOnHost(resolution: Resolution, source: string): Promise<MountedCiphertext[]> {
+  const { hostFiles, store } = resolution.house;
+  const deployed = store.applied(resolution.stack.name)?.desired.decrypted ?? [];
+  const found: MountedCiphertext[] = [];
+  for (const [subpath, executable] of await listHostFiles(resolution, source)) {
+    const name = join(source, subpath);
+    try {
+      const stat = await hostFiles.stat(name);
+      if (stat?.kind !== 'file') continue;
+      const bytes = await hostFiles.read(name, subpath === '' ? MAX_ENCRYPTED_BYTES : MAX_SEARCHED_BYTES);
+      const encryption = detectEncryption(name, bytes);
+      if (encryption === null) continue;
+      resolution.fingerprints.set(name, stat.fingerprint);
+      // The old checkout also holds copies of tracked files.
+      const blobId = createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
+      const oid = resolution.stack.files.some((file) => file.oid === blobId) ? blobId : null;
+      found.push({ name, bytes, encryption, subpath, oid, executable });
+    } catch (error) {
+      if (!isInaccessible(error) || deployed.some((file) => file.source === name)) throw error;
+    }
+  }
+  return found.sort((a, b) => (a.subpath < b.subpath ? -1 : 1));
+}
+
+/** Subpath → whether it is executable. */
+async function listHostFiles({ house, stack }: Resolution, source: string): Promise<ReadonlyMap<string, boolean>> {
+  const { hostFiles, store } = house;
+  const files = new Map<string, boolean>();
+  const include = (path: string, executable: boolean): void => {
+    const subpath = pathWithin(source, path);
+    if (subpath !== null) files.set(subpath, executable);
+  };
+  // Tracked and already deployed files must be found however large the folder has grown.
+  for (const file of store.applied(stack.name)?.desired.decrypted ?? []) include(file.source, file.executable);
+  if (hostFiles.overlay !== null)
+    for (const { path, mode } of stack.files)
+      if (mode !== '120000') include(join(hostFiles.overlay, path), mode === '100755');
+  let visited = 0;
+  try {
+    for await (const { path, kind, mode } of hostFiles.walk(source)) {
+      if (kind === 'file') files.set(path, (mode & 0o100) !== 0);
+      if (++visited === MAX_SEARCHED_ENTRIES) break;
+    }
+  } catch (error) {
+    if (!isInaccessible(error)) throw error;
+  }
+  return files;
+}
+
+/** Large files, and those that only the container's user can read, are data and must not stop the stack. */
+const isInaccessible = (error: unknown): boolean =>
+  error instanceof Fault && (error.code === 'HOST_FILE_REFUSED' || error.code === 'HOST_FILE_UNREADABLE');

@@ -1,0 +1,128 @@
+// The resolve stage that replaces mounted SOPS files with their plaintext. It checks that each can be decrypted, and writes nothing.
+import { join } from 'node:path';
+import { type DecryptedMounts, unescapeDollars, withDecryptedMounts } from '../../core/render/decrypted-mounts.ts';
+import type { DecryptedFile } from '../../core/state/desired.ts';
+import { type Declaration, renderDeclaration } from '../resolve/declaration.ts';
+import { pathWithin } from '../resolve/paths.ts';
+import type { Resolution } from '../resolve/resolution.ts';
+import { decryptOrBlock } from './decrypt.ts';
+import { findEncrypted, type MountedCiphertext } from './find-encrypted.ts';
+import { decryptedDirOf, digestCiphertext } from './plaintext.ts';
+
+type Section = 'secrets' | 'configs';
+
+interface Service extends Partial<Record<Section, readonly { readonly source: string; readonly target?: string }[]>> {
+  readonly volumes?: readonly { type: string; source?: string; target: string; read_only?: boolean }[];
+}
+
+interface Project extends Partial<Record<Section, Readonly<Record<string, { readonly file?: string }>>>> {
+  readonly services?: Readonly<Record<string, Service>>;
+}
+
+/** The stage runs twice. Only the first model has the declared sources: the second has the folders that a restore created. */
+const plans = new WeakMap<Resolution, DecryptedMounts>();
+
+export async function mountDecryptedFiles(resolution: Resolution, model: string): Promise<string> {
+  const mounts = plans.get(resolution) ?? (await new MountPlanner(resolution).plan(JSON.parse(model) as Project));
+  plans.set(resolution, mounts);
+  return withDecryptedMounts(model, mounts);
+}
+
+class MountPlanner {
+  readonly #resolution: Resolution;
+  readonly #extensions: Declaration['extensions'];
+  readonly #mounts: DecryptedMounts = { binds: [], secrets: new Map(), configs: new Map() };
+  readonly #files = new Map<string, DecryptedFile>();
+
+  constructor(resolution: Resolution) {
+    this.#resolution = resolution;
+    this.#extensions = renderDeclaration(resolution.stack, resolution.snapshot).extensions;
+  }
+
+  async plan(project: Project): Promise<DecryptedMounts> {
+    const resolution = this.#resolution;
+    for (const [name, service] of Object.entries(project.services ?? {}))
+      if (this.#decrypts(name) !== false) await this.#planBinds(name, service);
+    await this.#planSection(project, 'secrets');
+    await this.#planSection(project, 'configs');
+    if (this.#files.size > 0) {
+      const decrypted = [...this.#files.values()];
+      resolution.contextFields = { ...resolution.contextFields, decrypted };
+      resolution.desiredFields = { ...resolution.desiredFields, decrypted };
+    }
+    return this.#mounts;
+  }
+
+  #decrypts(service: string): boolean | undefined {
+    return this.#extensions[service]?.decrypt;
+  }
+
+  async #planBinds(service: string, { volumes = [], secrets = [], configs = [] }: Service): Promise<void> {
+    const normalize = (target = ''): string => join(unescapeDollars(target), '.');
+    const targets = [...volumes, ...secrets, ...configs].map(({ target }) => normalize(target));
+    for (const volume of volumes) {
+      if (volume.type !== 'bind' || !volume.source) continue;
+      const source = unescapeDollars(volume.source);
+      const declaredTarget = unescapeDollars(volume.target);
+      const deeperTargets = targets.filter((target) => target.length > normalize(volume.target).length);
+      for (const file of await findEncrypted(this.#resolution, source)) {
+        const target = file.subpath === '' ? declaredTarget : join(declaredTarget, file.subpath);
+        if (deeperTargets.some((deeper) => pathWithin(deeper, target) !== null) || !needsDecryption(file)) continue;
+        // Otherwise a container could read any stack's secrets by copying their ciphertext into its data folder.
+        if (file.oid === null && file.subpath !== '' && !volume.read_only && !this.#decrypts(service))
+          this.#block(
+            file,
+            `is encrypted and lies in a host folder that service ${service} can write to`,
+            'mount the folder with `:ro`, or set `x-windlass.decrypt` of the service to `true` or `false`',
+          );
+        else this.#mounts.binds.push({ service, declaredTarget, target, source: await this.#add(source, file) });
+      }
+    }
+  }
+
+  async #planSection(project: Project, section: Section): Promise<void> {
+    for (const [name, definition] of Object.entries(project[section] ?? {})) {
+      const wantsPlaintext = Object.entries(project.services ?? {})
+        .filter(([, service]) => service[section]?.some(({ source }) => source === name))
+        .map(([service]) => this.#decrypts(service) !== false);
+      if (!definition.file || !wantsPlaintext.includes(true)) continue;
+      const source = unescapeDollars(definition.file);
+      for (const file of await findEncrypted(this.#resolution, source)) {
+        if (file.subpath !== '')
+          this.#block(
+            file,
+            `is encrypted and lies in the folder ${section}.${name}`,
+            'mount the folder under `volumes`',
+          );
+        else if (wantsPlaintext.includes(false))
+          this.#block(
+            file,
+            `is used as ${section}.${name} by services with and without \`decrypt: false\``,
+            `declare the file under a second name in \`${section}\` for the service that decrypts it itself`,
+          );
+        else this.#mounts[section].set(name, await this.#add(source, file));
+      }
+    }
+  }
+
+  /** Returns where the plaintext will be. */
+  async #add(mountSource: string, file: MountedCiphertext): Promise<string> {
+    const { house, stack, treeDir } = this.#resolution;
+    const { name, bytes, oid, executable } = file;
+    const source = join(mountSource, file.subpath);
+    const directory = decryptedDirOf(house.settings.stateDir, stack.name);
+    const path = join(directory, pathWithin(treeDir, source) ?? source);
+    if (!this.#files.has(path)) await decryptOrBlock(this.#resolution, file, 'mount');
+    this.#files.set(path, { path, name, source, oid, executable, digest: digestCiphertext(bytes, executable) });
+    return path;
+  }
+
+  #block({ name }: MountedCiphertext, problem: string, help: string): void {
+    const place = { file: name, line: 0, column: 0 };
+    this.#resolution.block({ code: 'FILE_ENCRYPTED', summary: `${name} ${problem}`, help, place });
+  }
+}
+
+/** A mounted folder may hold documents that quote SOPS values, or vaults for the Ansible that runs in the container. */
+const needsDecryption = ({ encryption, subpath, oid }: MountedCiphertext): boolean =>
+  subpath === '' || encryption === 'sops' || (encryption === 'git-crypt' && oid !== null);

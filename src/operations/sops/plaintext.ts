@@ -1,0 +1,92 @@
+// Keeps the plaintext of a stack's mounted SOPS files on disk. It lies beside the stack's tree and not in it, so that
+// archives, build contexts and other mounts only ever see ciphertext.
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import type { DecryptedFile, Desired } from '../../core/state/desired.ts';
+import type { House } from '../house.ts';
+
+export const MAX_ENCRYPTED_BYTES = 8 * 1024 * 1024;
+
+/** By plaintext path. The digest is that of the ciphertext: a hash of the plaintext would let a reader test guesses. */
+type WrittenFiles = Record<string, { readonly digest: string; readonly fingerprint: string | null }>;
+
+const storeKey = (stack: string): string => `decrypted/${stack}`;
+
+const readWritten = ({ store }: House, stack: string): WrittenFiles =>
+  (store.value(storeKey(stack)) as WrittenFiles | undefined) ?? {};
+
+export const decryptedDirOf = (stateDir: string, stack: string): string => join(stateDir, 'stacks', stack, 'decrypted');
+
+export const digestCiphertext = (bytes: Uint8Array, executable: boolean): string =>
+  createHash('sha256').update(`${executable}\0`).update(bytes).digest('hex');
+
+export async function decryptFile({ providers }: House, name: string, bytes: Uint8Array): Promise<Uint8Array> {
+  if (!providers?.sopsFiles) throw new Fault('SECRET_REFUSED', `cannot decrypt ${name}: SOPS is not available here`);
+  return providers.sopsFiles.decrypt(name, bytes);
+}
+
+/** Plaintext files that were deleted or edited since they were written. This costs one `lstat` per file and needs no key. */
+export async function findDamagedPlaintext(house: House, { stack, decrypted }: Desired): Promise<readonly string[]> {
+  if (!decrypted) return [];
+  const written = readWritten(house, stack);
+  const damaged: string[] = [];
+  for (const { path } of decrypted)
+    if (written[path] && written[path].fingerprint !== (await house.plaintextFiles.fingerprint(path)))
+      damaged.push(path);
+  return damaged;
+}
+
+export async function isPlaintextCurrent(house: House, desired: Desired): Promise<boolean> {
+  const { stack, decrypted = [] } = desired;
+  const written = readWritten(house, stack);
+  return (
+    Object.keys(written).length === decrypted.length &&
+    decrypted.every(({ path, digest }) => written[path]?.digest === digest) &&
+    (await findDamagedPlaintext(house, desired)).length === 0
+  );
+}
+
+/** Writes the files that are missing or outdated, and removes those that are no longer mounted. */
+export async function writePlaintext(house: House, desired: Desired): Promise<void> {
+  const { plaintextFiles, settings, store } = house;
+  const { stack, decrypted } = desired;
+  if (!decrypted) return removePlaintext(house, stack);
+  const before = readWritten(house, stack);
+  const damaged = await findDamagedPlaintext(house, desired);
+  // Decrypt everything first, so that a missing key leaves the directory as it is.
+  const contents = new Map<string, Uint8Array>();
+  for (const file of decrypted)
+    if (before[file.path]?.digest !== file.digest || damaged.includes(file.path))
+      contents.set(file.path, await decryptFile(house, file.name, await readCiphertext(house, file)));
+
+  const directory = decryptedDirOf(settings.stateDir, stack);
+  await plaintextFiles.prune(
+    directory,
+    decrypted.map(({ path }) => path),
+  );
+  const mounts = desired.services.flatMap((service) => service.mounts);
+  const written: WrittenFiles = {};
+  for (const { path, digest, executable } of decrypted) {
+    const content = contents.get(path);
+    const inPlace = mounts.some(
+      ({ source, onChange }) => source === path && ['signal', 'ignore'].includes(onChange.kind),
+    );
+    if (content) await plaintextFiles.write(directory, { path, content, executable, inPlace });
+    written[path] = { digest, fingerprint: await plaintextFiles.fingerprint(path) };
+  }
+  store.putValue(storeKey(stack), written);
+}
+
+export async function removePlaintext({ plaintextFiles, settings, store }: House, stack: string): Promise<void> {
+  await plaintextFiles.prune(decryptedDirOf(settings.stateDir, stack), []);
+  if (store.value(storeKey(stack)) !== undefined) store.deleteValue(storeKey(stack));
+}
+
+async function readCiphertext({ source, hostFiles }: House, file: DecryptedFile): Promise<Uint8Array> {
+  if (file.oid !== null) return source.blob(file.oid, MAX_ENCRYPTED_BYTES);
+  const bytes = await hostFiles.read(file.source, MAX_ENCRYPTED_BYTES);
+  if (digestCiphertext(bytes, file.executable) !== file.digest)
+    throw new Fault('PLAN_STALE', `${file.source} changed during the deploy`, { data: { path: file.source } });
+  return bytes;
+}
