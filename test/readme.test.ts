@@ -36,6 +36,7 @@ describe('the README and its pages', () => {
     const flags = new Set([
       'source',
       'state',
+      'overlay',
       'ref',
       'config',
       'output',
