@@ -41,7 +41,7 @@ export const FAULTS = {
   },
   FILE_IN_THE_WAY: {
     retry: 'retry',
-    help: 'move what the message names away in the project folder, or rename the one in git',
+    help: 'choose a version with `windlass resolve STACK [FILE...] --keep service|git`; a copy of the changed file is saved either way',
   },
   FILE_REWRITTEN: {
     retry: 'person',

@@ -1,9 +1,11 @@
 // One-shot spec: which container a one-shot is: what it takes from its service in the resolved project, and what it brings itself.
 // Pure. It never takes a service's ports, labels, aliases, healthcheck, restart policy or limits.
+
 import { isAbsolute, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { createsHostPath, type MountOptions, mountOf, parseMountOptions } from '../../core/hook/mount.ts';
 import { readRaw, toJs } from '../../core/render/config-hash.ts';
+import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { OneShotInput } from '../../ports/one-shots.ts';
 import { composeLabel } from './reading.ts';
 
@@ -204,6 +206,6 @@ function contentsOf(
 function shortVolume(text: string, input: OneShotInput, refuse: (what: string) => never): Loose {
   const { kind, source, target, readOnly } = mountOf(text) ?? refuse(`not a mount: ${text}`);
   if (kind === 'volume') return { type: 'volume', source, target, read_only: readOnly, ...parseMountOptions(text) };
-  const path = isAbsolute(source) ? source : join(input.desired.projectDir, source);
+  const path = locateBindSource(input.desired, source);
   return { type: 'bind', source: path, target, read_only: readOnly, ...parseMountOptions(text) };
 }

@@ -1,4 +1,5 @@
 // The mounts of every container that a stack can start: its services, and its jobs that declare their own volumes.
+
 import { dirname, join, resolve } from 'node:path';
 import { flattened } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
@@ -7,6 +8,8 @@ import type { HookPhase } from '../../core/hook/phase.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { type ContainerMount, isWithin, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { Source } from '../../ports/source.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import { FILE_BYTES, type Resolved } from '../resolve.ts';
@@ -33,21 +36,21 @@ export function listContainerJobs({ stack, at }: ResolvedStack): readonly Contai
   return jobs;
 }
 
-export function listJobMounts(job: ContainerJob, projectDir: string): readonly ContainerMount[] {
+export function listJobMounts(job: ContainerJob, desired: Desired): readonly ContainerMount[] {
   return (job.volumes ?? [])
     .flatMap((text) => mountOf(text) ?? [])
     .map(({ kind, source, target, readOnly }) => ({
-      source: kind === 'bind' ? resolve(projectDir, source) : null,
+      source: kind === 'bind' ? trimSlashes(locateBindSource(desired, source)) : null,
       target: trimSlashes(target),
       readOnly,
     }));
 }
 
 export function listStackMounts(subject: ResolvedStack): StackMounts {
-  const { services, projectDir } = subject.resolved.desired;
+  const { desired } = subject.resolved;
   return [
-    ...services.map(listServiceMounts),
-    ...listContainerJobs(subject).map((job) => listJobMounts(job, projectDir)),
+    ...desired.services.map(listServiceMounts),
+    ...listContainerJobs(subject).map((job) => listJobMounts(job, desired)),
   ];
 }
 

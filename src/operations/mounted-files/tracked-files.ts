@@ -1,15 +1,15 @@
 // The tracked files that a stack's project folder should hold, each with the rules for writing it.
+
 import { dirname, join } from 'node:path';
-import { Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
 import { isUpToDate, lineOfOthers, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
-import type { Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
 import { filesInPlace, generationOf } from '../archive/generations.ts';
 import type { House } from '../house.ts';
-import { FILE_BYTES, filesToWrite, treeDirOf } from '../resolve.ts';
+import { hasBlob } from '../overlay/local-data.ts';
+import { filesToWrite, treeDirOf } from '../resolve.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
@@ -59,18 +59,7 @@ export async function describeFiles(house: House, subject: ResolvedStack): Promi
         isFromArchive || replacedByRestore.some((folder) => file.path !== folder && isWithin(file.path, folder)),
     };
   });
-  return { directory, files, before, isKnown: (oid) => isInGit(source, oid) };
-}
-
-export async function isInGit(source: Pick<Source, 'blob'>, oid: string): Promise<boolean> {
-  try {
-    await source.blob(oid, FILE_BYTES);
-    return true;
-  } catch (error) {
-    if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return true;
-    if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING') return false;
-    throw error;
-  }
+  return { directory, files, before, isKnown: (oid) => hasBlob(source, oid) };
 }
 
 /** Removes the unmodified files. Returns records for the service's files, by which a reinstall detects conflicts. */

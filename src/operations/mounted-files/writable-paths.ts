@@ -51,8 +51,7 @@ export async function listWritablePaths(
     const service = services[job.service ?? ''] ?? {};
     const user = parseUser(job.user ?? service.user);
     if (job.volumes === null) addService(service, user);
-    for (const { source, readOnly } of listJobMounts(job, resolved.desired.projectDir))
-      if (!readOnly) add(source, user, true);
+    for (const { source, readOnly } of listJobMounts(job, resolved.desired)) if (!readOnly) add(source, user, true);
   }
   return paths;
 }
