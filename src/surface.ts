@@ -64,6 +64,7 @@ import { previewRollback, type RollbackPreview } from './operations/preview-roll
 import { manualRollback, rollBack } from './operations/rollback.ts';
 import { type Scaled, scaleStack } from './operations/scale-stack.ts';
 import { settleStack, untouchedOutcome } from './operations/settle-stack.ts';
+import { tolerateMissingKeys } from './operations/sops/decrypt.ts';
 import { describeLeft, hookLogs, notBack } from './operations/steps/run-hook.ts';
 import { comingOf, type Judged, type Surveyed } from './operations/survey.ts';
 import { formatTakenUp, stacksLeft, takeUp } from './operations/take-up.ts';
@@ -233,7 +234,7 @@ export class Surface {
             if (!said.has(JSON.stringify([one.code, one.place]))) diagnostics.push(one);
         } catch (error) {
           if (error instanceof Error && 'diagnostics' in error)
-            diagnostics.push(...(error.diagnostics as Diagnostic[]));
+            diagnostics.push(...tolerateMissingKeys(stack, error.diagnostics as Diagnostic[]));
           else faults.push(asFault(error, 'COMPOSE_FAILED'));
         }
       }),

@@ -3,6 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import type { HttpCall } from '../core/hook/job.ts';
 import { fieldOf, type RawEntry, type RawValue, readRaw, writeRaw } from '../core/render/config-hash.ts';
+import { jobVolumesKey } from '../core/render/decrypted-mounts.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -149,7 +150,7 @@ export function hookPortsOn(world: HookWorld, stack: HookStack): HookPorts {
         workingDir: job.workingDir,
         environment: await stack.open(job.environment),
         networks: job.networks,
-        volumes: job.volumes,
+        volumes: stack.jobs.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes,
         ttlMs: job.ttlMs,
       };
       try {

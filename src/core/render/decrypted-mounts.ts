@@ -1,4 +1,6 @@
 // Points the mounts of a Compose model at decrypted files. It keeps Compose's spelling and key order, because the text is hashed.
+
+import type { ContainerJob } from '../hook/job.ts';
 import { entriesOf, fieldOf, type RawEntry, type RawValue, readRaw, toJs, writeRaw } from './config-hash.ts';
 import { spelledByGo } from './token.ts';
 import { mapEntries, mapField } from './variant.ts';
@@ -17,6 +19,9 @@ export interface DecryptedMounts {
   readonly secrets: Map<string, string>;
   readonly configs: Map<string, string>;
 }
+
+/** Job names are not unique across phases, so jobs are identified by what decides their mounts. */
+export const jobVolumesKey = ({ service, volumes }: ContainerJob): string => JSON.stringify([service, volumes]);
 
 /** Compose doubles `$` in its output. */
 export const unescapeDollars = (text: string): string => text.replaceAll('$$', '$');

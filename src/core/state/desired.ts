@@ -146,6 +146,8 @@ export interface Desired {
   readonly owners: readonly VolumeOwner[];
   /** Absent: none. */
   readonly decrypted?: readonly DecryptedFile[];
+  /** What replaces the `volumes` of jobs that mount SOPS files, by `jobVolumesKey`. */
+  readonly decryptedJobVolumes?: Readonly<Record<string, readonly string[]>>;
   /** Variables that Compose took for empty; no part of the digests. Absent: none. */
   readonly unset?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */

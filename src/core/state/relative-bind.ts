@@ -3,7 +3,10 @@ import { isWithin } from './bind-mounts.ts';
 import type { Desired } from './desired.ts';
 
 /** Where a job's bind source is on the host. A job must see the same `./data` as the stack's services. */
-export function locateBindSource({ projectDir, overlay }: Desired, source: string): string {
+export function locateBindSource(
+  { projectDir, overlay }: Pick<Desired, 'projectDir' | 'overlay'>,
+  source: string,
+): string {
   if (isAbsolute(source)) return source;
   if (overlay) {
     const location = resolve(overlay.directory, overlay.projectPath, source);

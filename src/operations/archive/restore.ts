@@ -11,6 +11,7 @@ import type { House } from '../house.ts';
 import { type HeldLeases, holdLeases } from '../leases.ts';
 import { treeDirOf } from '../resolve.ts';
 import { settleStack } from '../settle-stack.ts';
+import { removePlaintext } from '../sops/plaintext.ts';
 import { takeUpHooks } from '../steps/run-hook.ts';
 import type { Judged } from '../survey.ts';
 import { needsWork, type Workbench } from '../workbench.ts';
@@ -502,6 +503,7 @@ class Restoring {
         this.#say(target, 'runs on its data of before');
       } else if (plan.live === null) {
         await runtime.down(target, signal);
+        await removePlaintext(this.#house, target);
         const { payloads } = toolsOf(this.#house);
         for (const name of await volumesOf(this.#bench, target))
           if (!before.volumes.includes(name)) await payloads.removeVolume(name, signal);

@@ -12,7 +12,8 @@ import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { Source } from '../../ports/source.ts';
 import type { FleetAt } from '../fleet-at.ts';
-import { FILE_BYTES, type Resolved } from '../resolve.ts';
+import { FILE_BYTES } from '../resolve/paths.ts';
+import type { Resolved } from '../resolve.ts';
 
 export interface ResolvedStack {
   readonly stack: LoadedStack;
@@ -26,7 +27,7 @@ export type StackMounts = readonly (readonly ContainerMount[])[];
 const MAX_LINK_HOPS = 40;
 const jobsByStack = new WeakMap<LoadedStack, readonly ContainerJob[]>();
 
-export function listContainerJobs({ stack, at }: ResolvedStack): readonly ContainerJob[] {
+export function listContainerJobs({ stack, at }: Pick<ResolvedStack, 'stack' | 'at'>): readonly ContainerJob[] {
   const jobs =
     jobsByStack.get(stack) ??
     ([...new Set([...Object.keys(stack.hooks), 'pre_backup'])] as HookPhase[])

@@ -1,9 +1,19 @@
 // The resolve stage that replaces mounted SOPS files with their plaintext. It checks that each can be decrypted, and writes nothing.
 import { join } from 'node:path';
-import { type DecryptedMounts, unescapeDollars, withDecryptedMounts } from '../../core/render/decrypted-mounts.ts';
+import type { ContainerJob } from '../../core/hook/job.ts';
+import { mountOf } from '../../core/hook/mount.ts';
+import {
+  type DecryptedBind,
+  type DecryptedMounts,
+  jobVolumesKey,
+  unescapeDollars,
+  withDecryptedMounts,
+} from '../../core/render/decrypted-mounts.ts';
 import type { DecryptedFile } from '../../core/state/desired.ts';
+import { locateBindSource } from '../../core/state/relative-bind.ts';
+import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
 import { type Declaration, renderDeclaration } from '../resolve/declaration.ts';
-import { pathWithin } from '../resolve/paths.ts';
+import { pathWithin, projectDirOf } from '../resolve/paths.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { decryptOrBlock } from './decrypt.ts';
 import { findEncrypted, type MountedCiphertext } from './find-encrypted.ts';
@@ -42,7 +52,8 @@ class MountPlanner {
   async plan(project: Project): Promise<DecryptedMounts> {
     const resolution = this.#resolution;
     for (const [name, service] of Object.entries(project.services ?? {}))
-      if (this.#decrypts(name) !== false) await this.#planBinds(name, service);
+      this.#mounts.binds.push(...(await this.#planBinds(name, service)));
+    for (const job of listContainerJobs({ stack: resolution.stack, at: resolution.snapshot })) await this.#planJob(job);
     await this.#planSection(project, 'secrets');
     await this.#planSection(project, 'configs');
     if (this.#files.size > 0) {
@@ -57,7 +68,9 @@ class MountPlanner {
     return this.#extensions[service]?.decrypt;
   }
 
-  async #planBinds(service: string, { volumes = [], secrets = [], configs = [] }: Service): Promise<void> {
+  async #planBinds(service: string, { volumes = [], secrets = [], configs = [] }: Service): Promise<DecryptedBind[]> {
+    if (this.#decrypts(service) === false) return [];
+    const binds: DecryptedBind[] = [];
     const normalize = (target = ''): string => join(unescapeDollars(target), '.');
     const targets = [...volumes, ...secrets, ...configs].map(({ target }) => normalize(target));
     for (const volume of volumes) {
@@ -72,12 +85,36 @@ class MountPlanner {
         if (file.oid === null && file.subpath !== '' && !volume.read_only && !this.#decrypts(service))
           this.#block(
             file,
-            `is encrypted and lies in a host folder that service ${service} can write to`,
+            `is encrypted and lies in a host folder that a container can write to`,
             'mount the folder with `:ro`, or set `x-windlass.decrypt` of the service to `true` or `false`',
           );
-        else this.#mounts.binds.push({ service, declaredTarget, target, source: await this.#add(source, file) });
+        else binds.push({ service, declaredTarget, target, source: await this.#add(source, file) });
       }
     }
+    return binds;
+  }
+
+  /** Covers the job's own `volumes`. What it inherits from its service is already rewritten in the model. */
+  async #planJob(job: ContainerJob): Promise<void> {
+    const { house, stack, desiredFields } = this.#resolution;
+    const layout = { ...desiredFields, projectDir: projectDirOf(house.settings.stateDir, stack) };
+    const declared = job.volumes ?? [];
+    const volumes = declared
+      .flatMap((line) => mountOf(line) ?? [])
+      .map(({ kind, source, target, readOnly }) => ({
+        type: kind,
+        source: locateBindSource(layout, source),
+        target,
+        read_only: readOnly,
+      }));
+    const binds = await this.#planBinds(job.service ?? '', { volumes });
+    if (binds.length === 0) return;
+    const rewritten = [
+      ...declared.filter((line) => !binds.some(({ target }) => target === mountOf(line)?.target)),
+      ...binds.map(({ source, target }) => `${source}:${target}:ro`),
+    ];
+    const decryptedJobVolumes = { ...desiredFields.decryptedJobVolumes, [jobVolumesKey(job)]: rewritten };
+    this.#resolution.desiredFields = { ...desiredFields, decryptedJobVolumes };
   }
 
   async #planSection(project: Project, section: Section): Promise<void> {
