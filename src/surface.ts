@@ -55,12 +55,14 @@ import { type HookPreview, previewHooks } from './operations/hooks-of.ts';
 import type { House } from './operations/house.ts';
 import { isHeld, leaseName } from './operations/leases.ts';
 import { accept, brokenLineage } from './operations/lineage.ts';
+import { findRootStack } from './operations/load/stack-names.ts';
 import { maskModel } from './operations/mask-model.ts';
 import type { ServiceFile } from './operations/mounted-files/ownership.ts';
 import { type Resolution, resolveConflicts } from './operations/mounted-files/resolve-conflicts.ts';
 import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
 import { clashesOf, type Succession, successionsOf } from './operations/ports-claimed.ts';
 import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
+import { InvalidStack } from './operations/resolve/invalid-stack.ts';
 import { manualRollback, rollBack } from './operations/rollback.ts';
 import { type Scaled, scaleStack } from './operations/scale-stack.ts';
 import { settleStack, untouchedOutcome } from './operations/settle-stack.ts';
@@ -196,6 +198,11 @@ export class Surface {
     this.vault = new VaultDesk(house);
   }
 
+  /** The stack that the name `root` addresses. */
+  findRootStack({ deployedOnly }: { readonly deployedOnly: boolean }): Promise<string> {
+    return findRootStack(this.house.store, deployedOnly ? null : async () => (await this.fleet()).fleet);
+  }
+
   /** The declared fleet at the newest commit. */
   async fleet(): Promise<FleetAt> {
     return this.bench.reader.read(await this.house.source.fetch());
@@ -270,7 +277,8 @@ export class Surface {
     const made = livesByRequest(this.house.store, newest.fleet).find((one) => one.stack === name);
     const at = made ? await this.bench.reader.read(made.revision) : newest;
     const stack = at.fleet.stacks.get(name);
-    if (!stack) throw this.#unknown(name, at);
+    const errors = at.fleet.broken.get(name);
+    if (!stack) throw errors ? new InvalidStack(errors) : this.#unknown(name, at);
     const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true });
     return maskModel(await resolved.shown(), resolved.desired, this.house.redact);
   }

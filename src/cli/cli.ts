@@ -18,6 +18,7 @@ import { EXIT } from './exit.ts';
 import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
+import { expandRootAlias } from './root-alias.ts';
 
 export interface CliOptions {
   readonly io: Io;
@@ -66,8 +67,7 @@ export async function runCli(options: CliOptions): Promise<number> {
     };
     const code = await command.run({
       io,
-      flags,
-      args,
+      ...(await expandRootAlias(command, { flags, args }, options.open)),
       json: output === 'json',
       commands: COMMANDS,
       open,

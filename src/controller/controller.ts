@@ -301,7 +301,7 @@ export class Controller {
     const { trust } = this.#house;
     // A ledger that was lost while the branch was denied has yet to begin.
     const hasBegun = !trust?.ledger || trust.ledger.acceptedTip() !== null;
-    if (tip === this.#at?.revision.commit && hasBegun) {
+    if (tip === this.#at?.revision.commit && hasBegun && !(await this.#bench.reader.hasChanged(this.#at))) {
       this.#isSourceSeen = isFetched;
       this.#settleFleet({ kind: 'ok' });
       return;

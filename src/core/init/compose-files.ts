@@ -2,7 +2,7 @@
 import { isRemote, type Reference, scanCompose } from '../spec/compose-scan.ts';
 import { parseDocuments } from '../spec/document.ts';
 import { listOf, parseDotenv } from '../spec/dotenv.ts';
-import { normaliseName } from '../spec/plain.ts';
+import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import type { Checkout } from './checkout.ts';
 import { isEncrypted, substituteVariables, type Variables } from './variables.ts';

@@ -1,7 +1,7 @@
 // Converts doco-cd deployment files into projects, and reports every field that has no equivalent.
 import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { type Parsed, parseDocuments } from '../spec/document.ts';
-import { normaliseName } from '../spec/plain.ts';
+import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname, isBelow, join, resolvePath } from '../spec/repository-path.ts';
 import { getUrlTail } from './checkout.ts';
 import { asMap, type ComposeFiles, DEFAULT_FILES } from './compose-files.ts';

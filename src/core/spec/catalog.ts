@@ -20,8 +20,9 @@ import {
 import { inspect } from './hygiene.ts';
 import type { Job } from './job.ts';
 import type { Kind } from './kind.ts';
-import type { LoadedApp, Text } from './loaded.ts';
-import { composeFileOf, unreadable } from './plain.ts';
+import { unreadable } from './load/diagnostics.ts';
+import { composeFileOf } from './load/file-names.ts';
+import type { LoadedApp, LoadRequest, Text } from './loaded.ts';
 import { basename, join } from './repository-path.ts';
 import { didYouMean, listed, nearest } from './suggest.ts';
 import type { Reading } from './together.ts';
@@ -280,7 +281,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
   const isText = (path: string) => !path.includes('/') && (path.endsWith(JOB_SUFFIX) || path === 'backup.yaml');
   const wanted = entries.map((entry) => entry.path).filter((path) => isText(path.slice(directory.length + 1)));
   const paths = [`${directory}/app.yaml`, ...(template === null ? [] : [template]), ...wanted];
-  const read: ReadonlyMap<string, Text> = yield paths;
+  const read: ReadonlyMap<LoadRequest, Text> = yield paths;
   const diagnostics: Diagnostic[] = [];
   const textOf = (path: string): string | null => {
     const entry = tree.entry(path);

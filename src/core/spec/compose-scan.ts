@@ -23,10 +23,12 @@ export interface Reference {
 export interface Extension {
   readonly onFileChange?: OnFileChange;
   readonly oneShot?: boolean;
+  /** Whether SOPS files that the service mounts are decrypted. */
+  readonly decrypt?: boolean;
 }
 
 export interface ComposeScan {
-  /** Top-level `name`, when it is plain. */
+  /** Top-level `name`, uninterpolated. */
   readonly name: string | null;
   readonly services: readonly string[];
   readonly references: readonly Reference[];
@@ -166,7 +168,7 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
     }
   }
   return {
-    name: isText(root.name) && !root.name.includes('$') ? root.name : null,
+    name: isText(root.name) ? root.name : null,
     services: Object.keys(services),
     references,
     extensions,
@@ -189,7 +191,7 @@ function shortSource(text: string): string | null {
 
 const FILE_CHANGES = ['recreate', 'restart', 'ignore'] as const;
 
-/** `x-windlass` of a service: `onFileChange` and `oneShot`, nothing else. */
+/** `x-windlass` of a service: `onFileChange`, `oneShot` and `decrypt`, nothing else. */
 export function extensionOf(
   said: unknown,
   place: (path: Path, of?: 'key' | 'value') => Place,
@@ -203,9 +205,9 @@ export function extensionOf(
   }
   let value: Extension = {};
   for (const [key, item] of Object.entries(said)) {
-    if (key === 'oneShot') {
-      if (typeof item === 'boolean') value = { ...value, oneShot: item };
-      else wrong([key], 'value', 'wrong type for `x-windlass.oneShot`', 'expected true or false');
+    if (key === 'oneShot' || key === 'decrypt') {
+      if (typeof item === 'boolean') value = { ...value, [key]: item };
+      else wrong([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
     } else if (key === 'onFileChange') {
       const signal = typeof item === 'string' ? /^signal:((?:SIG)?[A-Z][A-Z0-9+-]{0,15})$/.exec(item) : null;
       const kind = FILE_CHANGES.find((word) => word === item);
@@ -226,8 +228,8 @@ export function extensionOf(
         [key],
         'key',
         `unknown key \`${key}\` in \`x-windlass\``,
-        'expected one of onFileChange, oneShot',
-        didYouMean(key, ['onFileChange', 'oneShot']),
+        'expected one of onFileChange, oneShot, decrypt',
+        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt']),
       );
   }
   return { value, diagnostics };

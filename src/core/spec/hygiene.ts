@@ -1,7 +1,7 @@
 // Hygiene: what may not lie in a stack's files, by name: links that leave, submodules, git's own names, names that disks confuse.
 import type { TreeEntry } from '../state/listing.ts';
 import type { Diagnostic } from './diagnostic.ts';
-import type { Text } from './loaded.ts';
+import type { LoadRequest, Text, UnusableEntry } from './loaded.ts';
 import { dirname, isBelow, resolvePath } from './repository-path.ts';
 import type { Reading } from './together.ts';
 
@@ -57,6 +57,8 @@ export function linkTarget(path: string, text: string): { readonly path: string 
 
 export interface Inspected {
   readonly refusals: readonly Diagnostic[];
+  /** All of them: `refusals` is cut to a readable length. */
+  readonly unusable: readonly UnusableEntry[];
   /** The links and where they lead, as repository paths. */
   readonly targets: readonly { readonly link: string; readonly target: string }[];
 }
@@ -65,7 +67,7 @@ export interface Inspected {
 export function* inspect(entries: readonly TreeEntry[]): Reading<Inspected> {
   const refusals: Diagnostic[] = [];
   const links = entries.filter((entry) => entry.mode === '120000');
-  const texts: ReadonlyMap<string, Text> = links.length === 0 ? new Map() : yield links.map((link) => link.path);
+  const texts: ReadonlyMap<LoadRequest, Text> = links.length === 0 ? new Map() : yield links.map((link) => link.path);
   const targets: { link: string; target: string }[] = [];
   for (const entry of entries) {
     const wrong = nameMistake(entry.path);
@@ -101,7 +103,8 @@ export function* inspect(entries: readonly TreeEntry[]): Reading<Inspected> {
     else targets.push({ link: link.path, target: target.path });
   }
   refusals.push(...collisions(entries));
-  return { refusals: refusals.slice(0, MOST_REFUSALS), targets };
+  const unusable = refusals.map((diagnostic) => ({ path: diagnostic.place?.file ?? '', diagnostic }));
+  return { refusals: refusals.slice(0, MOST_REFUSALS), unusable, targets };
 }
 
 /** Paths that a disk without case would take for one. */

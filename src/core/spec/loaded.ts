@@ -1,12 +1,37 @@
 // Loaded: what a commit declares, after reading and checking, before rendering. Plain data; diagnostics say what could not be read.
-import type { OnFileChange } from '../state/desired.ts';
+
 import type { Listing, TreeEntry } from '../state/listing.ts';
 import type { Settings } from './backup.ts';
+import type { Extension } from './compose-scan.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { Job } from './job.ts';
 
 /** A document's text, or why there is none. */
-export type Text = string | { readonly refused: 'missing' | 'too-large' | 'not-utf8' | 'not-a-file' };
+export type Text =
+  | string
+  | { readonly refused: 'missing' | 'too-large' | 'not-utf8' | 'not-a-file' }
+  | { readonly refused: 'failed'; readonly code: string; readonly message: string; readonly help?: string };
+
+/** What the loader needs besides the UTF-8 text of tracked files. Every query is answered with a Text. */
+export type Query =
+  /** A tracked file, with invalid UTF-8 replaced. */
+  | { readonly kind: 'lenient-text'; readonly path: string }
+  /** An untracked file: a repository path is looked up in the overlay, an absolute path on the host. */
+  | { readonly kind: 'host-file'; readonly path: string }
+  /** The plaintext of a SOPS file. */
+  | { readonly kind: 'decrypt'; readonly path: string; readonly text: string }
+  /** The documents of a YAML file as Compose parses them, uninterpolated, as a JSON array. */
+  | { readonly kind: 'parse'; readonly text: string }
+  /** The templates as Compose interpolates them, as a JSON array. */
+  | {
+      readonly kind: 'interpolate';
+      readonly templates: readonly string[];
+      readonly dotenv: string;
+      readonly vars: Readonly<Record<string, string>>;
+    };
+
+/** The repository path of a tracked file, or a query. */
+export type LoadRequest = string | Query;
 
 export type Drift = 'heal' | 'warn' | 'off';
 export type OnFailure = 'hold' | 'rollback';
@@ -81,7 +106,7 @@ export interface LoadedStack {
   readonly jobs: Readonly<Record<string, Job>>;
   readonly backup: Settings | null;
   /** `x-windlass` of the Compose services, by service; Compose itself drops it. */
-  readonly extensions: Readonly<Record<string, { readonly onFileChange?: OnFileChange; readonly oneShot?: boolean }>>;
+  readonly extensions: Readonly<Record<string, Extension>>;
   readonly warnings: readonly Diagnostic[];
 }
 
@@ -95,13 +120,40 @@ export interface LoadedFleet {
   readonly diagnostics: readonly Diagnostic[];
   /** Names in dependency order; stacks of one layer do not depend on each other. */
   readonly layers: readonly (readonly string[])[];
+  /** The stack of the project in the repository's root folder, which `root` also addresses. */
+  readonly rootStack?: string;
+  /** Records that differ from `LoadInput.nameRecords`. The caller stores them for the next load. */
+  readonly changedNameRecords?: ReadonlyMap<string, NameRecord>;
+}
+
+export interface DeployedStack {
+  readonly name: string;
+  /** Its project directory as a repository path. */
+  readonly directory: string;
+  /** Deployed from an archive by a restore, clone or move. */
+  readonly isFromArchive: boolean;
+}
+
+/** Links a project to its deployed stack when variables, host files or the source URL decide its name. */
+export interface NameRecord {
+  /** Names that the project has had. A deploy may have used any of them. */
+  readonly names: readonly string[];
+  /** Outlives the stack, as its volumes do. */
+  readonly deployedAs?: string;
+  /** The first Compose file, if only an untracked env file selects it. */
+  readonly hostSelectedFile?: string;
 }
 
 /** The loader is a coroutine: it yields the repository paths that it wants to read and is resumed with their texts, so that it stays pure. */
-export type Loading = Generator<readonly string[], LoadedFleet, ReadonlyMap<string, Text>>;
+export type Loading = Generator<readonly LoadRequest[], LoadedFleet, ReadonlyMap<LoadRequest, Text>>;
 
 export interface LoadInput {
   readonly listing: Listing;
   /** Bundled apps: path below `apps/` → text, for example `postgres/app.yaml`. */
   readonly bundled: Readonly<Record<string, string>>;
+  /** The folder name that `git clone` would choose. */
+  readonly repositoryName?: string;
+  readonly hasOverlay?: boolean;
+  readonly deployed?: readonly DeployedStack[];
+  readonly nameRecords?: ReadonlyMap<string, NameRecord>;
 }

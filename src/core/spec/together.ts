@@ -1,12 +1,12 @@
 // Together: several coroutines that ask for texts, run side by side, so that what they want is asked for in few large batches.
-import type { Text } from './loaded.ts';
+import type { LoadRequest, Text } from './loaded.ts';
 
-export type Reading<T> = Generator<readonly string[], T, ReadonlyMap<string, Text>>;
+export type Reading<T> = Generator<readonly LoadRequest[], T, ReadonlyMap<LoadRequest, Text>>;
 
 export function* together<T>(readings: readonly Reading<T>[]): Reading<T[]> {
   const results: T[] = [];
-  let waiting: { index: number; reading: Reading<T>; wanted: readonly string[] }[] = [];
-  const advance = (index: number, reading: Reading<T>, step: IteratorResult<readonly string[], T>) => {
+  let waiting: { index: number; reading: Reading<T>; wanted: readonly LoadRequest[] }[] = [];
+  const advance = (index: number, reading: Reading<T>, step: IteratorResult<readonly LoadRequest[], T>) => {
     if (step.done) results[index] = step.value;
     else waiting.push({ index, reading, wanted: step.value });
   };
@@ -22,7 +22,7 @@ export function* together<T>(readings: readonly Reading<T>[]): Reading<T[]> {
 }
 
 /** One text; missing when the reader gave none. */
-export function* readText(path: string): Reading<Text> {
-  const texts = yield [path];
-  return texts.get(path) ?? { refused: 'missing' };
+export function* readText(request: LoadRequest): Reading<Text> {
+  const texts = yield [request];
+  return texts.get(request) ?? { refused: 'missing' };
 }

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { type LoadCache, load } from '../../../src/core/spec/load.ts';
-import type { LoadedFleet, Text } from '../../../src/core/spec/loaded.ts';
+import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../../../src/core/spec/loaded.ts';
 import type { Listing, TreeEntry } from '../../../src/core/state/listing.ts';
 
 /** A file's text; a link is given as `{ link }`, a submodule as `{ submodule }`. */
@@ -54,19 +54,17 @@ export interface LoadResult {
   readonly batches: number;
 }
 
-export function loadFiles(
-  files: Files,
-  options: { readonly bundled?: Readonly<Record<string, string>>; readonly cache?: LoadCache } = {},
-): LoadResult {
-  const loading = load({ listing: listingOf(files), bundled: options.bundled ?? {} }, options.cache);
+export function loadFiles(files: Files, options: Partial<LoadInput> & { readonly cache?: LoadCache } = {}): LoadResult {
+  const loading = load({ listing: listingOf(files), bundled: {}, ...options }, options.cache);
   const asked: string[] = [];
   let batches = 0;
   let step = loading.next();
   while (!step.done) {
     batches++;
-    asked.push(...step.value);
-    const texts = new Map<string, Text>();
-    for (const path of step.value) {
+    const texts = new Map<LoadRequest, Text>();
+    // Queries need Compose or the host. Unanswered, they count as missing.
+    for (const path of step.value.filter((request) => typeof request === 'string')) {
+      asked.push(path);
       const content = files[path];
       if (content === undefined) texts.set(path, { refused: 'missing' });
       else if (typeof content === 'string') texts.set(path, content);

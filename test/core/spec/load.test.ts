@@ -164,7 +164,7 @@ describe('the name of a stack', () => {
       { 'a/compose.yaml': `name: shop\n${compose}`, 'a/compose.override.yaml': 'name: store\n' },
       'store',
     ],
-    ['its folder when `name:` has a variable', { 'a/compose.yaml': `name: \${X:-shop}\n${compose}` }, 'a'],
+    ['`name:` as Compose spells it', { 'a/compose.yaml': `name: Shop!\n${compose}` }, 'shop'],
     [
       'COMPOSE_PROJECT_NAME',
       { 'a/compose.yaml': `name: shop\n${compose}`, 'a/.env': 'COMPOSE_PROJECT_NAME=env' },
@@ -198,7 +198,8 @@ describe('the name of a stack', () => {
 
   it('that is none breaks the stack', () => {
     const { fleet: loaded } = loadFiles({
-      'a/compose.yaml': `name: Shop!\n${compose}`,
+      'a/compose.yaml': compose,
+      'a/.env': 'COMPOSE_PROJECT_NAME=Shop!',
       [`${'b'.repeat(70)}/compose.yaml`]: compose,
     });
     expect(loaded.stacks.size).toBe(0);
@@ -232,7 +233,7 @@ describe('one bad stack never stops the others, and is never taken for gone', ()
       'bad',
       /^stacks\/bad.yaml:4:8 SPEC_INVALID/,
     ],
-    ['a Compose file for a document', { 'stacks/bad.yaml': compose }, 'bad', /API_VERSION_UNKNOWN/],
+    ['a document without apiVersion', { 'stacks/bad.yaml': 'app: x' }, 'bad', /API_VERSION_UNKNOWN/],
     ['a link for a document', { 'stacks/bad.yaml': { link: '../x' } }, 'bad', /TEXT_UNREADABLE/],
     [
       'an unknown app',
@@ -265,7 +266,7 @@ describe('one bad stack never stops the others, and is never taken for gone', ()
     ],
     [
       'an env_file outside',
-      { 'bad/compose.yaml': 'services: {a: {env_file: [/etc/x]}}\n' },
+      { 'bad/compose.yaml': 'services: {a: {env_file: [../../x]}}\n' },
       'bad',
       /^bad\/compose.yaml:1:27 PATH_OUTSIDE/,
     ],
@@ -502,7 +503,7 @@ volumes: { data: {} }
   });
 });
 
-describe('what is refused in a folder, for that stack alone', () => {
+describe('entries that are left out and marked unusable', () => {
   it.each([
     ['an absolute link', { 'bad/l': { link: '/etc/passwd' } }],
     ['a link that leaves', { 'bad/l': { link: '../../etc' } }],
@@ -521,9 +522,10 @@ describe('what is refused in a folder, for that stack alone', () => {
     ['folders that differ in case', { 'bad/a/x': '', 'bad/A/y': '' }],
   ] as [string, Record<string, Content>][])('%s', (_, files) => {
     const { fleet: loaded } = loadFiles({ 'good/compose.yaml': compose, 'bad/compose.yaml': compose, ...files });
-    expect([...loaded.stacks.keys()]).toEqual(['good']);
-    expect([...new Set(loaded.broken.get('bad')?.map((one) => one.code))]).toEqual(['TREE_REFUSED']);
-    expect(loaded.broken.get('bad')?.[0]?.place?.file.startsWith('bad/')).toBe(true);
+    const bad = loaded.stacks.get('bad') as LoadedStack;
+    expect(loaded.stacks.get('good')?.unusable).toBeUndefined();
+    expect(bad.unusable).toMatchObject([{ diagnostic: { code: 'TREE_REFUSED' } }]);
+    expect(filesIn(bad).filter((path) => path.startsWith(bad.unusable?.[0]?.path ?? ''))).toEqual([]);
   });
 
   it.each([
@@ -540,9 +542,9 @@ describe('what is refused in a folder, for that stack alone', () => {
     ],
   ] as [string, Record<string, Content>, Place][])('what lies elsewhere, at %s that leads there', (_, files, place) => {
     const { fleet: loaded } = loadFiles({ 'bad/compose.yaml': compose, 'lib/x': { submodule: true }, ...files });
-    expect(loaded.broken.get('bad')).toMatchObject([{ code: 'TREE_REFUSED', place }]);
-    expect(loaded.broken.get('bad')?.[0]?.summary).toContain('"lib/x" is refused');
-    expect(loaded.broken.get('bad')?.[0]?.detail).toContain(`${place.file} leads there`);
+    const unusable = loaded.stacks.get('bad')?.unusable ?? [];
+    expect(unusable[0]).toMatchObject({ path: 'lib/x', diagnostic: { code: 'TREE_REFUSED', place } });
+    expect(unusable.some(({ path }) => path === 'bad/l')).toBe('bad/l' in files);
   });
 
   it('but not links that stay inside', () => {
@@ -707,7 +709,11 @@ describe('the fleet document', () => {
       blog: ['heal', 3_600_000, 'edge', 'text'],
       'shop-a': ['warn', 3_600_000, 'edge', 'web'],
     });
-    expect(loaded.diagnostics.map((one) => [one.severity, one.help])).toEqual([['warning', 'did you mean `blog`?']]);
+    expect(loaded.diagnostics).toMatchObject([
+      { severity: 'warning', help: 'did you mean `blog`?' },
+      { code: 'PROJECT_SKIPPED', place: { file: 'teams/old/compose.yaml' } },
+      { code: 'PROJECT_SKIPPED', place: { file: 'top/compose.yaml' } },
+    ]);
   });
 
   it('is warned of an empty stack.yaml, which says nothing', () => {
@@ -718,7 +724,6 @@ describe('the fleet document', () => {
         severity: 'warning',
         code: 'DOCUMENT_EMPTY',
         place: { file: 'a/stack.yaml' },
-        help: 'it says nothing: remove it',
       },
     ]);
   });

@@ -1,0 +1,204 @@
+// Validates a stack that is an instance of an app.
+import type { App } from '../app.ts';
+import { effectiveVar, isIndirect, valueMistake } from '../app-vars.ts';
+import { hookMistakes } from '../catalog.ts';
+import type { Diagnostic, Place } from '../diagnostic.ts';
+import { PHASES } from '../hooks.ts';
+import type { Layout, LoadedStack } from '../loaded.ts';
+import { didYouMean, listed } from '../suggest.ts';
+import type { Apps } from './apps.ts';
+import type { Document, LoadContext } from './context.ts';
+import type { Candidate, Declaration } from './declaration.ts';
+import { warningsOf } from './diagnostics.ts';
+import { checkSettings, digestSource, type StackSettings } from './settings.ts';
+
+const reporter =
+  (diagnostics: Diagnostic[]) =>
+  (code: string, place: Place, summary: string, detail: string, more: { help?: string } = {}): void => {
+    diagnostics.push({ severity: 'error', code, summary, detail, ...more, place });
+  };
+
+export function buildAppStack(
+  ctx: LoadContext,
+  apps: Apps,
+  declaration: Declaration,
+  settings: StackSettings,
+): Candidate {
+  const { name, place, document, project } = declaration;
+  const diagnostics = [...declaration.diagnostics];
+  const error = reporter(diagnostics);
+  const broken: Candidate = { ...declaration, stack: null, diagnostics };
+  const doc = document?.value;
+  if (!document || !doc) return broken;
+  if (doc.app === undefined) {
+    if (!doc.files)
+      error(
+        'STACK_EMPTY',
+        document.place([]),
+        'the stack has neither an app nor a Compose project',
+        `expected \`app: NAME\`, \`files\`, or ${(declaration.folder ?? `stacks/${declaration.defaultName}`) || '.'}/compose.yaml`,
+      );
+    return broken;
+  }
+  if (project) {
+    error(
+      'STACK_AMBIGUOUS',
+      document.place(['app'], 'key'),
+      `the stack names the app \`${doc.app}\` and has a Compose project beside it`,
+      'expected one of the two',
+      { help: `remove \`app\`, or ${project.layout.files[0] ?? 'the Compose file'}` },
+    );
+    return { ...broken, isNameCertain: declaration.isNameExplicit || name === declaration.defaultName };
+  }
+  for (const key of ['files', 'profiles', 'envFiles'] as const)
+    if (doc[key])
+      error(
+        'SPEC_INVALID',
+        document.place([key], 'key'),
+        `\`${key}\` cannot be combined with \`app\``,
+        'it applies to plain Compose projects only',
+        { help: `remove \`${key}\`` },
+      );
+  const entry = apps.use(doc.app);
+  if (!entry) {
+    error(
+      'APP_UNKNOWN',
+      document.place(['app']),
+      `unknown app \`${doc.app}\``,
+      `expected one of ${listed(apps.names)}`,
+      didYouMean(doc.app, apps.names),
+    );
+    return broken;
+  }
+  const { app, spec } = entry;
+  diagnostics.push(...entry.diagnostics);
+  if (!app || !spec) return broken;
+  const vars = resolveVars(app.name, spec, document, ctx.fleet, diagnostics);
+  diagnostics.push(
+    ...checkPlugs(app.name, spec, document),
+    ...hookMistakes(doc.hooks, new Set(entry.jobs.keys()), entry.jobs, document),
+    ...checkSettings(doc, document),
+  );
+  const hooks: Record<string, readonly unknown[]> = {};
+  for (const phase of PHASES) {
+    const actions = [...(spec.hooks?.[phase] ?? []), ...(doc.hooks?.[phase] ?? [])];
+    if (actions.length > 0) hooks[phase] = actions;
+  }
+  const layout: Layout = { kind: 'app', app: { ...app, version: doc.version ?? app.version } };
+  const sourceDigest = digestSource([
+    'app',
+    name,
+    settings.node,
+    settings.group,
+    settings.runtime,
+    layout.app,
+    entry.files.map(({ path, mode, oid }) => [path, mode, oid]),
+    vars,
+    doc.integrate ?? {},
+    doc.ports ?? {},
+    doc.replicas ?? {},
+  ]);
+  const stack: LoadedStack = {
+    name,
+    place,
+    layout,
+    files: entry.files,
+    sourceDigest,
+    vars,
+    ...settings,
+    hooks,
+    jobs: Object.fromEntries(entry.jobs),
+    extensions: {},
+    warnings: warningsOf(diagnostics),
+  };
+  return { ...declaration, stack, diagnostics };
+}
+
+/** The stack's values win over the fleet's, and those over the app's defaults. Fleet variables that the app does not declare are left out. */
+function resolveVars(
+  appName: string,
+  spec: App,
+  document: Document<'Stack'>,
+  fleet: Document<'Fleet'> | null,
+  diagnostics: Diagnostic[],
+): Record<string, unknown> {
+  const error = reporter(diagnostics);
+  const known = Object.keys(spec.vars ?? {});
+  for (const key of Object.keys(document.writtenVars))
+    if (!known.includes(key))
+      error(
+        'VAR_UNKNOWN',
+        document.place(['vars', key], 'key'),
+        `the app \`${appName}\` has no variable \`${key}\``,
+        `expected one of ${listed(known)}`,
+        didYouMean(key, known),
+      );
+  const vars: Record<string, unknown> = {};
+  for (const [key, declaration] of Object.entries(spec.vars ?? {})) {
+    const source = [document, fleet].find((candidate) => candidate && Object.hasOwn(candidate.writtenVars, key));
+    const written = source?.writtenVars[key];
+    const isText = (declaration.type ?? 'string') === 'string';
+    const value = !isText ? source?.value?.vars?.[key] : source && source === fleet ? String(written) : written;
+    vars[key] = effectiveVar(declaration, value);
+    if (declaration.required && vars[key] === null)
+      error(
+        'VAR_MISSING',
+        document.place(['vars']),
+        `the variable \`${key}\` is missing`,
+        `the app \`${appName}\` needs it${declaration.description ? `: ${declaration.description}` : ''}`,
+        {
+          help: `write \`vars: { ${key}: … }\``,
+        },
+      );
+    if (!source || value === null) continue;
+    const problem = valueMistake(key, declaration, value);
+    if (problem)
+      error(
+        'VAR_INVALID',
+        source.place(['vars', key]),
+        problem.summary,
+        problem.detail,
+        problem.help === undefined ? {} : { help: problem.help },
+      );
+    else if (declaration.secret && !isIndirect(value))
+      diagnostics.push({
+        severity: 'warning',
+        code: 'SECRET_IN_CLEAR',
+        summary: `the secret variable \`${key}\` stands in clear in the repository`,
+        detail: 'expected `@secret!` or a ref such as ref+vault://NAME',
+        help: 'put the value into the vault, and a ref to it here',
+        place: source.place(['vars', key]),
+      });
+  }
+  return vars;
+}
+
+function checkPlugs(appName: string, spec: App, document: Document<'Stack'>): Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
+  const error = reporter(diagnostics);
+  const integrate = document.value?.integrate ?? {};
+  const plugs = spec.plugs ?? {};
+  for (const plug of Object.keys(integrate))
+    if (!Object.hasOwn(plugs, plug)) {
+      const known = Object.keys(plugs);
+      error(
+        'PLUG_UNKNOWN',
+        document.place(['integrate', plug], 'key'),
+        `the app \`${appName}\` has no plug \`${plug}\``,
+        `expected one of ${listed(known)}`,
+        didYouMean(plug, known),
+      );
+    }
+  for (const [plug, wanted] of Object.entries(plugs))
+    if (!wanted.optional && !Object.hasOwn(integrate, plug))
+      error(
+        'PLUG_MISSING',
+        document.place(['integrate']),
+        `the plug \`${plug}\` is not integrated`,
+        `the app \`${appName}\` needs a stack that provides \`${wanted.interface}\``,
+        {
+          help: `write \`integrate: { ${plug}: STACK }\``,
+        },
+      );
+  return diagnostics;
+}

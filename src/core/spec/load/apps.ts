@@ -1,0 +1,46 @@
+// The apps that stacks can use: the repository's own, then the bundled ones.
+import { bundledAppsOf, type CatalogApp, fleetAppsOf, readBundledApp, readFleetApp } from '../catalog.ts';
+import { checkText } from '../check.ts';
+import type { Diagnostic } from '../diagnostic.ts';
+import { type Reading, together } from '../together.ts';
+import type { LoadContext } from './context.ts';
+
+export class Apps {
+  readonly names: readonly string[];
+  readonly #ctx: LoadContext;
+  readonly #apps = new Map<string, CatalogApp>();
+  readonly #used = new Set<string>();
+
+  constructor(ctx: LoadContext) {
+    this.#ctx = ctx;
+    this.names = [...new Set([...fleetAppsOf(ctx.tree), ...bundledAppsOf(ctx.input.bundled)])].sort();
+  }
+
+  *readFleetApps(): Reading<void> {
+    yield* together(fleetAppsOf(this.#ctx.tree).map((name) => this.#readFleetApp(name)));
+  }
+
+  /** Bundled apps are read on first use. */
+  use(name: string): CatalogApp | null {
+    if (!this.names.includes(name)) return null;
+    const app = this.#apps.get(name) ?? readBundledApp(this.#ctx.input.bundled, name, checkText);
+    this.#apps.set(name, app);
+    this.#used.add(name);
+    return app;
+  }
+
+  /** Errors in an app that no stack uses stop nothing. */
+  warnAboutUnused(): Diagnostic[] {
+    return [...this.#apps.values()]
+      .filter(({ name }) => !this.#used.has(name))
+      .flatMap((app) => app.diagnostics.map((diagnostic): Diagnostic => ({ ...diagnostic, severity: 'warning' })));
+  }
+
+  *#readFleetApp(name: string): Reading<void> {
+    const ctx = this.#ctx;
+    const key = `app ${name} ${ctx.tree.identity(`apps/${name}`)}`;
+    const app = ctx.getCached<CatalogApp>(key) ?? (yield* readFleetApp(ctx.tree, name, checkText));
+    ctx.cacheIfReadable(key, app, app.diagnostics);
+    this.#apps.set(name, app);
+  }
+}

@@ -1,0 +1,163 @@
+// Checks the stacks against each other (unique names, known dependencies, no cycles) and orders them.
+import { formatCycle, layersOf } from '../../render/integrate.ts';
+import type { App } from '../app.ts';
+import { hasErrors, sorted } from '../check.ts';
+import type { Diagnostic, Place } from '../diagnostic.ts';
+import type { Path } from '../document.ts';
+import type { LoadedFleet, LoadedStack } from '../loaded.ts';
+import { didYouMean, listed } from '../suggest.ts';
+import type { LoadContext } from './context.ts';
+import type { Candidate } from './declaration.ts';
+import type { Aliases } from './names.ts';
+
+type Stacks = ReadonlyMap<string, LoadedStack>;
+
+export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[], aliases: Aliases): LoadedFleet {
+  const fleetError = ctx.diagnostics.find(({ severity }) => severity === 'error');
+  const stacks = new Map<string, LoadedStack>();
+  const broken = new Map<string, readonly Diagnostic[]>();
+  const markBroken = (name: string, diagnostics: readonly Diagnostic[]): void => {
+    stacks.delete(name);
+    broken.set(name, sorted(diagnostics.map((diagnostic) => ({ ...diagnostic, stack: name }))));
+  };
+  const byName = new Map<string, [Candidate, ...Candidate[]]>();
+  for (const candidate of candidates) {
+    const { name, place } = candidate;
+    byName.set(name, [candidate, ...(byName.get(name) ?? [])]);
+    if (!candidate.isNameCertain)
+      ctx.diagnostics.push({
+        severity: 'error',
+        code: 'NAME_UNKNOWN',
+        summary: `${place.file} cannot be read, so the name of its stack is not certain`,
+        detail: `assuming \`${name}\`; no stack is removed until it can be read`,
+        place,
+      });
+  }
+  for (const [name, namesakes] of [...byName].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const [{ stack, diagnostics, place }] = namesakes;
+    if (namesakes.length > 1) markBroken(name, reportDuplicates(namesakes));
+    else if (!stack || hasErrors(diagnostics)) markBroken(name, diagnostics);
+    else if (fleetError) markBroken(name, [fleetInvalid(fleetError.place ?? place)]);
+    else stacks.set(name, stack);
+  }
+
+  const names = new Set(byName.keys());
+  const locate = (stack: LoadedStack, path: Path): Place =>
+    byName.get(stack.name)?.[0].document?.place(path) ?? stack.place;
+  for (const [name, stack] of stacks) {
+    const errors = checkDependencies(stack, names, stacks, (path) => locate(stack, path));
+    if (errors.length > 0) markBroken(name, errors);
+  }
+  for (const [name, cycle] of orderStacks(stacks).cycles) {
+    const stack = stacks.get(name);
+    if (!stack) continue;
+    const edge = listEdges(stack).find(({ provider }) => provider === (cycle[1] ?? name));
+    markBroken(name, [
+      {
+        severity: 'error',
+        code: 'DEPENDENCY_CYCLE',
+        summary: `the stack depends on itself: ${formatCycle(cycle)}`,
+        detail: 'expected `integrate` and `dependsOn` without a cycle',
+        help: 'remove one of the dependencies',
+        place: locate(stack, edge?.path ?? []),
+      },
+    ]);
+  }
+  checkGroups(ctx, names, aliases);
+  return {
+    commit: ctx.input.listing.commit,
+    stacks,
+    broken,
+    diagnostics: sorted(ctx.diagnostics),
+    layers: orderStacks(stacks).layers,
+  };
+}
+
+const listEdges = (stack: LoadedStack): { provider: string; path: Path; plug?: string }[] => [
+  ...Object.entries(stack.integrate).map(([plug, provider]) => ({ provider, plug, path: ['integrate', plug] })),
+  ...stack.dependsOn.map((provider, index) => ({ provider, path: ['dependsOn', index] })),
+];
+
+const orderStacks = (stacks: Stacks): ReturnType<typeof layersOf> =>
+  layersOf(
+    new Map([...stacks].map(([name, stack]) => [name, [...new Set(listEdges(stack).map(({ provider }) => provider))]])),
+  );
+
+const fleetInvalid = (place: Place): Diagnostic => ({
+  severity: 'error',
+  code: 'FLEET_INVALID',
+  summary: 'fleet.yaml is invalid, so nothing is changed',
+  detail: 'defaults and discovery are not certain until it can be read',
+  help: 'correct fleet.yaml',
+  place,
+});
+
+function reportDuplicates(namesakes: readonly Candidate[]): Diagnostic[] {
+  const files = namesakes.map(({ place }) => place.file).sort();
+  return namesakes.flatMap(({ name, place, diagnostics }): Diagnostic[] => [
+    ...diagnostics.filter(({ severity }) => severity === 'error'),
+    {
+      severity: 'error',
+      code: 'STACK_TWICE',
+      summary: `the stack \`${name}\` is declared twice`,
+      detail: `by ${files.join(' and ')}`,
+      help: 'rename one of them with `name:`',
+      place,
+    },
+  ]);
+}
+
+function checkDependencies(
+  stack: LoadedStack,
+  names: ReadonlySet<string>,
+  stacks: Stacks,
+  locate: (path: Path) => Place,
+): Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
+  for (const { plug, provider, path } of listEdges(stack)) {
+    const error = (code: string, summary: string, detail: string, more: { help?: string } = {}) =>
+      diagnostics.push({ severity: 'error', code, summary, detail, ...more, place: locate(path) });
+    if (!names.has(provider)) {
+      const known = [...names].filter((name) => name !== stack.name);
+      error(
+        'PROVIDER_UNKNOWN',
+        `unknown stack \`${provider}\``,
+        `expected one of ${listed(known)}`,
+        didYouMean(provider, known),
+      );
+      continue;
+    }
+    // A provider that is broken itself is waited for.
+    const other = stacks.get(provider);
+    if (!other || plug === undefined || stack.layout.kind !== 'app' || provider === stack.name) continue;
+    const wanted = (stack.layout.app.spec as App).plugs?.[plug]?.interface;
+    const provided = other.layout.kind === 'app' ? Object.keys((other.layout.app.spec as App).provides ?? {}) : [];
+    if (wanted !== undefined && !provided.includes(wanted))
+      error(
+        'INTERFACE_NOT_PROVIDED',
+        `the stack \`${provider}\` does not provide \`${wanted}\``,
+        provided.length === 0 ? 'it provides nothing' : `it provides ${listed(provided)}`,
+      );
+    if (other.node !== stack.node)
+      error(
+        'PROVIDER_ELSEWHERE',
+        `the stack \`${provider}\` is on another node`,
+        `expected both on one engine; \`${stack.name}\` is on \`${stack.node}\`, \`${provider}\` on \`${other.node}\``,
+      );
+  }
+  return diagnostics;
+}
+
+function checkGroups(ctx: LoadContext, names: ReadonlySet<string>, aliases: Aliases): void {
+  for (const [group, globs] of Object.entries(ctx.fleet?.value?.groups ?? {}))
+    for (const glob of globs)
+      if (!/[*?]/.test(glob) && !names.has(glob) && !aliases.has(glob))
+        ctx.diagnostics.push({
+          severity: 'warning',
+          code: 'GROUP_WITHOUT_STACK',
+          summary: `the group \`${group}\` names \`${glob}\`, and there is no such stack`,
+          detail: `expected one of ${listed([...names])}`,
+          ...didYouMean(glob, names),
+          place: { file: 'fleet.yaml', line: 0, column: 0 },
+        });
+}

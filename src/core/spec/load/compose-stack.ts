@@ -1,0 +1,123 @@
+// Validates a stack that is a plain Compose project, with or without a Stack document.
+import { hookMistakes, jobNameMistakes, unknownService } from '../catalog.ts';
+import type { Diagnostic } from '../diagnostic.ts';
+import type { Job } from '../job.ts';
+import type { LoadedStack } from '../loaded.ts';
+import { basename, join } from '../repository-path.ts';
+import type { Stack } from '../stack.ts';
+import { didYouMean, listed } from '../suggest.ts';
+import type { Document, LoadContext } from './context.ts';
+import type { Candidate, Declaration } from './declaration.ts';
+import { warningsOf } from './diagnostics.ts';
+import { STACK_NAME } from './file-names.ts';
+import type { Project } from './project.ts';
+import { checkSettings, digestSource, type StackSettings } from './settings.ts';
+
+const jobNameOf = ({ file }: Document<'Job'>): string => basename(file).slice(0, -'.job.yaml'.length);
+
+export function buildComposeStack(
+  ctx: LoadContext,
+  declaration: Declaration,
+  project: Project,
+  settings: StackSettings,
+): Candidate {
+  const { name, place, document } = declaration;
+  const { layout } = project;
+  const diagnostics = [...declaration.diagnostics, ...project.diagnostics];
+  if (!STACK_NAME.test(name)) {
+    diagnostics.push({
+      severity: 'error',
+      code: 'NAME_INVALID',
+      summary: `${JSON.stringify(name)} is not a valid stack name`,
+      detail: 'expected lower-case letters, digits, `-` and `_`, at most 63, starting with a letter or digit',
+      help: 'rename the folder, or write `name:` at the top of the Compose file',
+      place,
+    });
+    return { ...declaration, name: name || layout.directory || 'root', stack: null, diagnostics };
+  }
+  const doc = document?.value;
+  const jobs = new Map<string, Job>();
+  for (const job of declaration.jobs) {
+    diagnostics.push(...job.diagnostics);
+    if (!job.value) continue;
+    jobs.set(jobNameOf(job), job.value);
+    diagnostics.push(...jobNameMistakes(jobNameOf(job), job.value, job));
+    const { service } = job.value;
+    if (service !== undefined && project.services && !project.services.includes(service))
+      diagnostics.push(unknownService(service, project.services, job.place(['service']), 'error'));
+  }
+  if (document && doc)
+    diagnostics.push(
+      ...hookMistakes(doc.hooks, new Set(declaration.jobs.map(jobNameOf)), jobs, document, project.services),
+      ...checkSettings(doc, document),
+      ...checkAgainstProject(ctx, doc, document, project),
+    );
+  const vars = { ...project.environment, ...ctx.fleet?.writtenVars, ...document?.writtenVars };
+  const sourceDigest = digestSource([
+    'compose',
+    name,
+    settings.node,
+    settings.runtime,
+    layout,
+    project.identities,
+    vars,
+    settings.integrate,
+    settings.ports,
+    settings.replicas,
+  ]);
+  const stack: LoadedStack = {
+    name,
+    place,
+    layout,
+    files: project.entries,
+    ...(project.unusable.length > 0 ? { unusable: project.unusable } : {}),
+    sourceDigest,
+    vars,
+    ...settings,
+    hooks: (doc?.hooks ?? {}) as LoadedStack['hooks'],
+    jobs: Object.fromEntries(jobs),
+    extensions: project.extensions,
+    warnings: warningsOf(diagnostics),
+  };
+  return { ...declaration, stack, diagnostics };
+}
+
+function checkAgainstProject(
+  ctx: LoadContext,
+  doc: Stack,
+  document: Document<'Stack'>,
+  project: Project,
+): Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
+  const stray = join(project.layout.directory, 'backup.yaml');
+  if (ctx.tree.entry(stray) && !project.layout.files.includes(stray) && !project.includes.includes(stray))
+    diagnostics.push({
+      severity: 'warning',
+      code: 'BACKUP_FILE_UNUSED',
+      summary: `${stray} is not read: only an app has such a file`,
+      help: 'write `quiesce`, `volumes` and `exclude` under `backup:` of stack.yaml',
+      place: { file: stray, line: 1, column: 1 },
+    });
+  for (const key of ['ports', 'replicas'] as const)
+    for (const service of Object.keys(doc[key] ?? {}))
+      if (project.services && !project.services.includes(service))
+        diagnostics.push({
+          severity: 'error',
+          code: 'SERVICE_UNKNOWN',
+          summary: `unknown service \`${service}\` in \`${key}\``,
+          detail: `expected one of ${listed(project.services)}`,
+          ...didYouMean(service, project.services),
+          place: document.place([key, service], 'key'),
+        });
+  for (const [key, value] of Object.entries(doc.vars ?? {}))
+    if (typeof value === 'object' && value !== null)
+      diagnostics.push({
+        severity: 'error',
+        code: 'VAR_INVALID',
+        summary: `wrong type for the variable \`${key}\``,
+        detail:
+          'expected a string, a number, true or false: a plain project gets its variables as Compose interpolates them',
+        place: document.place(['vars', key]),
+      });
+  return diagnostics;
+}

@@ -1,0 +1,83 @@
+// The state that all steps of one load share, and cached access to Windlass's own documents.
+import { type Checked, checkText } from '../check.ts';
+import type { Diagnostic } from '../diagnostic.ts';
+import { findRetypedScalars } from '../document.ts';
+import type { Kind } from '../kind.ts';
+import type { LoadInput, Text } from '../loaded.ts';
+import { type Reading, readText } from '../together.ts';
+import { Tree } from '../tree.ts';
+import { checkNotEncrypted, unreadable, wholeFile } from './diagnostics.ts';
+
+/** Parsed parts of earlier commits, keyed by what they were parsed from. A Map will do. */
+export interface LoadCache {
+  get(key: string): unknown;
+  set(key: string, value: unknown): unknown;
+  delete(key: string): unknown;
+  keys(): Iterable<string>;
+}
+
+export interface Document<K extends Kind> extends Checked<K> {
+  readonly file: string;
+  /** Null if the file could not be read. */
+  readonly text: string | null;
+  /** Its `vars`, with the source text for every value that YAML would change, such as `1.10`. */
+  readonly writtenVars: Readonly<Record<string, unknown>>;
+}
+
+export class LoadContext {
+  readonly input: LoadInput;
+  readonly tree: Tree;
+  /** About the fleet as a whole. */
+  readonly diagnostics: Diagnostic[] = [];
+  /** Files `stacks/NAME.yaml` that are Compose files, not Stack documents. */
+  readonly composeFilesInStacks = new Set<string>();
+  fleet: Document<'Fleet'> | null = null;
+  readonly #cache: LoadCache;
+  readonly #usedKeys = new Set<string>();
+
+  constructor(input: LoadInput, cache: LoadCache) {
+    this.input = input;
+    this.tree = new Tree(input.listing);
+    this.#cache = cache;
+  }
+
+  isDeployed(name: string): boolean {
+    return this.input.deployed?.some((stack) => stack.name === name) ?? false;
+  }
+
+  getCached<T>(key: string): T | undefined {
+    this.#usedKeys.add(key);
+    return this.#cache.get(key) as T | undefined;
+  }
+
+  /** A file that could not be read is requested again by the next load. */
+  cacheIfReadable(key: string, value: unknown, diagnostics: readonly Diagnostic[]): void {
+    if (!diagnostics.some(({ code }) => code === 'TEXT_UNREADABLE')) this.#cache.set(key, value);
+  }
+
+  /** Drops the entries that this load did not use, once they outnumber those that it did. */
+  trimCache(): void {
+    const stale = [...this.#cache.keys()].filter((key) => !this.#usedKeys.has(key));
+    if (stale.length > this.#usedKeys.size + 100) for (const key of stale) this.#cache.delete(key);
+  }
+
+  *readDocument<K extends Kind>(kind: K, file: string): Reading<Document<K>> {
+    const key = `document ${kind} ${file} ${this.tree.identity(file)}`;
+    const cached = this.getCached<Document<K>>(key);
+    if (cached) return cached;
+    const text: Text = this.tree.entry(file)?.mode.startsWith('100')
+      ? yield* readText(file)
+      : { refused: 'not-a-file' };
+    const unread = { file, text: null, writtenVars: {}, value: null, raw: null, place: () => wholeFile(file) };
+    if (typeof text !== 'string') return { ...unread, diagnostics: [unreadable(file, text)] };
+    const encrypted = checkNotEncrypted(file, text);
+    if (encrypted) return { ...unread, diagnostics: [encrypted] };
+    const checked = checkText(kind, file, text);
+    const vars = (checked.value as { vars?: Record<string, unknown> } | null)?.vars ?? {};
+    const typed = Object.keys(vars).filter((name) => ['number', 'boolean'].includes(typeof vars[name]));
+    const writtenVars = typed.length === 0 ? vars : { ...vars, ...findRetypedScalars(text, 'vars', typed) };
+    const document = { ...checked, file, text, writtenVars };
+    this.#cache.set(key, document);
+    return document;
+  }
+}

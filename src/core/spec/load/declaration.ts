@@ -1,0 +1,114 @@
+// Reads one place where a stack is declared: a Stack document, a Compose project, or both.
+import type { Diagnostic, Place } from '../diagnostic.ts';
+import type { LoadedStack } from '../loaded.ts';
+import { dirname, join, resolvePath } from '../repository-path.ts';
+import type { Reading } from '../together.ts';
+import type { Document, LoadContext } from './context.ts';
+import { wholeFile } from './diagnostics.ts';
+import { guessYamlPaths, STACK_NAME } from './file-names.ts';
+import { type PlacedPath, type Project, readProject } from './project.ts';
+
+export interface Site {
+  readonly document: Document<'Stack'> | null;
+  /** Null for a `stacks/NAME.yaml` without a folder of its own. */
+  readonly folder: string | null;
+  readonly defaultName: string;
+}
+
+export interface Declaration extends Site {
+  readonly name: string;
+  /** The Stack document sets `name`. */
+  readonly isNameExplicit: boolean;
+  readonly isNameCertain: boolean;
+  readonly place: Place;
+  readonly project: Project | null;
+  /** The Compose files that the document lists under `files`. */
+  readonly listedFiles: readonly string[];
+  readonly jobs: readonly Document<'Job'>[];
+  readonly diagnostics: readonly Diagnostic[];
+}
+
+/** A declared stack after validation. It is broken if it has errors. */
+export interface Candidate extends Pick<Declaration, 'name' | 'isNameCertain' | 'place' | 'document' | 'diagnostics'> {
+  readonly stack: LoadedStack | null;
+}
+
+/** Returns nothing if there is neither a document nor a project. */
+export function* readDeclaration(ctx: LoadContext, site: Site): Reading<Declaration[]> {
+  const { document, defaultName } = site;
+  const spec = document?.value;
+  const diagnostics = [...(document?.diagnostics ?? [])];
+  const base = site.folder ?? 'stacks';
+  const files = document ? resolveListedPaths(document, 'files', base, diagnostics) : undefined;
+  const envFiles = document ? resolveListedPaths(document, 'envFiles', base, diagnostics) : undefined;
+  const raw = (document?.raw ?? {}) as Record<string, unknown>;
+  const explicitName = typeof raw.name === 'string' && STACK_NAME.test(raw.name) ? raw.name : undefined;
+  const isApp = spec?.app !== undefined;
+  const folder = site.folder ?? (files?.[0] && !isApp ? dirname(files[0].path) : null);
+  const project =
+    folder === null
+      ? null
+      : yield* readProject(ctx, {
+          folder,
+          defaultName,
+          name: explicitName,
+          place: wholeFile(document?.file ?? ctx.fleet?.file ?? join(folder, '.env')),
+          vars: isApp ? {} : { ...ctx.fleet?.writtenVars, ...document?.writtenVars },
+          ...(isApp ? {} : { files, envFiles, profiles: spec?.profiles }),
+        });
+  if (!document && !project) return [];
+
+  const isInvalid = diagnostics.some(({ severity }) => severity === 'error');
+  const hidesName =
+    isInvalid &&
+    (document?.raw === null || raw.name !== undefined || raw.files !== undefined || raw.envFiles !== undefined);
+  // An error in the document must not turn the files that it lists into stacks of their own.
+  const guessedFiles = isInvalid
+    ? guessYamlPaths(document?.text ?? '').flatMap((path) => resolvePath(base, path) ?? [])
+    : [];
+  const jobFolders =
+    spec?.hooks && project ? [project.layout.directory, ...(files && folder !== null ? [folder] : [])] : [];
+  return [
+    {
+      ...site,
+      name: explicitName ?? project?.name ?? defaultName,
+      isNameExplicit: explicitName !== undefined,
+      isNameCertain: explicitName !== undefined || (!hidesName && (project?.isNameCertain ?? true)),
+      place: { file: document?.file ?? project?.layout.files[0] ?? join(base, 'compose.yaml'), line: 1, column: 1 },
+      project,
+      listedFiles: files?.map(({ path }) => path) ?? guessedFiles,
+      jobs: yield* readJobs(ctx, jobFolders),
+      diagnostics,
+    },
+  ];
+}
+
+function resolveListedPaths(
+  document: Document<'Stack'>,
+  key: 'files' | 'envFiles',
+  base: string,
+  diagnostics: Diagnostic[],
+): PlacedPath[] | undefined {
+  return document.value?.[key]?.flatMap((text, index) => {
+    const place = document.place([key, index]);
+    const path = key === 'envFiles' && text.startsWith('/') ? text : resolvePath(base, text);
+    if (path !== null) return [{ path, place }];
+    diagnostics.push({
+      severity: 'error',
+      code: 'PATH_OUTSIDE',
+      summary: `\`${key}\` names ${JSON.stringify(text)}, outside the repository`,
+      help: `write a path relative to ${base || '.'}/ that stays inside the repository`,
+      place,
+    });
+    return [];
+  });
+}
+
+function* readJobs(ctx: LoadContext, folders: readonly string[]): Reading<Document<'Job'>[]> {
+  const jobs: Document<'Job'>[] = [];
+  for (const folder of new Set(folders))
+    for (const { path, mode } of ctx.tree.below(folder))
+      if (dirname(path) === folder && path.endsWith('.job.yaml') && mode.startsWith('100'))
+        jobs.push(yield* ctx.readDocument('Job', path));
+  return jobs;
+}

@@ -1,0 +1,103 @@
+// Finds the places in a commit that declare a stack.
+import { parseDocuments } from '../document.ts';
+import { matchGlobs } from '../glob.ts';
+import { basename, dirname, join } from '../repository-path.ts';
+import { type Reading, together } from '../together.ts';
+import type { Document, LoadContext } from './context.ts';
+import { type Declaration, readDeclaration } from './declaration.ts';
+import { composeFileOf, normaliseName, STACK_NAME, stackFileOf } from './file-names.ts';
+import { followLinks } from './links.ts';
+import { reportSkipped } from './skipped.ts';
+
+const DEFAULT_DISCOVER = ['.', '*/', 'stacks/*/', 'services/*/', 'apps/*/'] as const;
+
+export const isDiscovered = (ctx: LoadContext, folder: string): boolean =>
+  matchGlobs(ctx.fleet?.value?.discover ?? DEFAULT_DISCOVER, folder);
+
+export const isStackFolder = (folder: string): boolean => /^stacks\/[^/.][^/]*$/.test(folder);
+
+export function* discoverStacks(ctx: LoadContext): Reading<Declaration[]> {
+  const { tree } = ctx;
+  const readings: Reading<Declaration[]>[] = [];
+  const paired = new Set<string>();
+  for (const { path } of tree.below('stacks')) {
+    const name = /^stacks\/([^/]+)\.ya?ml$/.exec(path)?.[1];
+    if (name === undefined || path.endsWith('.job.yaml')) continue;
+    const folder = `stacks/${name}`;
+    const isPaired = tree.hasFolder(folder) && stackFileOf(tree, folder) === null;
+    if (isPaired) paired.add(folder);
+    readings.push(readStacksFile(ctx, path, name, isPaired ? folder : null));
+  }
+  for (const folder of tree.folders()) {
+    const isApp = /^apps\/[^/]+$/.test(folder) && tree.entry(`${folder}/app.yaml`);
+    if (!paired.has(folder) && !isApp) readings.push(readFolder(ctx, folder));
+  }
+  return (yield* together(readings)).flat();
+}
+
+/** Reads `stacks/NAME.yaml`, together with `stacks/NAME/` if `folder` is given. */
+function* readStacksFile(ctx: LoadContext, file: string, name: string, folder: string | null): Reading<Declaration[]> {
+  const document = yield* ctx.readDocument('Stack', file);
+  if (isComposeFile(document) && !ctx.isDeployed(name)) {
+    ctx.composeFilesInStacks.add(file);
+    return folder === null ? [] : yield* readFolder(ctx, folder);
+  }
+  if (folder === null) return yield* readDeclaration(ctx, { document, folder, defaultName: name });
+  const defaultName = normaliseName(name);
+  if (document.value?.app === undefined) return yield* readDeclaration(ctx, { document, folder, defaultName });
+  const app = yield* readDeclaration(ctx, { document, folder: null, defaultName: name });
+  if (composeFileOf(ctx.tree, folder) === null) return [...app, ...(yield* readFolder(ctx, folder))];
+  return [...app, ...(yield* readDeclaration(ctx, { document: null, folder, defaultName }))];
+}
+
+function* readFolder(ctx: LoadContext, folder: string): Reading<Declaration[]> {
+  const file = stackFileOf(ctx.tree, folder);
+  if (!isDiscovered(ctx, folder) && !(file !== null && isStackFolder(folder))) return [];
+  if (file === null && !mayHoldProject(ctx, folder)) return [];
+  const defaultName = folder === '' ? defaultRootName(ctx) : normaliseName(basename(folder));
+  const document = file === null ? null : yield* ctx.readDocument('Stack', file);
+  const isOurs = document !== null && (isStackFolder(folder) || (yield* isStackDocument(ctx, document, defaultName)));
+  return yield* readDeclaration(ctx, { document: isOurs ? document : null, folder, defaultName });
+}
+
+function mayHoldProject({ tree, input }: LoadContext, folder: string): boolean {
+  if (composeFileOf(tree, folder) !== null || tree.entry(join(folder, '.env'))) return true;
+  // COMPOSE_FILE in an untracked `.env` can select any YAML file.
+  return !!input.hasOverlay && tree.below(folder).some(({ path }) => /\.ya?ml$/.test(path));
+}
+
+function defaultRootName({ fleet, input }: LoadContext): string {
+  const name = fleet?.value?.name ?? normaliseName(input.repositoryName ?? '');
+  return STACK_NAME.test(name) ? name : 'root';
+}
+
+const isComposeFile = ({ value, text }: Document<'Stack'>): boolean =>
+  value === null && text !== null && !text.includes('apiVersion') && /^(?:services|include)\s*:/m.test(text);
+
+/** Other tools also use the name `stack.yaml`. A file that cannot be parsed counts as ours wherever ignoring it would change a stack. */
+function* isStackDocument(ctx: LoadContext, document: Document<'Stack'>, name: string): Reading<boolean> {
+  if (document.value) return true;
+  const real = yield* followLinks(ctx.tree, document.file);
+  const { text, raw, diagnostics } =
+    real === null || real === document.file ? document : yield* ctx.readDocument('Stack', real);
+  const empty = diagnostics.find(({ code }) => code === 'DOCUMENT_EMPTY');
+  if (empty) {
+    ctx.diagnostics.push({ ...empty, severity: 'warning', help: 'remove the empty file' });
+    return false;
+  }
+  if (raw !== null) {
+    const { apiVersion, kind } = raw as Record<string, unknown>;
+    // Other tools with a kind `Stack` have a domain name as their API group.
+    return /^windlass\b/i.test(String(apiVersion)) || (kind === 'Stack' && !String(apiVersion).includes('.'));
+  }
+  if (text?.includes('windlass/v')) return true;
+  if (text !== null && parseDocuments(document.file, text).diagnostics.length === 0) return false;
+  if (composeFileOf(ctx.tree, dirname(document.file)) !== null || ctx.isDeployed(name)) return true;
+  if (
+    ctx.tree.entry(join(dirname(document.file), '.env')) ||
+    ctx.input.deployed?.some(({ directory }) => directory === dirname(document.file))
+  )
+    return true;
+  reportSkipped(ctx, document.file, 'it is not valid YAML', 'correct the file if it declares a Windlass stack');
+  return false;
+}

@@ -1,0 +1,90 @@
+// Keeps the names of deployed stacks stable. The project name decides which volumes are used, so a stack is renamed only by a
+// name that is spelled out in git: never by a variable, a host file, the source URL or an upgrade.
+import type { Diagnostic } from '../diagnostic.ts';
+import type { NameRecord } from '../loaded.ts';
+import type { LoadContext } from './context.ts';
+import type { Declaration } from './declaration.ts';
+import { STACK_NAME } from './file-names.ts';
+
+const MAX_RECORDED_NAMES = 20;
+
+/** Other names of stacks, for `dependsOn`, `integrate` and `groups`: alias → stack. */
+export type Aliases = ReadonlyMap<string, string>;
+
+export interface Naming {
+  readonly declarations: readonly Declaration[];
+  readonly aliases: Aliases;
+  readonly changedNameRecords: ReadonlyMap<string, NameRecord>;
+}
+
+export function keepDeployedNames(ctx: LoadContext, found: readonly Declaration[]): Naming {
+  const aliases = new Map<string, string>();
+  const changedNameRecords = new Map<string, NameRecord>();
+  const declarations = found.map((declaration): Declaration => {
+    const { project, folder, name: composeName } = declaration;
+    if (declaration.isNameExplicit) return declaration;
+    const literalName =
+      project?.literalName ?? (folder === '' ? (ctx.fleet?.value?.name ?? 'root') : declaration.defaultName);
+    const key = `${literalName}/${folder ?? declaration.place.file}`;
+    const record = ctx.input.nameRecords?.get(key);
+    if (composeName === literalName && !record && !project?.isHostSelected) return declaration;
+
+    const deployedAs = findDeployedName(ctx, found, declaration, literalName, record);
+    const name = deployedAs ?? composeName;
+    if (declaration.isNameCertain && STACK_NAME.test(name)) {
+      const hostSelectedFile = project?.isHostSelected ? project.layout.files[0] : undefined;
+      const updated: NameRecord = {
+        names: [...new Set([...(record?.names ?? []), name])].slice(-MAX_RECORDED_NAMES),
+        ...(deployedAs ? { deployedAs } : {}),
+        ...(hostSelectedFile ? { hostSelectedFile } : {}),
+      };
+      if (JSON.stringify(updated) !== JSON.stringify(record)) changedNameRecords.set(key, updated);
+    }
+    aliases.set(literalName, name).set(composeName, name);
+    const isExpected = name === composeName || (name === 'root' && composeName === declaration.defaultName);
+    if (!isExpected && declaration.isNameCertain) ctx.diagnostics.push(nameKept(declaration, name));
+    return { ...declaration, name };
+  });
+  const root = declarations.find(({ folder }) => folder === '');
+  if (root) aliases.set('root', root.name);
+  for (const { name } of declarations) aliases.delete(name);
+  return { declarations, aliases, changedNameRecords };
+}
+
+function findDeployedName(
+  ctx: LoadContext,
+  all: readonly Declaration[],
+  declaration: Declaration,
+  literalName: string,
+  record: NameRecord | undefined,
+): string | undefined {
+  const others = all.filter((other) => other !== declaration);
+  const directoryOf = ({ project }: Declaration): string | undefined => project?.layout.directory;
+  const matches = [record?.deployedAs, literalName, declaration.name, ...(record?.names ?? [])]
+    .flatMap((name) => ctx.input.deployed?.find((stack) => stack.name === name) ?? [])
+    .filter(({ name, directory }) => {
+      if (directory === directoryOf(declaration))
+        return !others.some(
+          (other) =>
+            other.name === name && (other.isNameExplicit || (other.document && directoryOf(other) === directory)),
+        );
+      // The project directory has moved, unless the stack belongs to another declaration.
+      return !others.some((other) => other.name === name || directoryOf(other) === directory);
+    });
+  // A clone shares the directory of its original and must not replace it.
+  const match = matches.find(({ name, isFromArchive }) => !isFromArchive || name === record?.deployedAs) ?? matches[0];
+  if (match) return match.name;
+  const former = record?.deployedAs;
+  return former === undefined || ctx.isDeployed(former) || others.some(({ name }) => name === former)
+    ? undefined
+    : former;
+}
+
+const nameKept = ({ name: composeName, place }: Declaration, name: string): Diagnostic => ({
+  severity: 'warning',
+  code: 'NAME_KEPT',
+  summary: `the stack keeps its deployed name \`${name}\`, although Compose would now name it \`${composeName}\``,
+  detail: 'under another name it would use other volumes',
+  help: `set \`name: ${name}\` in stack.yaml to confirm it, or \`name: ${composeName}\` to rename the stack`,
+  place,
+});

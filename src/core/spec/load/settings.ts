@@ -1,0 +1,111 @@
+// The settings that app stacks and plain Compose stacks share.
+import { createHash } from 'node:crypto';
+import { scheduleMistakes } from '../backup.ts';
+import type { Checked } from '../check.ts';
+import type { Diagnostic, Place } from '../diagnostic.ts';
+import { parseDuration } from '../duration.ts';
+import type { Fleet } from '../fleet.ts';
+import { matchGlob } from '../glob.ts';
+import type { LoadedStack } from '../loaded.ts';
+import type { Stack } from '../stack.ts';
+import type { Aliases } from './names.ts';
+
+/** Raise this when the same input is read differently. */
+const DIGEST_VERSION = 1;
+
+export type StackSettings = Pick<
+  LoadedStack,
+  | 'group'
+  | 'integrate'
+  | 'dependsOn'
+  | 'ports'
+  | 'replicas'
+  | 'node'
+  | 'runtime'
+  | 'suspend'
+  | 'drift'
+  | 'prune'
+  | 'adopt'
+  | 'onFailure'
+  | 'timeoutMs'
+  | 'windows'
+  | 'backup'
+>;
+
+export function resolveSettings(name: string, doc: Stack | null, fleet: Fleet | null, aliases: Aliases): StackSettings {
+  const canonical = (stack: string): string => aliases.get(stack) ?? stack;
+  const defaults = fleet?.defaults ?? {};
+  const setting = <K extends keyof NonNullable<Fleet['defaults']>>(key: K) => doc?.[key] ?? defaults[key];
+  const groups = Object.entries(fleet?.groups ?? {});
+  const group =
+    doc?.group ?? groups.find(([, globs]) => globs.some((glob) => matchGlob(canonical(glob), name)))?.[0] ?? null;
+  const timeout = setting('timeout');
+  return {
+    group,
+    integrate: Object.fromEntries(
+      Object.entries(doc?.integrate ?? {}).map(([plug, provider]) => [plug, canonical(provider)]),
+    ),
+    dependsOn: doc?.dependsOn?.map(canonical) ?? [],
+    ports: doc?.ports ?? {},
+    replicas: doc?.replicas ?? {},
+    node: setting('node') ?? 'local',
+    runtime: setting('runtime') ?? 'compose',
+    suspend: doc?.suspend
+      ? { reason: doc.suspend.reason, untilMs: doc.suspend.until === undefined ? 0 : Date.parse(doc.suspend.until) }
+      : null,
+    drift: setting('drift') ?? 'heal',
+    prune: setting('prune') ?? true,
+    adopt: setting('adopt') ?? false,
+    onFailure: setting('onFailure') ?? 'hold',
+    timeoutMs: timeout === undefined ? null : parseDuration(timeout),
+    windows: (setting('windows') ?? []).map(windowOf),
+    backup: doc?.backup ?? null,
+  };
+}
+
+/** Checks what the schema cannot express. */
+export function checkSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
+  for (const [index, window] of (doc.windows ?? []).entries())
+    diagnostics.push(...checkTimezone(window.timezone, checked.place(['windows', index, 'timezone'])));
+  if (doc.backup) diagnostics.push(...scheduleMistakes(doc.backup, (path) => checked.place(['backup', ...path])));
+  if (doc.suspend?.until !== undefined && Number.isNaN(Date.parse(doc.suspend.until)))
+    diagnostics.push({
+      severity: 'error',
+      code: 'SPEC_INVALID',
+      summary: 'wrong value for `suspend.until`',
+      detail: `expected a date that exists; found ${doc.suspend.until}`,
+      place: checked.place(['suspend', 'until']),
+    });
+  return diagnostics;
+}
+
+const windowOf = (window: NonNullable<Stack['windows']>[number]) => ({
+  allow: window.allow,
+  durationMs: parseDuration(window.duration) ?? 0,
+  timezone: window.timezone ?? 'UTC',
+});
+
+export function checkTimezone(zone: string | undefined, place: Place): Diagnostic[] {
+  if (zone === undefined) return [];
+  try {
+    new Intl.DateTimeFormat('en', { timeZone: zone });
+    return [];
+  } catch {
+    return [
+      {
+        severity: 'error',
+        code: 'TIMEZONE_UNKNOWN',
+        summary: `unknown time zone ${JSON.stringify(zone)}`,
+        detail: 'expected a name such as Europe/Berlin or UTC',
+        place,
+      },
+    ];
+  }
+}
+
+export function digestSource(parts: readonly unknown[]): string {
+  return createHash('sha256')
+    .update(JSON.stringify([DIGEST_VERSION, ...parts]))
+    .digest('hex');
+}
