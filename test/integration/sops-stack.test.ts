@@ -35,14 +35,12 @@ secrets: { token: { file: token } }
 const STACK_DOCUMENT = `apiVersion: windlass/v1
 kind: Stack
 hooks:
-  pre_install: [{ job: check }]
+  pre_install: [{ job: inherited }, { job: own }]
 `;
 const JOB = `apiVersion: windlass/v1
 kind: Job
 context: container
 service: web
-volumes: ["./job:/job:ro"]
-script: grep -q ^hush /job/key && grep -q ^hush /token && grep -q hush /conf/app.yaml
 `;
 
 const encrypted = (name: string, input: string): Record<string, string> => ({
@@ -68,7 +66,8 @@ it('validates without the key, but does not deploy', async () => {
   fleet.push({
     [`stacks/${STACK}/compose.yaml`]: COMPOSE,
     [`stacks/${STACK}/stack.yaml`]: STACK_DOCUMENT,
-    [`stacks/${STACK}/check.job.yaml`]: JOB,
+    [`stacks/${STACK}/inherited.job.yaml`]: `${JOB}script: grep -q ^hush /run/secrets/token && grep -q hush /conf/app.yaml\n`,
+    [`stacks/${STACK}/own.job.yaml`]: `${JOB}volumes: ["./job:/job:ro"]\nscript: grep -q ^hush /job/key\n`,
     ...encrypted('.env', 'WORD=hush-a\n'),
     ...encrypted('web.env', 'FROM_FILE=hush-b\n'),
     ...encrypted('token', 'hush-c\n'),
