@@ -101,6 +101,7 @@ async function open(flags: Flags, needs: Needs, checksPaths: boolean, say: (line
   ]);
   // Only the flag asks for a lasting one: what a controller of this machine works with must not see another repository.
   const isScratch = detached && flags['state'] === undefined;
+  if (isScratch) await (await import('./adapters/files/scratch-folders.ts')).cleanTemporaryScratch(tmpdir());
   const scratch = isScratch ? mkdtempSync(join(tmpdir(), 'windlass-')) : null;
   const options = { ...said, stateDir: scratch ?? said.stateDir, ...(needs === 'snapshot' ? { snapshot } : {}) };
   // An address that is never asked, until the state says which repository it belongs to.

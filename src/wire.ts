@@ -15,6 +15,7 @@ import { createSharedPathCheck } from './adapters/compose/shared-paths.ts';
 import { LocalHostFiles } from './adapters/files/host-files.ts';
 import { localPlaintextFiles } from './adapters/files/plaintext-files.ts';
 import { ProjectFolders } from './adapters/files/project-folder.ts';
+import { cleanScratchPeriodically } from './adapters/files/scratch-folders.ts';
 import { readThrough, writeWhole } from './adapters/files/whole-file.ts';
 import { credentialsFrom, type SourceAccess } from './adapters/git/access.ts';
 import { networkEnvironment } from './adapters/git/git-command.ts';
@@ -206,6 +207,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     { secret, env: process.env, redactor },
     () => (store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? [],
   );
+  const stopCleaningScratch = cleanScratchPeriodically(stateDir);
   return {
     clock,
     store,
@@ -248,6 +250,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
       hasEnded,
     },
     async close() {
+      stopCleaningScratch();
       // A store that is out of reach keeps nobody from leaving: its note there loses its force by itself.
       await archives.store.close().catch(() => {});
       await source.close();

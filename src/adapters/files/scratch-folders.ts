@@ -1,6 +1,6 @@
 // Scratch folders: fresh, empty, only for us, with names nobody guesses. Those of crashed runs are taken away.
 import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { lstat, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
 
@@ -8,6 +8,30 @@ const NAME = /^wl-scratch-[0-9a-f]{32}$/;
 const NOTE = '.owner';
 /** No render takes this long. */
 const ABANDONED_MS = 3_600_000;
+const CLEAN_INTERVAL_MS = 60_000;
+
+/** A killed command may leave decrypted env files behind, so a running controller keeps cleaning. Returns a function that stops it. */
+export function cleanScratchPeriodically(stateDir: string): () => void {
+  const timer = setInterval(() => void cleanIfOwned(stateDir), CLEAN_INTERVAL_MS).unref();
+  return () => clearInterval(timer);
+}
+
+/** Commands such as `validate` use a temporary state directory, which no later command opens after a crash. */
+export async function cleanTemporaryScratch(tmpDir: string): Promise<void> {
+  for (const name of await readdir(tmpDir).catch(() => []))
+    if (/^windlass-\w{6}$/.test(name)) await cleanIfOwned(join(tmpDir, name));
+}
+
+async function cleanIfOwned(stateDir: string): Promise<void> {
+  const directory = join(stateDir, 'scratch');
+  try {
+    const stats = await lstat(stateDir);
+    if (stats.isDirectory() && stats.uid === process.getuid?.() && (await readdir(directory)).length > 0)
+      await new ScratchFolders(directory).clean();
+  } catch {
+    // The directory's own process may have just removed it. Anything else is tried again next time.
+  }
+}
 
 export class ScratchFolders {
   readonly #directory: string;
