@@ -95,13 +95,14 @@ describe.each([
     rmSync(root, { recursive: true, force: true });
   });
 
-  async function stackOf(extra: Readonly<Record<string, unknown>> = {}, replicas = 1) {
+  async function stackOf(extra: Readonly<Record<string, unknown>> = {}, replicas = 1, otherServices: object = {}) {
     const project = `wlt-${randomBytes(4).toString('hex')}`;
     projects.push(project);
     const directory = join(root, project);
     mkdirSync(directory);
     const definition = {
       services: {
+        ...otherServices,
         app: {
           image: busybox,
           command: ['sleep', '1000'],
@@ -455,6 +456,40 @@ describe.each([
       }),
     );
     expect(other.lines.filter((line) => !line.includes('No such'))).toEqual(['0', 'lo', '/mine']);
+  });
+
+  onReal('inherit the mount options of their service', async () => {
+    const stack = await stackOf({
+      volumes: [
+        { type: 'volume', source: 'data', target: '/cache', read_only: true, volume: { subpath: 'cache' } },
+        { type: 'tmpfs', target: '/scratch', tmpfs: { size: '1m', mode: 0o750 } },
+        './labelled:/labelled:ro,z,rprivate',
+      ],
+    });
+    const seed = sh('ls /etc/passwd; mkdir /etc/cache /etc/orders; touch /etc/cache/old');
+    expect((await finish(shot(stack, 'seed', seed, { volumes: ['data:/etc:nocopy'] }))).lines).not.toContain(
+      '/etc/passwd',
+    );
+    const script =
+      'ls /cache; stat -c %a /scratch; grep -c "/scratch .*size=1024k" /proc/mounts; grep -cE " /(cache|labelled) [^ ]+ ro" /proc/mounts';
+    expect((await finish(shot(stack, 'one', sh(script)))).lines).toEqual(['old', '750', '1', '2']);
+  });
+
+  onReal('inherit volumes_from, before and after that service has a container', async () => {
+    const store = { image: busybox, command: ['true'], network_mode: 'none', volumes: ['data:/named', '/anonymous'] };
+    const stack = await stackOf({ volumes: [], volumes_from: ['store:ro'] }, 1, { store });
+    const count = sh('grep -cE " /(named|anonymous) [^ ]+ ro" /proc/mounts');
+    expect((await finish(shot(stack, 'before', count))).lines).toEqual(['1']);
+    const { project, desired, model } = stack;
+    await world.runtime.up({
+      project,
+      projectDir: desired.projectDir,
+      model,
+      services: ['store'],
+      forceRecreate: false,
+      signal: signal(),
+    });
+    expect((await finish(shot(stack, 'after', count))).lines).toEqual(['2']);
   });
 
   onReal('are not over before they have begun, whatever their time', async () => {

@@ -1,6 +1,6 @@
 // Restores on the simulated world: what is planned, what is replaced, what comes back after a failure, and a crash at every call.
 
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { readManifest } from '../../src/core/archive/manifest.ts';
@@ -9,7 +9,7 @@ import type { LoadedStack } from '../../src/core/spec/loaded.ts';
 import { Archives } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { backupStatusOf, isBackupDue } from '../../src/operations/archive/backup-due.ts';
-import { generationOf, keep, keptData, sweepKept } from '../../src/operations/archive/generations.ts';
+import { GRACE_MS, generationOf, keep, keptData, sweepKept } from '../../src/operations/archive/generations.ts';
 import {
   planRestore,
   type RestorePlan,
@@ -456,6 +456,24 @@ describe('a restore in place', () => {
     // What was live until now is kept like a volume.
     expect(existsSync(live)).toBe(true);
     expect(keptData(world.sim.house.store).map((one) => one.name)).toContain(live);
+  });
+
+  it('spares an unlisted generation folder, and an old folder with a live mount inside', async () => {
+    const world = new RestoreWorld();
+    worlds.push(world);
+    const text =
+      'services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [./conf:/conf, ./conf/media:/media]\n';
+    world.sim.source.push({ 'stacks/shop/compose.yaml': text });
+    await world.sim.apply();
+    const folders = ['.generation-1/stacks/shop/conf/rows', 'stacks/shop/conf/media'].map((path) =>
+      join(world.sim.dir, 'stacks/shop/tree', path),
+    );
+    for (const folder of folders) mkdirSync(folder, { recursive: true });
+    const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
+    await run(world, await planned(world, { archive }));
+    await world.sim.clock.advance(GRACE_MS + 1);
+    await sweepKept(world.bench, never);
+    expect(folders.filter((folder) => existsSync(folder))).toEqual(folders);
   });
 
   it('is resumed by nobody while this process is at it', async () => {

@@ -77,7 +77,7 @@ async function planExisting(
       : { ...replace, modeOnly: true };
   if ((oid === known.oid && hasKind(stats, known.mode)) || known.pending.includes(oid ?? '')) return replace;
   if (force) return { ...replace, savesCopy: true };
-  if (known.facts !== '' && file.keepsEdits)
+  if (file.keepsEdits && (known.facts !== '' || file.winsConflicts))
     return keepOrConflict(file, known, file.path, 'was changed here and in git since it was written');
   // Without a record, content that git has is an older checkout. A link target is short enough to match by chance.
   if (oid !== null && stats.isFile() && (await input.isKnown?.(oid))) return { ...replace, savesCopy: true };

@@ -1,8 +1,10 @@
 // Generations: which volumes and folders a stack's data lies in since it was restored, and which of before are still kept. Live data is
 // never written into: the reference is switched by one write, and the next deploy follows it.
+
 import { projectContainers } from '../../core/diff/diff.ts';
 import type { ObservedIndex } from '../../core/diff/index-observed.ts';
 import type { Generation } from '../../core/render/variant.ts';
+import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Store } from '../../ports/store.ts';
 import type { Workbench } from '../workbench.ts';
 
@@ -166,6 +168,9 @@ function isLive({ house: { store, settings } }: Workbench, one: Kept): boolean {
     if (Object.values(generation.volumes).includes(one.name)) return true;
     return store.allApplied().some(({ desired }) => desired.volumes.some((volume) => volume.name === one.name));
   }
+  // A restore does not move a mount that the archive lacks, such as an excluded subfolder or a single file.
+  const mounts = applied.desired.services.flatMap(listServiceMounts);
+  if (mounts.some(({ source }) => source !== null && isWithin(source, one.name))) return true;
   const path = one.name.slice(`${settings.stateDir}/stacks/${one.stack}/tree/`.length);
   if (Object.values(generation.folders).includes(path)) return true;
   return !GENERATION_FOLDER.test(path) && generation.folders[path] === undefined;
@@ -183,7 +188,7 @@ export async function sweepKept(bench: Workbench, signal: AbortSignal): Promise<
   const remove = async (one: Kept): Promise<void> => {
     if (isLive(bench, one)) return;
     const users = containers.filter((container) =>
-      container.mounts.some((mount) => mount.name === one.name || mount.source === one.name),
+      container.mounts.some((mount) => mount.name === one.name || isWithin(mount.source, one.name)),
     );
     // Ended jobs are kept for their logs alone.
     if (users.some((user) => !user.oneOff || user.state === 'running')) return;

@@ -195,7 +195,7 @@ export async function planRestore(
 
   const applied = store.applied(target);
   recallGeneration(store, target, treeDirOf(house.settings.stateDir, target), await bench.look.fresh('known'));
-  const staged = await stagedOf(payloads, manifest, target, newestGeneration(house.store, target), signal);
+  const staged = await stagedOf(house, payloads, manifest, target, newestGeneration(house.store, target), signal);
   const generation: Generation = {
     volumes: Object.fromEntries(staged.volumes.map(({ key, name }) => [key, name])),
     folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
@@ -361,7 +361,14 @@ function refuseUntoldVolumes(manifest: Manifest, wanted: readonly DesiredVolume[
 }
 
 /** Names that nothing bears yet, whether volumes or folders: the live ones are of an earlier generation. */
-async function stagedOf(payloads: Payloads, manifest: Manifest, target: string, taken: number, signal: AbortSignal) {
+async function stagedOf(
+  { files, settings }: Workbench['house'],
+  payloads: Payloads,
+  manifest: Manifest,
+  target: string,
+  taken: number,
+  signal: AbortSignal,
+) {
   const data = volumesMade(manifest);
   for (const one of data)
     if (isElsewhere(one) && target === manifest.stack)
@@ -370,8 +377,13 @@ async function stagedOf(payloads: Payloads, manifest: Manifest, target: string, 
         `volume ${one.key} lies outside of the engine (driver ${one.driver}${one.driverOpts['device'] ? `, device ${one.driverOpts['device']}` : ''}): a second one would be the same data, so it is not restored in place; under another name (--target) its data comes into an ordinary volume`,
         { data: { volume: one.name, cure: 'restore it under another name, and copy the data from there' } },
       );
+  const tree = treeDirOf(settings.stateDir, target);
+  const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => originalFolder(name));
   let number = taken + 1;
   for (; ; number++) {
+    // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
+    const existing = await Promise.all(binds.map((path) => files.exists(`${tree}/${generationFolder(number, path)}`)));
+    if (existing.includes(true)) continue;
     const found = await Promise.all(
       data.map((one) => payloads.inspectVolume(generationVolume(target, one.key, number), signal)),
     );
