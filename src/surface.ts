@@ -13,7 +13,7 @@ import type { Diagnostic } from './core/spec/diagnostic.ts';
 import type { Request as SignedRequest } from './core/spec/request.ts';
 import { neverDeployed, unknownStack } from './core/spec/unknown-stack.ts';
 import type { Applied, Attempt, Hold } from './core/state/applied.ts';
-import { type Desired, formatUnset } from './core/state/desired.ts';
+import type { Desired } from './core/state/desired.ts';
 import type { RequestEvaluation } from './core/state/trust/evaluate-request.ts';
 import type { Condition, ConditionType } from './core/status/condition.ts';
 import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
@@ -62,6 +62,7 @@ import { type Resolution, resolveConflicts } from './operations/mounted-files/re
 import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
 import { clashesOf, type Succession, successionsOf } from './operations/ports-claimed.ts';
 import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
+import { hideDeployedSecrets } from './operations/resolve/deployed-secrets.ts';
 import { InvalidStack } from './operations/resolve/invalid-stack.ts';
 import { manualRollback, rollBack } from './operations/rollback.ts';
 import { type Scaled, scaleStack } from './operations/scale-stack.ts';
@@ -225,15 +226,7 @@ export class Surface {
           const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true });
           const { desired } = resolved;
           claimants.push({ name: stack.name, resolved });
-          const summary = formatUnset(desired);
-          if (summary !== null)
-            diagnostics.push({
-              severity: 'warning',
-              code: 'COMPOSE_VARIABLE_UNSET',
-              summary,
-              place: stack.place,
-              stack: stack.name,
-            });
+          diagnostics.push(...resolved.diagnostics);
           diagnostics.push(...(await globMistakes(this.house, stack, at, resolved)));
           // What a plain project's documents name was held against its Compose file when they were loaded.
           const said = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));
@@ -271,15 +264,16 @@ export class Surface {
     return { at, diagnostics };
   }
 
-  /** The resolved Compose project, secrets masked. */
-  async render(name: string): Promise<unknown> {
+  /** The resolved Compose project, secrets masked. `report` gets its warnings and the errors that only prevent a deploy. */
+  async render(name: string, report?: (diagnostic: Diagnostic) => void): Promise<unknown> {
     const newest = await this.fleet();
     const made = livesByRequest(this.house.store, newest.fleet).find((one) => one.stack === name);
     const at = made ? await this.bench.reader.read(made.revision) : newest;
     const stack = at.fleet.stacks.get(name);
     const errors = at.fleet.broken.get(name);
     if (!stack) throw errors ? new InvalidStack(errors) : this.#unknown(name, at);
-    const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true });
+    const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true, allowBlocked: true });
+    for (const diagnostic of resolved.diagnostics) report?.(diagnostic);
     return maskModel(await resolved.shown(), resolved.desired, this.house.redact);
   }
 
@@ -870,6 +864,7 @@ export class Surface {
       if (!isOnRecord(this.house.store, stack)) throw neverDeployed(stack);
       throw new Fault('NOT_FOUND', `there is no container of ${service ? `service ${service} of ` : ''}stack ${stack}`);
     }
+    await hideDeployedSecrets(this.bench, stack);
     await Promise.all(
       containers.map(async (one) => {
         try {

@@ -7,7 +7,12 @@ export const DIAGNOSTICS: Readonly<Record<string, string>> = {
   APP_UNKNOWN: 'neither the fleet nor the bundled catalog has the app that a stack names; `windlass catalog list`',
   BACKUP_FILE_UNUSED: 'a backup.yaml lies beside a plain Compose project, which says such things in its stack.yaml',
   MOUNT_NOT_SHARED: 'a relative mount above the folder of a stack is not the one that other stacks see',
-  COMPOSE_VARIABLE_UNSET: 'a Compose file reads a variable that neither `vars` nor a .env in git gives a value',
+  COMPOSE_VARIABLE_UNSET: 'a Compose file reads a variable that neither `vars` nor a .env gives a value',
+  MOUNT_VARIABLE_UNSET: 'the source of a bind mount contains an unset variable, so another host path would be mounted',
+  ENV_FILE_VANISHED:
+    'a .env that the last deploy read from the host is missing, so the stack would fall back to defaults',
+  LFS_POINTER: 'the stack uses a file stored in Git LFS, of which the commit holds only a pointer',
+  VAR_IGNORED: 'a variable in `vars` has the name of a setting that a stack cannot change this way',
   COMPOSE_MOUNT_TARGET: 'a service mounts something at what is no absolute path in its container',
   COMPOSE_EMPTY: 'Compose selects no service: there is none, or all of them need a profile',
   COMPOSE_FILE_UNUSED: 'a folder has several Compose files under default names, and Compose reads only one',

@@ -1,4 +1,5 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
+
 import { Fault } from '../core/fault.ts';
 import type { SecretRef } from '../core/render/render.ts';
 import type { Variant } from '../core/render/variant.ts';
@@ -10,6 +11,7 @@ import type { FleetAt } from './fleet-at.ts';
 import type { House } from './house.ts';
 import { ResolveCache, type ResolveResult } from './resolve/cache.ts';
 import { assertLocalCompose } from './resolve/declaration.ts';
+import { HostWatch } from './resolve/host-watch.ts';
 import { InvalidStack } from './resolve/invalid-stack.ts';
 import { runPipeline } from './resolve/pipeline.ts';
 import { type HostFile, Resolution, type ResolveRequest } from './resolve/resolution.ts';
@@ -48,6 +50,7 @@ export interface ResolveOptions {
 }
 
 export class Resolver {
+  readonly hostWatch: HostWatch;
   readonly #house: House;
   readonly #cache: ResolveCache;
   #running = 0;
@@ -56,6 +59,7 @@ export class Resolver {
 
   constructor(house: House) {
     this.#house = house;
+    this.hostWatch = new HostWatch(house.hostFiles);
     this.#cache = new ResolveCache(house);
   }
 
@@ -79,8 +83,16 @@ export class Resolver {
     };
     const cached = await this.#cache.get(request, inputDigest);
     const result = cached && !(mint && cached.unminted.length > 0) ? cached : (await run()).result;
-    const loadModel = async (signal?: AbortSignal): Promise<Model> =>
-      this.#cache.getModel(result) ?? (await run({ secretUse: closed ? 'closed' : 'open', signal })).model;
+    this.hostWatch.add(stack.name, Object.entries(result.fingerprints));
+    const loadModel = async (signal?: AbortSignal): Promise<Model> => {
+      const model = this.#cache.getModel(result);
+      if (model) return model;
+      const fresh = await run({ secretUse: closed ? 'closed' : 'open', signal });
+      const wasEdited = JSON.stringify(fresh.result.fingerprints) !== JSON.stringify(result.fingerprints);
+      if (wasEdited && !closed && fresh.result.planDigest !== result.planDigest)
+        throw new Fault('PLAN_STALE', `a host file of stack ${stack.name} changed after the stack was planned`);
+      return fresh.model;
+    };
     const { desired, unminted, planDigest, secrets, hostFiles, diagnostics } = result;
     return {
       desired: { ...desired, revision: snapshot.revision.commit },
@@ -110,13 +122,16 @@ export class Resolver {
 
   async #run(request: ResolveRequest, inputDigest: string): Promise<{ result: ResolveResult; model: Model }> {
     while (this.#running >= MAX_PARALLEL_RESOLVES) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    const resolution = new Resolution(this.#house, request);
     this.#running++;
     try {
       const identity = { inputDigest, composeVersion: this.#composeVersion, salt: this.#cache.salt() };
-      const outcome = await runPipeline(new Resolution(this.#house, request), identity);
+      const outcome = await runPipeline(resolution, identity);
       this.#cache.put(outcome.result, outcome.model);
       return outcome;
     } finally {
+      // Also after a failure, so that the controller retries as soon as the file is fixed.
+      this.hostWatch.add(request.stack.name, resolution.fingerprints);
       this.#running--;
       this.#waiting.shift()?.();
     }

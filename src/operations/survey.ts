@@ -27,6 +27,7 @@ import { findConflictFault } from './mounted-files/conflicts.ts';
 import { loadOwnership } from './mounted-files/ownership.ts';
 import type { ResolvedStack } from './mounted-files/stack-mounts.ts';
 import { clashesOf, type Leaving, NONE_LEAVING } from './ports-claimed.ts';
+import { withoutOmittedFiles } from './resolve/paths.ts';
 import { InvalidStack, type Resolved, type Resolver, treeDirOf } from './resolve.ts';
 import { findDamagedPlaintext } from './sops/plaintext.ts';
 
@@ -186,7 +187,7 @@ export class Surveyor {
     return {
       kind: 'judged',
       name: stack.name,
-      stack,
+      stack: withoutOmittedFiles(stack, desired),
       at,
       resolved,
       index,

@@ -22,6 +22,8 @@ export interface ResolveInput {
   /** Override files as JSON text, applied after the others. */
   readonly overrides?: readonly string[];
   readonly profiles: readonly string[];
+  /** Absolute paths that replace `.env`, as `--env-file` does. */
+  readonly envFiles?: readonly string[];
   /** Variables for interpolation; the process environment is never passed on. */
   readonly environment: Readonly<Record<string, string>>;
   /** Told of each variable that has neither value nor default, and is taken for empty. */

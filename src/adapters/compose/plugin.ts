@@ -1,5 +1,6 @@
 // Plugin: Docker Compose, called directly (the docker client would run it twice), with a clean environment and never an open
 // standard input. It turns Compose's words into Faults; what to call it for is decided elsewhere.
+
 import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -10,6 +11,7 @@ import type { Run, RunOutput } from '../process/run.ts';
 import { aborted } from './api-client.ts';
 import { clientEnvironment, dockerConfigFolder, type EngineHost, type Environment } from './host.ts';
 import { refusal } from './refusal.ts';
+import { findUnsetVariables, listEnvFiles, RESERVED_NAMES } from './variables.ts';
 
 export interface ComposeLimits {
   readonly resolveMs: number;
@@ -42,9 +44,7 @@ const pluginFolders = [
   '/usr/libexec/docker/cli-plugins',
 ];
 
-// What a stack's variables may never decide: which engine, which files, which projects, how Compose behaves.
-const reservedNames =
-  /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*)$/;
+const ENGINE_VARIABLES = ['DOCKER_HOST', 'DOCKER_CONFIG'];
 
 /** Older ones hash `depends_on` and `profiles` into the label by which a container is compared. */
 const OLDEST = '2.30.2';
@@ -97,7 +97,7 @@ export function openCompose(options: {
 
   function environmentOf(variables: Readonly<Record<string, string>> = {}): Record<string, string> {
     const clean: Record<string, string> = {};
-    for (const [name, value] of Object.entries(variables)) if (!reservedNames.test(name)) clean[name] = value;
+    for (const [name, value] of Object.entries(variables)) if (!RESERVED_NAMES.test(name)) clean[name] = value;
     return {
       ...clean,
       ...clientEnvironment(environment, options.host),
@@ -110,6 +110,8 @@ export function openCompose(options: {
     readonly args: readonly string[];
     readonly cwd: string;
     readonly env?: Readonly<Record<string, string>>;
+    /** Selects the engine with flags and leaves these variables unset, because the environment would override the project's .env. */
+    readonly without?: readonly string[];
     readonly stdin?: string;
     readonly deadlineMs: number;
     readonly signal: AbortSignal | undefined;
@@ -119,12 +121,19 @@ export function openCompose(options: {
     readonly onLine?: (stream: 'stdout' | 'stderr', line: string) => void;
   }): Promise<RunOutput> {
     const { program: path, leading } = await program();
+    const env = { ...environmentOf(), ...input.env };
+    for (const name of input.without ?? []) delete env[name];
+    // With this variable the plugin accepts the docker client's global flags, as it does when the client starts it.
+    if (input.without) env['DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND'] = 'docker';
+    const command = input.without
+      ? ['--config', dockerConfigFolder(environment), '--host', options.host.url, 'compose']
+      : leading;
     try {
       return await run({
         program: path,
-        args: [...leading, ...input.args],
+        args: [...command, ...input.args],
         cwd: input.cwd,
-        env: { ...environmentOf(), ...input.env },
+        env,
         ...(input.stdin === undefined ? {} : { input: input.stdin }),
         deadlineMs: input.deadlineMs,
         signal: input.signal,
@@ -182,28 +191,40 @@ export function openCompose(options: {
           await writeFile(path, override, { mode: 0o600 });
           files.push(path);
         }
-        const output = await call({
-          args: [
-            '-p',
-            input.project,
-            '--project-directory',
-            input.directory,
-            ...files.flatMap((file) => ['-f', file]),
-            ...input.profiles.flatMap((profile) => ['--profile', profile]),
-            'config',
-            '--format',
-            'json',
-          ],
-          cwd: input.directory,
-          // As a shell in that folder has it: `$PWD/conf` is a common way to write a mount.
-          env: { PWD: input.directory, ...environmentOf(input.environment) },
-          ...(input.text === undefined ? {} : { stdin: input.text }),
-          deadlineMs: limits.resolveMs,
-          signal: input.signal,
-          failure: 'COMPOSE_INVALID',
-        });
-        for (const [, name = ''] of output.stderr.matchAll(/The \\?"(\w+)\\?" variable is not set/g))
-          input.onUnset?.(name);
+        const envFiles = await listEnvFiles(input, folder);
+        const config = (without: readonly string[]): Promise<RunOutput> =>
+          call({
+            without,
+            args: [
+              '-p',
+              input.project,
+              '--project-directory',
+              input.directory,
+              ...files.flatMap((file) => ['-f', file]),
+              ...envFiles.flatMap((file) => ['--env-file', file]),
+              ...input.profiles.flatMap((profile) => ['--profile', profile]),
+              'config',
+              '--format',
+              'json',
+            ],
+            cwd: input.directory,
+            // As a shell in that folder has it: `$PWD/conf` is a common way to write a mount.
+            env: { PWD: input.directory, ...environmentOf(input.environment) },
+            ...(input.text === undefined ? {} : { stdin: input.text }),
+            deadlineMs: limits.resolveMs,
+            signal: input.signal,
+            failure: 'COMPOSE_INVALID',
+          });
+        let output = await config(ENGINE_VARIABLES);
+        // `up` fills in a variable that a service only passes through, so the model must too. DOCKER_HOST defaults to the engine.
+        const { stdout, stderr } = output;
+        const unneeded = ENGINE_VARIABLES.filter(
+          (name) =>
+            !stdout.includes(`"${name}": null`) &&
+            !(name === 'DOCKER_HOST' && findUnsetVariables(stderr).includes(name)),
+        );
+        if (unneeded.length < ENGINE_VARIABLES.length) output = await config(unneeded);
+        for (const name of findUnsetVariables(output.stderr)) input.onUnset?.(name);
         if (output.exitCode === 0) return output.stdout;
         throw failed(output, 'COMPOSE_INVALID', (line) => withoutFolders(line, folder, input.directory));
       } finally {

@@ -235,14 +235,16 @@ export function openSimRuntime(world: SimWorld): Runtime {
             name: `override-${index + 1}.json`,
             text,
           }));
-          const dotEnv = world.readFile(join(input.directory, '.env'));
+          const dotEnv = (input.envFiles ?? [join(input.directory, '.env')])
+            .map((path) => world.readFile(path) ?? '')
+            .join('\n');
           return resolveProject({
             project: input.project,
             directory: input.directory,
             texts: [...texts, ...overrides],
             profiles: input.profiles,
             variables: {
-              ...(dotEnv === null ? {} : readEnvFile(dotEnv)),
+              ...readEnvFile(dotEnv),
               COMPOSE_PROJECT_NAME: input.project,
               ...input.environment,
             },

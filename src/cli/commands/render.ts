@@ -1,5 +1,7 @@
 // `windlass render`: what Compose is given for a stack, secrets masked.
+
 import type { Command } from '../command.ts';
+import { formatDiagnostic } from '../views/diagnostic.ts';
 
 export const command: Command = {
   words: ['render'],
@@ -8,7 +10,9 @@ export const command: Command = {
   example: 'windlass render shop -o json',
   arity: [1, 1],
   async run({ io, json, args, surface }) {
-    const model = await (await surface('state')).render(args[0] ?? '');
+    const model = await (await surface('state')).render(args[0] ?? '', (diagnostic) =>
+      io.words(formatDiagnostic(io.inWords, diagnostic)),
+    );
     if (json) io.json(model);
     else {
       const { stringify } = await import('yaml');

@@ -150,6 +150,12 @@ export interface Desired {
   readonly decryptedJobVolumes?: Readonly<Record<string, readonly string[]>>;
   /** Variables that Compose took for empty; no part of the digests. Absent: none. */
   readonly unset?: readonly string[];
+  /** Some variables come from a host env file or an encrypted one. */
+  readonly hasPrivateEnv?: true;
+  /** The env files for interpolation that came from the host. The next resolve stops if one of them is missing. */
+  readonly hostDotenvFiles?: readonly string[];
+  /** Tracked files that are too large for the project folder, and that the model does not use. */
+  readonly omittedFiles?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */
   readonly overlay?: OverlayMounts;
   /** Lets the resolve cache recheck the overlay without Compose. The paths are relative to the repository root. */
@@ -157,8 +163,8 @@ export interface Desired {
 }
 
 /** Mostly those of a `.env` that is kept out of git. Null when there are none. */
-export const formatUnset = ({ unset }: Desired): string | null =>
-  unset ? `no value for ${unset.join(', ')} in \`vars\` of stack.yaml or a .env in git: taken for empty` : null;
+export const formatUnset = ({ unset }: Pick<Desired, 'unset'>): string | null =>
+  unset ? `no value for ${unset.join(', ')} in \`vars\` of stack.yaml or a .env: taken for empty` : null;
 
 /** The resolved project as JSON text for `docker compose -f -`. May hold secrets: memory only, never stored or logged. */
 export interface Model {

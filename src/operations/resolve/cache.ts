@@ -1,13 +1,18 @@
 // The last result of each stack, in memory and in the state store, so that unchanged input costs no Compose call.
+
 import { createHash } from 'node:crypto';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
 import type { SecretRef } from '../../core/render/render.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import type { House } from '../house.ts';
+import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
 import { markSecrets, type SecretMarks } from '../secrets.ts';
+import { renderDeclaration } from './declaration.ts';
+import { fingerprintOf } from './host-watch.ts';
 import { projectDirOf } from './paths.ts';
-import type { HostFile, ResolveRequest } from './resolution.ts';
+import { type HostFile, Resolution, type ResolveRequest } from './resolution.ts';
+import { stageInputs } from './stage-inputs.ts';
 
 /** Increase this when the same input resolves to a different result. */
 const RESOLVE_VERSION = 8;
@@ -85,6 +90,12 @@ export class ResolveCache {
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
+    if (desired.hasPrivateEnv) {
+      // Another process stored this result. Reading the env files registers their values for redaction in this one.
+      const resolution = new Resolution(this.#house, request);
+      await stageInputs(resolution, renderDeclaration(request.stack, request.snapshot));
+      if (resolution.diagnostics.length > 0) return null;
+    }
     this.#results.set(name, stored);
     return stored;
   }
@@ -108,9 +119,11 @@ export class ResolveCache {
     this.#house.store.putValue(metadataKey(desired.stack), metadata);
   }
 
-  async #isCurrent(result: ResolveResult, { snapshot, secretUse }: ResolveRequest): Promise<boolean> {
+  async #isCurrent(result: ResolveResult, request: ResolveRequest): Promise<boolean> {
+    const { snapshot, secretUse } = request;
+    if (!(await isPlacementCurrent(this.#house, request, result.desired))) return false;
     for (const [path, fingerprint] of Object.entries(result.fingerprints))
-      if (((await this.#house.hostFiles.stat(path))?.fingerprint ?? null) !== fingerprint) return false;
+      if ((await fingerprintOf(this.#house.hostFiles, path)) !== fingerprint) return false;
     if (result.secrets.length === 0 || secretUse === 'closed') return true;
     const marks = await markSecrets(this.#house, snapshot.listing, result.secrets, this.salt());
     return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);

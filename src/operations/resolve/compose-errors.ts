@@ -1,15 +1,39 @@
 // Turns Compose's errors about the scratch copy into diagnostics that point into the repository.
+
 import type { Fault } from '../../core/fault.ts';
 import { keyMeant, pathOfWords } from '../../core/spec/compose-words.ts';
 import { parseDocument } from '../../core/spec/document.ts';
+import { describeUnset, SET_VARIABLE_HELP } from './check-variables.ts';
 import { FILE_BYTES } from './paths.ts';
 import type { Finding, Resolution } from './resolution.ts';
+import { replaceScratch, type Scratch } from './scratch.ts';
 
-export async function describeComposeError(resolution: Resolution, fault: Fault, scratchDir: string): Promise<Finding> {
-  const summary = resolution.house.redact(fault.message.replaceAll(`${scratchDir}/`, '').replaceAll(scratchDir, '.'));
-  const suggestion = keyMeant(summary);
-  const help = suggestion === null ? fault.help : `did you mean \`${suggestion}\`?`;
-  const finding = { code: 'COMPOSE_INVALID', summary, help };
+/** Compose quotes the line of an env file that it cannot parse. The values in that line are not known, so they cannot be redacted. */
+const QUOTED_ENV_LINE =
+  /(unexpected character|unterminated quoted value|invalid template|key cannot contain|no variable name|invalid utf8|variable(?= '.*contains whitespace)).*/is;
+
+function cleanMessage({ house, desiredFields, maskedValues }: Resolution, message: string, scratch: Scratch): string {
+  let text = house.redact(replaceScratch(message, scratch, '\0').replaceAll('\0/', '').replaceAll('\0', '.'));
+  if (!desiredFields.hasPrivateEnv) return text;
+  text = text.replace(QUOTED_ENV_LINE, '$1 (the line is not shown, because it may hold a secret)');
+  for (const value of maskedValues) text = text.replaceAll(value, '[redacted]');
+  return text;
+}
+
+function suggestFix(resolution: Resolution, composeMessage: string): string | null {
+  const key = keyMeant(composeMessage);
+  if (key !== null) return `did you mean \`${key}\`?`;
+  if (/env file .* not found|find env file/.test(composeMessage))
+    return 'commit the file, or put it into the overlay (`overlay` in windlass.yaml)';
+  if (resolution.unset.size === 0) return null;
+  return `the cause may be an unset variable (${describeUnset(resolution, resolution.unset).join(', ')}): ${SET_VARIABLE_HELP}`;
+}
+
+export async function describeComposeError(resolution: Resolution, fault: Fault, scratch: Scratch): Promise<Finding> {
+  const summary = cleanMessage(resolution, fault.message, scratch);
+  const finding = { code: 'COMPOSE_INVALID', summary, help: suggestFix(resolution, summary) ?? fault.help };
+  // The line number in such a message belongs to the env file, not to the Compose file.
+  if (QUOTED_ENV_LINE.test(summary)) return finding;
   const position = /(?:^|[\s"'])([\w./-]+\.ya?ml)?:? ?(?:line )(\d+)(?::| column )?(\d+)?/.exec(summary);
   if (!position) return locateKey(resolution, finding);
   const [, file = resolution.stack.place.file, line, column = 1] = position;

@@ -1,13 +1,17 @@
 // Runs `docker compose config` in a scratch copy of a stack's files, then rewrites, checks and labels the model.
+
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { overrideFor, type ProjectContext } from '../../core/render/desired.ts';
 import { mountMistakes } from '../../core/render/mount-targets.ts';
 import { enclose, portsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
+import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
+import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
 import type { Declaration } from './declaration.ts';
-import { FILE_BYTES, filesToWrite, projectPathOf } from './paths.ts';
 import type { Resolution } from './resolution.ts';
+import { fillScratch, replaceScratch, type Scratch } from './scratch.ts';
+import { type StagedInputs, stageInputs } from './stage-inputs.ts';
 import { MODEL_REWRITES } from './stages.ts';
 
 /** Returns the final model, with the paths of the project folder and with secret references still as tokens. */
@@ -16,66 +20,59 @@ export async function buildModel(
   declaration: Declaration,
   context: ProjectContext,
 ): Promise<string> {
-  const scratch = await resolution.house.files.scratch();
+  warnAboutIgnoredVars(resolution, declaration.environment);
+  const inputs = await stageInputs(resolution, declaration);
+  const folder = await resolution.house.files.scratch();
   try {
-    await fillScratch(resolution, scratch.directory);
-    return await runCompose(resolution, declaration, context, scratch.directory);
-  } catch (error) {
-    if (error instanceof Fault && error.code === 'COMPOSE_INVALID')
-      throw resolution.invalid(await describeComposeError(resolution, error, scratch.directory));
-    throw error;
+    const scratch = await fillScratch(resolution, folder.directory);
+    return await runCompose(resolution, { ...declaration, ...inputs }, context, scratch).catch(
+      async (error: unknown) => {
+        if (!(error instanceof Fault && error.code === 'COMPOSE_INVALID')) throw error;
+        throw resolution.invalid(await describeComposeError(resolution, error, scratch));
+      },
+    );
   } finally {
-    await scratch.dispose();
+    await folder.dispose();
   }
-}
-
-async function fillScratch({ house, stack, signal }: Resolution, scratchDir: string): Promise<void> {
-  await house.files.materialize({
-    directory: scratchDir,
-    files: filesToWrite(stack),
-    before: {},
-    read: (oid) => house.source.blob(oid, FILE_BYTES),
-    ...(signal ? { signal } : {}),
-  });
-  // An app without files of its own has no folder in the repository.
-  await house.files.ensureFolder(join(scratchDir, projectPathOf(stack)));
 }
 
 async function runCompose(
   resolution: Resolution,
-  declaration: Declaration,
+  declaration: Declaration & StagedInputs,
   context: ProjectContext,
-  scratchDir: string,
+  scratch: Scratch,
 ): Promise<string> {
   const { house, stack, variant, treeDir, signal } = resolution;
   const { layout } = stack;
   let input = {
     project: context.project,
-    directory: join(scratchDir, projectPathOf(stack)),
-    files: layout.kind === 'compose' ? layout.files.map((file) => join(scratchDir, file)) : [],
+    directory: scratch.project,
+    files: layout.kind === 'compose' ? layout.files.map((file) => join(scratch.tree, file)) : [],
+    ...(declaration.envFiles ? { envFiles: declaration.envFiles.map((file) => join(scratch.tree, file)) } : {}),
     ...(declaration.text === null ? {} : { text: declaration.text }),
     profiles: layout.kind === 'compose' ? layout.profiles : [],
     overrides: declaration.overrides,
     environment: declaration.environment,
     ...(signal ? { signal } : {}),
   };
-  const unset = new Set<string>();
-  let output = await house.runtime.resolve({ ...input, onUnset: (name) => unset.add(name) });
-  if (unset.size > 0) resolution.desiredFields = { ...resolution.desiredFields, unset: [...unset].sort() };
+  let output = await house.runtime.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
+  refuseEscapingBuilds(resolution, output, scratch);
+  checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
 
-  const stripped = variant.enclosed ? enclose(output, variant.enclosed, scratchDir) : withoutPorts(output, variant);
+  const stripped = variant.enclosed ? enclose(output, variant.enclosed, scratch.tree) : withoutPorts(output, variant);
   if (stripped !== null) {
     const ports = portsOverride(output, variant);
     input = { ...input, files: [], text: stripped, overrides: ports === null ? [] : [ports] };
     output = await house.runtime.resolve(input);
   }
 
-  const unlabeled = await rewriteModel(resolution, output.replaceAll(scratchDir, treeDir));
+  const unlabeled = await rewriteModel(resolution, replaceScratch(output, scratch, treeDir));
   await checkServices(resolution, unlabeled);
+  await checkUsedPaths(resolution, unlabeled);
   const labels = overrideFor({ ...context, ...resolution.contextFields }, unlabeled);
   if (labels !== null) output = await house.runtime.resolve({ ...input, overrides: [...input.overrides, labels] });
 
-  const labeled = output.replaceAll(scratchDir, treeDir);
+  const labeled = replaceScratch(output, scratch, treeDir);
   return rewriteModel(resolution, variant.generation ? withGeneration(labeled, variant.generation, treeDir) : labeled);
 }
 

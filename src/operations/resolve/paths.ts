@@ -1,6 +1,8 @@
 // Where a stack's files live in the state directory.
+
 import { join } from 'node:path';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import type { FileToWrite } from '../../ports/files.ts';
 
 /** The largest file that is written into a project folder. */
@@ -26,3 +28,7 @@ export function pathWithin(directory: string, path: string): string | null {
   if (path === directory) return '';
   return path.startsWith(`${directory}/`) ? path.slice(directory.length + 1).replace(/\/+$/, '') : null;
 }
+
+/** The stack without the oversized files that its model does not use. */
+export const withoutOmittedFiles = (stack: LoadedStack, { omittedFiles }: Desired): LoadedStack =>
+  omittedFiles ? { ...stack, files: stack.files.filter(({ path }) => !omittedFiles.includes(path)) } : stack;

@@ -1,12 +1,15 @@
 // One uncached resolve: declaration → Compose model → opened secrets → desired state.
+
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import { desiredOf, openText, type ProjectContext, takeEnvironment } from '../../core/render/desired.ts';
+import { maskFields } from '../../core/render/private-values.ts';
 import type { SecretRef } from '../../core/render/render.ts';
 import { isSecretValue, secretValuesOf } from '../../core/render/secret-values.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/token.ts';
 import type { Model } from '../../core/state/desired.ts';
 import { filesInPlace } from '../archive/generations.ts';
+import { requireOverlay } from '../overlay/setting.ts';
 import { markSecrets, type OpenedSecrets, openSecrets, type SecretMarks } from '../secrets.ts';
 import type { ResolveResult } from './cache.ts';
 import { buildModel } from './compose-model.ts';
@@ -21,6 +24,7 @@ export async function runPipeline(
   identity: Pick<ProjectContext, 'inputDigest' | 'composeVersion' | 'salt'>,
 ): Promise<{ result: ResolveResult; model: Model }> {
   const { house, stack, snapshot, variant, treeDir } = resolution;
+  await requireOverlay(house);
   const declaration = renderDeclaration(stack, snapshot);
   // Compose may quote a variable in an error.
   for (const [name, value] of Object.entries(declaration.environment))
@@ -54,13 +58,18 @@ export async function runPipeline(
   for (const value of secretValuesOf(JSON.parse(text))) house.hide(value);
 
   const opened = [...values.values(), ...resolution.secretValues];
+  const unmasked = desiredOf({ ...context, environment: openVariables(context.environment), opened }, text);
   const desired = {
-    ...desiredOf({ ...context, environment: openVariables(context.environment), opened }, text),
+    ...maskFields(unmasked, [...resolution.maskedValues], identity.salt),
     ...resolution.desiredFields,
   };
+  // `up` runs in the project folder, which has no host or decrypted env file, so it needs the variables that secrets and configs name.
+  const supplied = Object.entries(injected).flatMap(([name, value]) =>
+    value === '' ? [] : [[name, String(value).replaceAll('$$', '$')]],
+  );
   const mintsSecrets = secrets.some(({ policy }) => policy !== null);
   return {
-    model: { text, environment: openVariables(declaration.environment) },
+    model: { text, environment: openVariables({ ...Object.fromEntries(supplied), ...declaration.environment }) },
     result: {
       desired,
       unminted,

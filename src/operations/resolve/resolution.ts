@@ -1,4 +1,5 @@
 // The state that the stages of one resolve share: its inputs, what it read from the host, and its diagnostics.
+
 import type { ProjectContext } from '../../core/render/desired.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
@@ -7,8 +8,10 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { HostFileStat } from '../../ports/host-files.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import type { House } from '../house.ts';
+import { UNREADABLE } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { treeDirOf } from './paths.ts';
+import { TrackedFiles } from './tracked-files.ts';
 
 /** A file outside git that a stack needs. */
 export interface HostFile {
@@ -39,6 +42,7 @@ export class Resolution implements ResolveRequest {
   readonly secretUse: ResolveRequest['secretUse'];
   readonly signal: AbortSignal | undefined;
   readonly treeDir: string;
+  readonly tracked: TrackedFiles;
   /** Host path → fingerprint, or null if it was absent. The cache rechecks each before it reuses the result. */
   readonly fingerprints = new Map<string, string | null>();
   /** By absolute path. */
@@ -46,6 +50,14 @@ export class Resolution implements ResolveRequest {
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();
   readonly secretValues = new Set<string>();
+  /** Private values that are hidden in the model's fields, but not in other text. */
+  readonly maskedValues = new Set<string>();
+  /** The names of the services, which are never redacted. */
+  readonly publicNames = new Set<string>();
+  /** Variables that Compose replaced with an empty string. */
+  readonly unset = new Set<string>();
+  /** What to print instead of an unset variable's name, where that name may be a part of a secret. */
+  readonly unsetAliases = new Map<string, string>();
   /** Fields that stages add to the input of labels and digests. */
   contextFields: Partial<ProjectContext> = {};
   /** Fields that stages add to the result. They are stored, so they must hold no secret. */
@@ -59,6 +71,7 @@ export class Resolution implements ResolveRequest {
     this.variant = request.variant;
     this.secretUse = request.secretUse;
     this.signal = request.signal;
+    this.tracked = new TrackedFiles(house.source, request.stack);
     this.treeDir = treeDirOf(house.settings.stateDir, request.stack.name);
   }
 
@@ -68,8 +81,10 @@ export class Resolution implements ResolveRequest {
 
   /** Stats a host path and makes the result depend on it. Call this before reading, so that a concurrent edit is noticed later. */
   async statHost(path: string): Promise<HostFileStat | null> {
+    const isFirst = !this.fingerprints.has(path);
+    if (isFirst) this.fingerprints.set(path, UNREADABLE);
     const stat = await this.house.hostFiles.stat(path);
-    if (!this.fingerprints.has(path)) this.fingerprints.set(path, stat?.fingerprint ?? null);
+    if (isFirst) this.fingerprints.set(path, stat?.fingerprint ?? null);
     return stat;
   }
 

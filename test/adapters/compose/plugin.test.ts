@@ -114,7 +114,9 @@ describe('how Compose is called', () => {
         LD_PRELOAD: 'x',
       },
     });
-    expect(calls[0]?.env).toMatchObject({ TAG: '1', DOCKER_TAG: '2', PATH: '/bin', DOCKER_HOST: 'unix:///engine' });
+    expect(calls[0]?.env).toMatchObject({ TAG: '1', DOCKER_TAG: '2', PATH: '/bin' });
+    expect(calls[0]?.env).not.toHaveProperty('DOCKER_HOST');
+    expect(calls[0]?.args.slice(0, 5)).toEqual(['--config', folder, '--host', 'unix:///engine', 'compose']);
     expect(Object.keys(calls[0]!.env).filter((name) => /^(COMPOSE_(FILE|PROFILES)|LD_)/.test(name))).toEqual([]);
   });
 
@@ -130,7 +132,7 @@ describe('how Compose is called', () => {
       'TEXT\n',
     );
     expect(calls[0]?.args.join(' ')).toMatch(
-      /^-p p --project-directory \/srv\/p -f - -f \S+ --profile x config --format json$/,
+      / compose -p p --project-directory \/srv\/p -f - -f \S+ --profile x config --format json$/,
     );
     expect(existsSync(path)).toBe(false);
   });

@@ -1,0 +1,90 @@
+// Checks that every path that the model mounts or builds from will hold what a checkout would hold there.
+import { relative } from 'node:path';
+import { isDockerIgnored } from '../../core/render/dockerignore.ts';
+import { listUsedPaths, type UsedPath } from '../../core/render/used-paths.ts';
+import { basename, isBelow } from '../../core/spec/repository-path.ts';
+import { describeUntraced } from './input-files.ts';
+import { homeOf, pathWithin, projectPathOf } from './paths.ts';
+import type { Resolution } from './resolution.ts';
+import type { Scratch } from './scratch.ts';
+
+/** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
+export async function checkUsedPaths(resolution: Resolution, model: string): Promise<void> {
+  const { treeDir, tracked, house } = resolution;
+  for (const used of listUsedPaths(model)) {
+    const written = pathWithin(treeDir, used.path);
+    if (written !== null) await checkRepositoryPath(resolution, used, (await tracked.followLinks(written)) ?? written);
+    else if (isFileUse(used) && pathWithin(homeOf(house.settings.stateDir), used.path) === null)
+      await checkHostFile(resolution, used);
+  }
+}
+
+/** In the project folder, such a path would lead into the state directory. The overlay stage does the same for mounts. */
+export function refuseEscapingBuilds(resolution: Resolution, output: string, scratch: Scratch): void {
+  for (const { kind, path, user } of listUsedPaths(output))
+    if (
+      (kind === 'context' || kind === 'dockerfile') &&
+      pathWithin(scratch.root, path) !== null &&
+      pathWithin(scratch.tree, path) === null
+    )
+      throw resolution.invalid({
+        code: 'PATH_OUTSIDE',
+        summary: `${user} uses ${relative(scratch.project, path)}, which is outside the repository`,
+        help: 'use an absolute path for a folder of the host',
+      });
+}
+
+const isFileUse = ({ kind }: UsedPath): boolean => kind === 'secret' || kind === 'config';
+
+async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path: string): Promise<void> {
+  const { tracked, stack, snapshot, house } = resolution;
+  const problems = [...tracked.unusable].filter(([entry]) => isBelow(entry, path) || isBelow(path, entry));
+  if (problems.length > 0) {
+    const dockerignore = used.kind === 'context' ? await readDockerignore(resolution, used) : '';
+    for (const [entry, problem] of problems)
+      if (isBelow(path, entry) || !isDockerIgnored(dockerignore, relative(`/${path}`, `/${entry}`)))
+        return resolution.block({ ...problem, detail: `${used.user} uses it` });
+  }
+  const files = tracked.list(path);
+  if (stack.layout.kind === 'compose' && !isBelow(path, projectPathOf(stack))) {
+    const inGit = snapshot.listing.entries.filter((entry) => isBelow(entry.path, path));
+    if (problems.length === 0 && inGit.length > files.length) return resolution.block(describeUntraced(path));
+    const isEmpty = files.every((entry) => /^\.(?:git)?(?:keep|ignore)$/.test(basename(entry.path)));
+    if (used.kind === 'bind' && (isEmpty || (used.isWritable && !tracked.get(path))))
+      resolution.warn({
+        code: 'MOUNT_NOT_SHARED',
+        summary: `${used.user} mounts this stack's own copy of ${path || 'the repository'}`,
+        detail: 'another stack that mounts the same path does not see what is written there',
+        help: 'to share data, use an untracked folder in the overlay, an absolute path or an external volume',
+      });
+  }
+  // The operator may have put the file into the project folder.
+  if (isFileUse(used) && files.length === 0 && (await resolution.statHost(used.path)) === null)
+    resolution.block({
+      code: 'REFERENCE_MISSING',
+      summary: `${used.user} needs ${path}, which is not in git${house.hostFiles.overlay === null ? '' : ' or the overlay'}`,
+      help: 'put the file into the overlay (`overlay` in windlass.yaml), or commit it, encrypted with SOPS if it is secret',
+    });
+}
+
+/** Only a warning: the engine mounts the file, and may see files that this process does not. */
+async function checkHostFile(resolution: Resolution, { path, user }: UsedPath): Promise<void> {
+  const isMissing = await resolution.statHost(path).then(
+    (stat) => stat === null,
+    () => false,
+  );
+  if (isMissing)
+    resolution.warn({
+      code: 'REFERENCE_MISSING',
+      summary: `${user} needs ${path}, which does not exist on this host`,
+      help: "create the file on the engine's host before the deploy",
+    });
+}
+
+async function readDockerignore({ tracked, treeDir }: Resolution, { path, dockerfile }: UsedPath): Promise<string> {
+  for (const candidate of [...(dockerfile ? [`${dockerfile}.dockerignore`] : []), `${path}/.dockerignore`]) {
+    const entry = tracked.get(pathWithin(treeDir, candidate) ?? '');
+    if (entry) return tracked.readText(entry.oid);
+  }
+  return '';
+}

@@ -1,0 +1,50 @@
+// Reports variables that are unset or have no effect.
+import { resolve } from 'node:path';
+import { listUsedPaths } from '../../core/render/used-paths.ts';
+import { formatUnset } from '../../core/state/desired.ts';
+import type { Resolution } from './resolution.ts';
+import type { UnsetMount } from './stage-inputs.ts';
+
+export const SET_VARIABLE_HELP =
+  'set it in `vars` of stack.yaml or in a .env in git or the overlay, or give it a default';
+
+const IGNORED_VARS: Readonly<Record<string, string>> = {
+  HOME: 'use another name: Compose gets the HOME of Windlass',
+  PATH: 'use another name: Compose gets the PATH of Windlass',
+  COMPOSE_ENV_FILES: 'use `envFiles` in stack.yaml',
+  COMPOSE_DISABLE_ENV_FILE: 'use `envFiles` in stack.yaml',
+  DOCKER_DEFAULT_PLATFORM: 'set `platform` on the services',
+  COMPOSE_COMPATIBILITY: 'set `container_name` on the services',
+};
+
+export function warnAboutIgnoredVars(resolution: Resolution, vars: Readonly<Record<string, string>>): void {
+  for (const [name, help] of Object.entries(IGNORED_VARS))
+    if (name in vars)
+      resolution.warn({ code: 'VAR_IGNORED', summary: `${name} in \`vars\` does not configure Compose`, help });
+}
+
+/** The names of unset variables as they may be printed. */
+export const describeUnset = ({ unsetAliases }: Resolution, names: Iterable<string>): string[] =>
+  [...new Set(Array.from(names, (name) => unsetAliases.get(name) ?? name))].sort();
+
+/** Blocks the stack if an unset variable changed a bind source of `model`, and warns otherwise. */
+export function checkUnsetVariables(resolution: Resolution, model: string, mounts: readonly UnsetMount[]): void {
+  const binds = mounts.length === 0 ? [] : listUsedPaths(model).filter(({ kind }) => kind === 'bind');
+  for (const { variables, source, target, place } of mounts) {
+    const bind = binds.find((used) => used.path === source && resolve('/', used.target ?? '') === resolve('/', target));
+    if (bind)
+      resolution.block({
+        code: 'MOUNT_VARIABLE_UNSET',
+        summary: `no value for ${describeUnset(resolution, variables).join(', ')}: ${bind.user} would mount ${source.replace(resolution.treeDir, '.')}`,
+        help: SET_VARIABLE_HELP,
+        place,
+      });
+  }
+  if (resolution.unset.size === 0) return;
+  resolution.desiredFields = { ...resolution.desiredFields, unset: describeUnset(resolution, resolution.unset) };
+  resolution.warn({
+    code: 'COMPOSE_VARIABLE_UNSET',
+    summary: formatUnset(resolution.desiredFields) ?? '',
+    help: SET_VARIABLE_HELP,
+  });
+}

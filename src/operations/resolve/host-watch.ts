@@ -1,0 +1,39 @@
+// Notices changes to the host files that stacks depend on, at the cost of one stat per file.
+import type { HostFiles } from '../../ports/host-files.ts';
+
+/** The fingerprint of a path that cannot be inspected. It differs from null, which means that the path does not exist. */
+export const UNREADABLE = 'unreadable';
+
+export const fingerprintOf = (hostFiles: HostFiles, path: string): Promise<string | null> =>
+  hostFiles.stat(path).then(
+    (stat) => stat?.fingerprint ?? null,
+    () => UNREADABLE,
+  );
+
+export class HostWatch {
+  readonly #hostFiles: HostFiles;
+  readonly #stacks = new Map<string, Map<string, string | null>>();
+
+  constructor(hostFiles: HostFiles) {
+    this.#hostFiles = hostFiles;
+  }
+
+  /** Known paths keep their fingerprint: a resolve that deploys nothing, such as a backup's, must not consume a change. */
+  add(stack: string, fingerprints: Iterable<readonly [string, string | null]>): void {
+    const watched = this.#stacks.get(stack) ?? new Map<string, string | null>();
+    for (const [path, fingerprint] of fingerprints) if (!watched.has(path)) watched.set(path, fingerprint);
+    this.#stacks.set(stack, watched);
+  }
+
+  /** The stacks with a host file that changed since the previous call. */
+  async takeChanged(): Promise<readonly string[]> {
+    const changed = new Set<string>();
+    for (const [stack, watched] of this.#stacks)
+      for (const [path, before] of watched) {
+        const now = await fingerprintOf(this.#hostFiles, path);
+        if (now !== before) changed.add(stack);
+        watched.set(path, now);
+      }
+    return [...changed];
+  }
+}
