@@ -260,6 +260,7 @@ export class Controller {
         do {
           this.#fetchAgain = false;
           await this.#fetch(trigger).finally(() => this.#looked.resolve());
+          await this.#reconcileHostChanges();
           await this.#runRequests();
         } while (this.#fetchAgain && !this.#stop.signal.aborted);
       } catch (error) {
@@ -333,6 +334,17 @@ export class Controller {
     this.#supersedeSoon();
     for (const name of this.#at.fleet.stacks.keys()) this.#queue.forget(name);
     await this.sweep(trigger);
+  }
+
+  /** An edited host file acts like a commit: it also ends the backoff of the stacks that use it. */
+  async #reconcileHostChanges(): Promise<void> {
+    const trigger = 'host file changed';
+    const stacks = await this.#bench.resolver.hostWatch.takeChanged();
+    for (const name of stacks) {
+      this.#queue.forget(name);
+      if (this.#queue.busy(name)) this.#queue.add(name, trigger);
+    }
+    if (stacks.length > 0) await this.sweep(trigger);
   }
 
   /** Requests of the accepted commit: judged at each look at the source, since approvals, delays and revocations come without a push. */

@@ -49,6 +49,9 @@ export async function runPipeline(
     environment: { ...declaration.environment, ...injected },
   };
 
+  // The overlay stage does its own cache check. This makes the controller watch its secret files too.
+  for (const { path, kind } of resolution.hostFiles.values()) if (kind === 'secret') await resolution.statHost(path);
+
   const secrets = findSecretRefs(stack.name, declaration, closed);
   const { values, unminted, marks } = await openSecretRefs(resolution, secrets, identity.salt);
   const open = (ref: string): string => values.get(ref) ?? encodeToken(ref);

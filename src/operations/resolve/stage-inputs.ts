@@ -1,12 +1,15 @@
 // Walks a project's Compose files to stage every file that Compose will read. Compose cannot list them: it fails on the first missing
 // env file, silently skips optional ones, and leaves their paths out of its output.
+
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { Fault } from '../../core/fault.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../core/render/interpolation.ts';
 import { isRemote } from '../../core/spec/compose-scan.ts';
 import type { Place } from '../../core/spec/diagnostic.ts';
 import { type Parsed, type Path, parseDocuments } from '../../core/spec/document.ts';
 import { dirname, resolvePath } from '../../core/spec/repository-path.ts';
+import { ComposeQueries } from '../load/compose-queries.ts';
 import type { Declaration } from './declaration.ts';
 import { type FileReference, readEnvFile, readInputFile } from './input-files.ts';
 import { projectPathOf } from './paths.ts';
@@ -125,7 +128,7 @@ class InputWalker {
     const known = this.#documents.get(path);
     if (known) return known;
     const file = await readInputFile(this.#resolution, { path, place }, 'compose');
-    const { parsed } = parseDocuments(path, new TextDecoder().decode(file?.bytes));
+    const parsed = await parseComposeFile(this.#resolution, path, new TextDecoder().decode(file?.bytes));
     this.#documents.set(path, parsed);
     for (const { value } of parsed)
       for (const name of Object.keys(asMap(asMap(value).services))) this.#resolution.publicNames.add(name);
@@ -242,6 +245,19 @@ class InputWalker {
       help: 'move the file into the repository or the overlay, or use an absolute path below `envFileDirectories`',
       place,
     });
+  }
+}
+
+/** Compose's YAML parser accepts more than ours. A file that neither can parse is refused, because its references are unknown. */
+async function parseComposeFile(resolution: Resolution, file: string, text: string): Promise<readonly Parsed[]> {
+  const { parsed, diagnostics } = parseDocuments(file, text);
+  if (diagnostics.length === 0) return parsed;
+  if (diagnostics.some(({ code }) => code !== 'YAML_INVALID')) throw resolution.invalid(...diagnostics);
+  try {
+    const values = JSON.parse(await new ComposeQueries(resolution.house).answer({ kind: 'parse', text })) as unknown[];
+    return values.map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));
+  } catch (error) {
+    throw error instanceof Fault && error.code === 'COMPOSE_INVALID' ? resolution.invalid(...diagnostics) : error;
   }
 }
 
