@@ -1,23 +1,21 @@
 // Reads the Compose files of a checkout far enough to tell projects from fragments. Compose itself interprets them later.
+
+import { evaluateEnvFile } from '../render/interpolation.ts';
 import { isRemote, type Reference, scanCompose } from '../spec/compose-scan.ts';
 import { parseDocuments } from '../spec/document.ts';
-import { listOf, parseDotenv } from '../spec/dotenv.ts';
-import { normaliseName } from '../spec/load/file-names.ts';
+import { listOf } from '../spec/dotenv.ts';
+import { COMPOSE_FILES, normaliseName, OVERRIDE_FILES } from '../spec/load/file-names.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import type { Checkout } from './checkout.ts';
 import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 
-/** Both lists are in Compose's order of preference. */
-export const DEFAULT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
-export const OVERRIDE_FILES = [
-  'compose.override.yml',
-  'compose.override.yaml',
-  'docker-compose.override.yml',
-  'docker-compose.override.yaml',
-];
+export const DEFAULT_FILES: readonly string[] = COMPOSE_FILES;
+
 const TOP_LEVEL_KEY = /^(?:version|name|include|services|networks|volumes|configs|secrets|models|x-.*)$/;
 
 type YamlMap = Readonly<Record<string, unknown>>;
+
+export const isOverrideFile = (path: string): boolean => OVERRIDE_FILES.some((name) => name === basename(path));
 
 export const asMap = (value: unknown): YamlMap =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as YamlMap) : {};
@@ -82,7 +80,7 @@ export class ComposeFiles {
   /** CI pipelines, dashboards and Helm values have `services` too, but beside keys that Compose refuses. */
   isComposeFile(path: string): boolean {
     const name = basename(path);
-    if (DEFAULT_FILES.includes(name) || OVERRIDE_FILES.includes(name)) return true;
+    if (DEFAULT_FILES.includes(name) || isOverrideFile(path)) return true;
     if (!/\.ya?ml$/.test(name) || name.includes('gitlab-ci')) return false;
     if (!/^[ \uFEFF]*["']?(?:services|include)["']? *:/m.test(this.readText(path))) return false;
     const { documents, services, references } = this.parse(path);
@@ -94,7 +92,7 @@ export class ComposeFiles {
   }
 
   readVariables(envFiles: readonly string[]): Variables {
-    return new Map(envFiles.flatMap((path) => Object.entries(parseDotenv(this.readText(path)))));
+    return evaluateEnvFile(envFiles.map((path) => this.readText(path)).join('\n'), () => undefined);
   }
 
   /** The files that a bare `docker compose` uses in `folder`. */
@@ -112,7 +110,8 @@ export class ComposeFiles {
   findDeclaredName(folder: string, files: readonly string[]): string {
     const variables = this.readVariables([join(folder, '.env')]);
     const declared = files.flatMap((path) => this.parse(path).documents).findLast(({ name }) => name)?.name;
-    const name = substituteVariables(variables.get('COMPOSE_PROJECT_NAME') || String(declared ?? ''), variables);
+    const name =
+      substituteVariables('$COMPOSE_PROJECT_NAME', variables) || substituteVariables(String(declared ?? ''), variables);
     return isEncrypted(name) ? '' : normaliseName(name);
   }
 

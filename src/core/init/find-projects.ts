@@ -1,6 +1,6 @@
 // Sorts the Compose files of a repository into projects and files that are left out.
 import { basename, dirname, join } from '../spec/repository-path.ts';
-import { type ComposeFiles, DEFAULT_FILES, OVERRIDE_FILES } from './compose-files.ts';
+import { type ComposeFiles, DEFAULT_FILES, isOverrideFile } from './compose-files.ts';
 import type { Project, SkippedFile } from './project.ts';
 import { isCentralDocument } from './stack-documents.ts';
 
@@ -89,10 +89,9 @@ function classifyExtraFile(
     if (DEFAULT_FILES.includes(basename(file))) return { file, reason: 'shadowed', related };
     const hasOwnName = isComplete && compose.findProjectName(main.folder, [file]) !== main.name && documents[0]?.name;
     const sharesService = compose.parse(related).services.some((service) => services.includes(service));
-    if (OVERRIDE_FILES.includes(basename(file)) || (sharesService && !hasOwnName))
-      return { file, reason: 'override', related };
+    if (isOverrideFile(file) || (sharesService && !hasOwnName)) return { file, reason: 'override', related };
   }
-  if (!isComplete || OVERRIDE_FILES.includes(basename(file))) return { file, reason: 'fragment' };
+  if (!isComplete || isOverrideFile(file)) return { file, reason: 'fragment' };
   const isAlternative = (other: string): boolean => dirname(other) === dirname(file) && !DEVELOPMENT_FILE.test(other);
   return DEVELOPMENT_FILE.test(basename(file)) && paths.some(isAlternative) ? { file, reason: 'development' } : null;
 }

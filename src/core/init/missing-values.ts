@@ -1,8 +1,9 @@
 // Lists what projects need that git does not hold. Only variable names and paths are reported.
+import { findUnset, interpolate } from '../render/interpolation.ts';
 import { dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { asMap, type ComposeFiles } from './compose-files.ts';
 import type { Project } from './project.ts';
-import { isEncrypted, substituteVariables } from './variables.ts';
+import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 
 export interface MissingValue {
   readonly stack: string;
@@ -45,10 +46,10 @@ function inspectProject(compose: ComposeFiles, project: Project, inGit: Readonly
     const { documents, references } = compose.parse(file.path);
     const { service } = file;
     const texts = listStrings(service ? documents.map(({ services }) => asMap(services)[service]) : documents);
-    for (const text of texts)
-      substituteVariables(text, available, (name) => {
-        if (!committed.has(name)) add('variable', name, available.has(name));
-      });
+    const listUnset = (variables: Variables): string[] =>
+      texts.flatMap((text) => findUnset(interpolate(text, (name) => variables.get(name))));
+    for (const name of listUnset(committed)) if (available.has(name)) add('variable', name, true);
+    for (const name of listUnset(available)) add('variable', name, false);
     const optional = documents
       .flatMap(({ services }) => Object.values(asMap(services)))
       .flatMap((definition) => asMap(definition).env_file)
