@@ -29,8 +29,8 @@ export class LoadContext {
   readonly tree: Tree;
   /** About the fleet as a whole. */
   readonly diagnostics: Diagnostic[] = [];
-  /** Files `stacks/NAME.yaml` that are Compose files, not Stack documents. */
-  readonly composeFilesInStacks = new Set<string>();
+  /** Compose files that have the path of a Stack document. */
+  readonly composeFilesAtStackPaths = new Set<string>();
   fleet: Document<'Fleet'> | null = null;
   readonly #cache: LoadCache;
   readonly #usedKeys = new Set<string>();

@@ -38,8 +38,8 @@ export function* discoverStacks(ctx: LoadContext): Reading<Declaration[]> {
 /** Reads `stacks/NAME.yaml`, together with `stacks/NAME/` if `folder` is given. */
 function* readStacksFile(ctx: LoadContext, file: string, name: string, folder: string | null): Reading<Declaration[]> {
   const document = yield* ctx.readDocument('Stack', file);
-  if (isComposeFile(document) && !ctx.isDeployed(name)) {
-    ctx.composeFilesInStacks.add(file);
+  if (isComposeFile(ctx, document, name)) {
+    ctx.composeFilesAtStackPaths.add(file);
     return folder === null ? [] : yield* readFolder(ctx, folder);
   }
   if (folder === null) return yield* readDeclaration(ctx, { document, folder, defaultName: name });
@@ -56,6 +56,10 @@ function* readFolder(ctx: LoadContext, folder: string): Reading<Declaration[]> {
   if (file === null && !mayHoldProject(ctx, folder)) return [];
   const defaultName = folder === '' ? defaultRootName(ctx) : normaliseName(basename(folder));
   const document = file === null ? null : yield* ctx.readDocument('Stack', file);
+  if (document && isComposeFile(ctx, document, defaultName)) {
+    ctx.composeFilesAtStackPaths.add(document.file);
+    return isDiscovered(ctx, folder) ? yield* readDeclaration(ctx, { document: null, folder, defaultName }) : [];
+  }
   const isOurs = document !== null && (isStackFolder(folder) || (yield* isStackDocument(ctx, document, defaultName)));
   return yield* readDeclaration(ctx, { document: isOurs ? document : null, folder, defaultName });
 }
@@ -71,8 +75,14 @@ function defaultRootName({ fleet, input }: LoadContext): string {
   return STACK_NAME.test(name) ? name : 'root';
 }
 
-const isComposeFile = ({ value, text }: Document<'Stack'>): boolean =>
-  value === null && text !== null && !text.includes('apiVersion') && /^(?:services|include)\s*:/m.test(text);
+function isComposeFile(ctx: LoadContext, { text }: Document<'Stack'>, name: string): boolean {
+  if (text === null || text.includes('windlass/v') || !/^(?:services|include)\s*:/m.test(text)) return false;
+  // If it has replaced the document of a deployed app, skipping it would prune that stack.
+  const directory = ctx.input.deployed?.find((stack) => stack.name === name)?.directory;
+  const isApp =
+    directory?.startsWith('apps/') && (!ctx.tree.hasFolder(directory) || ctx.tree.entry(`${directory}/app.yaml`));
+  return !isApp;
+}
 
 /** Other tools also use the name `stack.yaml`. A file that cannot be parsed counts as ours wherever ignoring it would change a stack. */
 function* isStackDocument(ctx: LoadContext, document: Document<'Stack'>, name: string): Reading<boolean> {

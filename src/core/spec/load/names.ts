@@ -30,7 +30,18 @@ export function keepDeployedNames(ctx: LoadContext, found: readonly Declaration[
     if (composeName === literalName && !record && !project?.isHostSelected) return declaration;
 
     const deployedAs = findDeployedName(ctx, found, declaration, literalName, record);
-    const name = deployedAs ?? composeName;
+    // A repository often has a folder of its own name, which must not clash with the root project.
+    const isRootNameTaken =
+      folder === '' &&
+      composeName === declaration.defaultName &&
+      found.some(
+        (other) =>
+          other !== declaration &&
+          other.name === composeName &&
+          !project?.includes.includes(other.place.file) &&
+          !other.listedFiles.includes(declaration.place.file),
+      );
+    const name = deployedAs ?? (isRootNameTaken ? literalName : composeName);
     if (declaration.isNameCertain && STACK_NAME.test(name)) {
       const hostSelectedFile = project?.isHostSelected ? project.layout.files[0] : undefined;
       const updated: NameRecord = {

@@ -72,7 +72,7 @@ export function reportUndiscoveredProjects(ctx: LoadContext, declarations: reado
   for (const { path } of tree.listing.entries) {
     if (used.has(path)) continue;
     const folder = dirname(path);
-    if (ctx.composeFilesInStacks.has(path) && path !== composeFileOf(tree, folder)) {
+    if (ctx.composeFilesAtStackPaths.has(path) && path !== composeFileOf(tree, folder)) {
       reportUnlisted(path);
       continue;
     }
