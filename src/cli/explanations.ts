@@ -28,6 +28,7 @@ export const DIAGNOSTICS: Readonly<Record<string, string>> = {
   KIND_UNKNOWN: 'a document has a kind that is not known, or not at this place',
   NAME_INVALID: 'names are lower-case letters, digits, `-` and `_`, start with a letter or digit and have at most 63',
   NAME_MISMATCH: 'the name in a document differs from that of its folder or file',
+  NAME_KEPT: 'a deployed stack keeps its name, and so its volumes, although Compose would now name it differently',
   NAME_UNKNOWN: 'a document cannot be read, so the name of its stack is not certain; no stack is removed meanwhile',
   OWNER_INVALID: 'the ownership part of a volume, `src:tgt:mode:perm:uid:gid`, is malformed',
   PATH_OUTSIDE: 'a path leads out of the repository, where nothing is read',
@@ -36,6 +37,7 @@ export const DIAGNOSTICS: Readonly<Record<string, string>> = {
   POLICY_INVALID:
     'a policy is wrong in itself: a key that cannot be read, a name that there is not, a number that cannot be met',
   PROJECT_INCLUDED: 'a Compose file is part of another stack, which includes it, and no stack of its own',
+  PROJECT_SKIPPED: 'a Compose project, or a submodule or link that may hold one, is not deployed',
   PROVIDER_ELSEWHERE: 'a stack and its provider run on different engines',
   PROVIDER_INVALID: 'what a provider offers cannot be rendered',
   PROVIDER_UNKNOWN: 'a stack integrates a provider that the fleet does not have',
