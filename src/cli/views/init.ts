@@ -31,7 +31,9 @@ function formatSection(title: string, rows: readonly (readonly [string, string])
 export function formatInitReport({ stacks, skipped, duplicates, missing, unsupported }: InitReport): string {
   const listMissing = (inOverlay: boolean): [string, string][] =>
     stacks.flatMap(({ name }): [string, string][] => {
-      const values = missing.filter((value) => value.stack === name && value.inOverlay === inOverlay);
+      const values = missing.filter(
+        (value) => value.stack === name && value.kind !== 'key' && value.inOverlay === inOverlay,
+      );
       return values.length > 0 ? [[name, values.map((value) => value.name).join(', ')]] : [];
     });
   return [
@@ -61,6 +63,11 @@ export function formatInitReport({ stacks, skipped, duplicates, missing, unsuppo
       'Missing values',
       listMissing(false),
       'create the files in this checkout; set variables in a .env beside the Compose file, or under `vars` in fleet.yaml',
+    ),
+    ...formatSection(
+      'Encrypted with SOPS',
+      missing.filter(({ kind }) => kind === 'key').map(({ stack, name }) => [stack, name]),
+      'set SOPS_AGE_KEY_FILE to your age key before you apply',
     ),
     ...formatSection(
       'Not imported from doco-cd',

@@ -7,7 +7,8 @@ import { isEncrypted, substituteVariables, type Variables } from './variables.ts
 
 export interface MissingValue {
   readonly stack: string;
-  readonly kind: 'variable' | 'file' | 'mount';
+  /** `key` stands for the key to the SOPS file in `name`. */
+  readonly kind: 'variable' | 'file' | 'mount' | 'key';
   readonly name: string;
   /** The checkout supplies it when it is used as the overlay. */
   readonly inOverlay: boolean;
@@ -31,6 +32,7 @@ function inspectProject(compose: ComposeFiles, project: Project, inGit: Readonly
     missing.set(`${kind} ${name}`, { stack: project.name, kind, name, inOverlay });
   };
   const checkPath = (kind: 'file' | 'mount', path: string, isRequired: boolean): void => {
+    if (compose.paths.has(path) && isEncrypted(compose.readText(path))) add('key', path, false);
     if (inGit.has(path)) return;
     const exists = compose.checkout.exists(path);
     if (exists || isRequired) add(kind, path, exists);

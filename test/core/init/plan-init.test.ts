@@ -132,6 +132,11 @@ services:
   expect(JSON.stringify(result)).not.toContain('hunter2');
 });
 
+it('asks for the key to a SOPS file and takes no name from its ciphertext', () => {
+  const { missing } = init({ 'app/compose.yaml': WEB, 'app/.env': 'COMPOSE_PROJECT_NAME=ENC[AES256_GCM,data:eA==]' });
+  expect(missing).toEqual([{ stack: 'app', kind: 'key', name: 'app/.env', inOverlay: false }]);
+});
+
 describe('doco-cd', () => {
   it('imports deployments and reports what it cannot carry over', () => {
     const { written, unsupported, reasons } = init({
