@@ -53,7 +53,8 @@ export class FleetReader {
       listing,
       bundled: settings.bundled,
       repositoryName: repositoryNameOf(source.spec.url),
-      hasOverlay: hostFiles.overlay !== null,
+      // An archive may come from a machine with an overlay.
+      hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
       deployed: listDeployedStacks(store),
       nameRecords: readNameRecords(store),
     };

@@ -43,7 +43,7 @@ export class Workbench {
     const isWrapped = source instanceof ArchiveSource;
     const restorable = {
       ...from,
-      source: archives && !isWrapped ? new ArchiveSource(source, store, archives.store) : source,
+      source: archives && !isWrapped ? new ArchiveSource(from, archives.store) : source,
     };
     const house = archives && vault ? { ...restorable, vault: vaultOfStacks(vault, store) } : restorable;
     this.house = house;

@@ -5,6 +5,8 @@ export interface TreeEntry {
   readonly path: string;
   readonly mode: '100644' | '100755' | '120000' | '160000';
   readonly oid: string;
+  /** A host file that an archive brought into a synthetic commit. Its content is private. */
+  readonly isSealed?: boolean;
 }
 
 export interface Listing {

@@ -1,5 +1,6 @@
 // Archive source: a source that also knows commits which were made from archives, so that a restored stack is rendered, deployed, backed up
 // and rolled back by the code that does so for commits of git. Everything that it does not know is asked of the source behind it.
+
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
@@ -8,6 +9,8 @@ import { canonicalJson } from '../../engine/digest.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
+import type { House } from '../house.ts';
+import { openContent } from './sealed-content.ts';
 
 /** A file of a made commit: out of the archive by its digest, written here as text, or an object of the source behind. */
 export interface MadeFile {
@@ -17,6 +20,8 @@ export interface MadeFile {
   readonly oid: string;
   readonly blob?: { readonly digest: string; readonly sizeBytes: number };
   readonly text?: string;
+  /** Marks a host file: `blob` is its ciphertext, and `oid` that of its plaintext. */
+  readonly sealed?: { readonly salt?: string };
 }
 
 /** Plain JSON without secrets. */
@@ -78,15 +83,17 @@ export function releaseMadePins(store: Store): void {
 
 export class ArchiveSource implements Source {
   readonly #behind: Source;
+  readonly #house: House;
   readonly #store: Store;
   readonly #archives: ArchiveStore;
   readonly #offered = new Map<string, { readonly made: MadeCommit; readonly generation: Generation | null }>();
   readonly #byOid = new Map<string, MadeFile>();
   readonly #known = new Map<string, MadeCommit>();
 
-  constructor(behind: Source, store: Store, archives: ArchiveStore) {
-    this.#behind = behind;
-    this.#store = store;
+  constructor(house: House, archives: ArchiveStore) {
+    this.#house = house;
+    this.#behind = house.source;
+    this.#store = house.store;
     this.#archives = archives;
   }
 
@@ -144,8 +151,10 @@ export class ArchiveSource implements Source {
       return bytes;
     }
     const { digest, sizeBytes } = file.blob!;
-    if (sizeBytes > maxBytes) throw tooLarge(sizeBytes);
-    const bytes = await readWhole(this.#archives, digest, sizeBytes);
+    if (!file.sealed && sizeBytes > maxBytes) throw tooLarge(sizeBytes);
+    const stored = await readWhole(this.#archives, digest, sizeBytes);
+    const bytes = file.sealed ? (await openContent(this.#house, path, stored)).bytes : stored;
+    if (bytes.length > maxBytes) throw tooLarge(bytes.length);
     if (blobOid(bytes) !== oid) throw new Fault('ARCHIVE_DAMAGED', `${path} is not what it was`);
     return bytes;
   }
@@ -222,7 +231,12 @@ export async function readWhole(
 }
 
 function listingOf(commit: string, files: readonly MadeFile[]): Listing {
-  const entries: TreeEntry[] = files.map(({ path, mode, oid }) => ({ path, mode, oid }));
+  const entries: TreeEntry[] = files.map(({ path, mode, oid, sealed }) => ({
+    path,
+    mode,
+    oid,
+    ...(sealed ? { isSealed: true } : {}),
+  }));
   entries.sort((a, b) => Buffer.compare(Buffer.from(a.path), Buffer.from(b.path)));
   const below = new Map<string, string[]>([['', []]]);
   for (const { path, mode, oid } of entries) {

@@ -1,7 +1,9 @@
 // Backup: one archive of one deployed stack: everything that its render was made from, and its data, read while it rests. It is whole or it
 // failed; what could not be captured by design is named in it.
+
 import { encodeManifest, type FileRecord, type Manifest, type ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { anonymousMounts } from '../../core/diff/diff.ts';
 import { imageNamed } from '../../core/diff/index-observed.ts';
 import { asFault, Fault } from '../../core/fault.ts';
@@ -42,8 +44,11 @@ import { madeCommit } from './archive-source.ts';
 import { anonymousWords, holdersOf, idleWords, mountsOf } from './data-holders.ts';
 import { isElsewhere, isInMemory, volumesMade } from './discards.ts';
 import { containersOf } from './generations.ts';
+import { inspectHostMounts } from './host-mounts.ts';
+import { pinLayout } from './pinned-layout.ts';
 import { liveFleet } from './plan-restore.ts';
 import { movedBy, rest, wake } from './quiesce.ts';
+import { findSealedIn, type SealedFile, sealHostFiles } from './sealed-files.ts';
 
 const FILE_BYTES = 50 * 1024 * 1024;
 
@@ -205,7 +210,20 @@ async function capture(
   // Whoever mounts them is stopped then: its files are whole, and newer than any dump.
   const said = isCold ? null : backupOf(stack);
   const settings = await settingsOf(bench, stack, isCold);
-  const { captured, notCaptured } = await sourcesOf(bench, subject, settings, purpose === 'safety', signal);
+  const hostFiles = await sealHostFiles(house, subject, signal);
+  const sealed = new Map(hostFiles.map((file) => [file.path, file]));
+  const { captured, notCaptured, unmovable } = await sourcesOf(
+    bench,
+    subject,
+    settings,
+    hostFiles,
+    purpose === 'safety',
+    signal,
+  );
+  if (move !== undefined && unmovable.length > 0)
+    throw new Fault('PAYLOAD_NO_WAY', `moving ${stack.name} would leave data behind: ${unmovable.join('; ')}`, {
+      data: { cure: 'mount that data by its absolute path, or keep it in a mounted folder of the project' },
+    });
   for (const one of notCaptured) note(`not in it: ${one}`);
   const inRestic = forRestic(settings, captured);
   // Before anything rests: who waits for its turn, or is refused, keeps no service from its work.
@@ -218,7 +236,11 @@ async function capture(
       await rest(bench, stack.name, desired.project, how, signal, move);
       for (const { source, holder, name } of captured) {
         const { kind } = holder;
-        const exclude = leftOut(settings, holder);
+        const exclude = [...leftOut(settings, holder)];
+        for (const [path, file] of source.kind === 'folder' ? findSealedIn(hostFiles, holder.name, source.path) : []) {
+          exclude.push(path.replace(/[\\*?[\]]/g, '\\$&'));
+          sealed.set(`${holder.name}/${path}`, file);
+        }
         note(`reading ${kind} ${holder.name}`);
         const onStill = (words: string): void => {
           note(`${words}; what rests for it rests as long`);
@@ -244,7 +266,7 @@ async function capture(
       kept.push(blob.digest);
       return blob;
     };
-    const manifest = await manifestOf(bench, subject, said, { purpose, records, notCaptured, how, put });
+    const manifest = await manifestOf(bench, subject, said, { purpose, records, notCaptured, how, sealed, put });
     for (const { key } of volumesMade(manifest).filter(isElsewhere))
       note(`volume ${key} lies outside of the engine: this archive can be restored under another name only`);
     const { bytes } = encodeManifest(manifest);
@@ -339,15 +361,19 @@ interface Captured {
 /** Volumes and folders of the project that hold data; what lies elsewhere or is left out is named, and what was meant to name something. */
 async function sourcesOf(
   bench: Workbench,
-  { stack, resolved }: HookSubject,
+  subject: HookSubject,
   settings: Settings,
+  sealed: readonly SealedFile[],
   /** That data is gone must not keep it from being restored. */
   mayBeGone: boolean,
   signal: AbortSignal,
-): Promise<{ captured: readonly Captured[]; notCaptured: readonly string[] }> {
+): Promise<{ captured: readonly Captured[]; notCaptured: readonly string[]; unmovable: readonly string[] }> {
+  const { stack, resolved } = subject;
   const { desired } = resolved;
   const { stateDir } = bench.house.settings;
-  const { folders, elsewhere } = mountsOf(stateDir, stack, (await resolved.model(signal)).text);
+  const { text } = await resolved.model(signal);
+  const { folders, elsewhere } = mountsOf(stateDir, stack, text, desired.overlay);
+  const { sources, omitted } = await inspectHostMounts(bench.house, subject, folders, sealed, text);
   const captured: Captured[] = [];
   const notCaptured: string[] = [];
   const excluded = ({ kind, name }: Holder): void => void notCaptured.push(`${kind} ${name} is excluded`);
@@ -370,11 +396,13 @@ async function sourcesOf(
   const anonymous = (await containersOf(bench, desired.project)).flatMap((one) =>
     anonymousMounts(one).map((target) => anonymousWords(one.service, target)),
   );
-  notCaptured.push(...new Set([...elsewhere, ...anonymous]));
+  notCaptured.push(...new Set([...elsewhere, ...anonymous, ...omitted.map(({ message }) => message)]));
   const tree = treeDirOf(stateDir, stack.name);
-  for (const { holder, path, services, isOfGit } of folders) {
-    if (isOfGit) continue;
+  for (const { holder, path, services, isOfGit, overlay } of folders) {
+    const inOverlay = sources.get(path);
+    if (isOfGit || (overlay !== undefined && !inOverlay)) continue;
     if (!captures(settings, holder)) excluded(holder);
+    else if (inOverlay) captured.push({ holder, name: path, source: inOverlay, services });
     else if (mayBeGone && !(await bench.house.files.exists(`${tree}/${path}`)))
       notCaptured.push(`folder ${holder.name} is not there`);
     else
@@ -389,7 +417,11 @@ async function sourcesOf(
     for (const path of leftOut(settings, holder))
       notCaptured.push(`${path} of ${holder.kind} ${holder.name} is excluded`);
   notCaptured.push(...idleGlobs(settings, holdersOf(desired, folders)).map(idleWords));
-  return { captured, notCaptured };
+  return {
+    captured,
+    notCaptured,
+    unmovable: omitted.filter(({ isWritable }) => isWritable).map(({ message }) => message),
+  };
 }
 
 /** What is not named is stopped when it mounts what is captured. */
@@ -420,6 +452,7 @@ async function manifestOf(
     readonly records: readonly PayloadRecord[];
     readonly notCaptured: readonly string[];
     readonly how: ReadonlyMap<string, Quiesce>;
+    readonly sealed: ReadonlyMap<string, SealedFile>;
     readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
   },
 ): Promise<Manifest> {
@@ -434,8 +467,21 @@ async function manifestOf(
     blob: await put(bytes),
   });
   const files: FileRecord[] = [];
-  for (const { path, mode, oid } of stack.files)
-    if (mode !== '160000') files.push(await fileOf(path, mode, await source.blob(oid, FILE_BYTES)));
+  for (const { path, mode, oid } of stack.files) {
+    if (path.startsWith(SEALED_PREFIX))
+      throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
+    // A restore writes the document anew, and a second one in stacks/ would declare the stack twice.
+    const isDocument =
+      path === stack.place.file &&
+      /^stacks\/[^/]+$/.test(path) &&
+      stack.layout.kind === 'compose' &&
+      !stack.layout.files.includes(path);
+    if (mode !== '160000' && !isDocument && !more.sealed.has(path))
+      files.push(await fileOf(path, mode, await source.blob(oid, FILE_BYTES)));
+  }
+  for (const [path, { mode, ciphertext }] of more.sealed)
+    files.push(await fileOf(SEALED_PREFIX + path, mode, ciphertext));
+  const usesHost = house.hostFiles.overlay !== null || more.sealed.size > 0;
   const info = await house.runtime.info();
   const index = await bench.look.fresh('known');
   const volumes: Manifest['volumes'][number][] = [];
@@ -466,7 +512,7 @@ async function manifestOf(
     node: stack.node,
     runtime: stack.runtime,
     revision: { source: at.revision.source, ref: at.revision.ref, commit: at.revision.commit },
-    spec: asMinted(await documentOf(house, at, stack), minted),
+    spec: pinLayout(asMinted(await documentOf(house, at, stack), minted), stack, usesHost),
     layout:
       stack.layout.kind === 'app'
         ? { kind: 'app' }
@@ -557,8 +603,8 @@ async function appOf(
     for (const [path, text] of Object.entries(house.settings.bundled))
       if (path.startsWith(`${app.name}/`)) source.push(await fileOf(`apps/${path}`, '100644', Buffer.from(text)));
   } else
-    for (const { path, mode, oid } of at.listing.entries)
-      if (path.startsWith(`${app.directory}/`) && mode !== '160000')
+    for (const { path, mode, oid, isSealed } of at.listing.entries)
+      if (!isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000')
         source.push(await fileOf(path, mode, await house.source.blob(oid, FILE_BYTES)));
   return {
     name: app.name,

@@ -188,7 +188,7 @@ function words(
         : []),
     secrets === 'copy'
       ? `the secrets of ${stack} are taken along`
-      : `the secrets of ${stack} are not taken along: what can be minted is minted anew, and what is made again from a dump is made with the new ones; data that is copied as it is keeps an old one that it holds, such as the password of a database's own user`,
+      : `the secrets of ${stack} are not taken along: what can be minted is minted anew, and what is made again from a dump is made with the new ones; data that is copied as it is keeps an old one that it holds, such as the password of a database's own user; env and secret files are copied unchanged`,
     ...(planned?.lines ?? []),
     ...(operation === 'move'
       ? [

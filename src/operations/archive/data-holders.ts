@@ -1,6 +1,7 @@
 // Data holders: what of a stack holds data, volumes and folders of its project that it mounts, under the names by which globs mean them
 // whichever generation is live; and the globs that mean none of them. Reads only.
-import { isAbsolute, relative } from 'node:path';
+
+import { isAbsolute, join, relative } from 'node:path';
 import { declaredMounts } from '../../core/render/mount-targets.ts';
 import { backupOf as readBackup } from '../../core/render/render.ts';
 import {
@@ -20,6 +21,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { type FleetAt, SPEC_BYTES } from '../fleet-at.ts';
 import type { House } from '../house.ts';
 import { projectDirOf, type Resolved, treeDirOf } from '../resolve.ts';
+import { decryptedDirOf } from '../sops/plaintext.ts';
 import { originalFolder } from './generations.ts';
 
 export interface MountedFolder {
@@ -29,6 +31,8 @@ export interface MountedFolder {
   readonly services: readonly string[];
   /** It is one file, which git brings. */
   readonly isOfGit: boolean;
+  /** Set if `path` is below this overlay directory instead of the tree. */
+  readonly overlay?: string;
 }
 
 export const anonymousWords = (service: string, target: string): string =>
@@ -39,15 +43,17 @@ export function mountsOf(
   stateDir: string,
   stack: LoadedStack,
   text: string,
+  overlay?: Desired['overlay'],
 ): { readonly folders: readonly MountedFolder[]; readonly elsewhere: readonly string[] } {
   const tree = treeDirOf(stateDir, stack.name);
   const elsewhere: string[] = [];
   const users = new Map<string, string[]>();
   for (const { service, type, source, target } of declaredMounts(text)) {
     if (type === 'volume' && source === '') elsewhere.push(anonymousWords(service, target));
-    if (type !== 'bind') continue;
-    const path = relative(tree, source);
-    if (path === '' || path.startsWith('..') || isAbsolute(path))
+    if (type !== 'bind' || source.startsWith(`${decryptedDirOf(stateDir, stack.name)}/`)) continue;
+    const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
+    const path = inOverlay ?? relative(tree, source);
+    if (inOverlay === undefined && (path === '' || path.startsWith('..') || isAbsolute(path)))
       elsewhere.push(`${source} of ${service} lies outside of the project`);
     else users.set(path, [...(users.get(path) ?? []), service]);
   }
@@ -58,6 +64,7 @@ export function mountsOf(
       holder: { kind: 'bind', name, written: relative(folder, `${tree}/${name}`) },
       path,
       services: by,
+      ...(overlay?.paths.includes(path) ? { overlay: overlay.directory } : {}),
       isOfGit: stack.files.some((file) => file.path === path),
     };
   });
@@ -84,7 +91,7 @@ export async function globMistakes(
   const ofApp = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
   const own = stack.backup;
   if (!ofApp && !own) return [];
-  const { folders } = mountsOf(settings.stateDir, stack, await resolved.shown());
+  const { folders } = mountsOf(settings.stateDir, stack, await resolved.shown(), resolved.desired.overlay);
   const all = holdersOf(resolved.desired, folders);
   const there = [...new Set(all.map(globOf))].sort();
   const wrong = (idle: IdleGlob, place: Place): Diagnostic => ({

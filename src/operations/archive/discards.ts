@@ -43,13 +43,20 @@ export function replacedBy(
   if (!applied) return [];
   const tree = `${house.settings.stateDir}/stacks/${applied.stack}/tree`;
   const before: Generation = generationOf(house.store, applied.stack) ?? NO_GENERATION;
+  const { overlay } = applied.desired;
+  const locate = (path: string): string =>
+    overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${before.folders[path] ?? path}`;
   return [
     ...applied.desired.volumes
       .filter((one) => !one.external && made.volumes.includes(one.key))
       .map(({ name }) => ({ kind: 'volume' as const, name })),
-    ...made.folders.map((path) => ({ kind: 'folder' as const, name: `${tree}/${before.folders[path] ?? path}` })),
+    ...made.folders.map((path) => ({ kind: 'folder' as const, name: locate(path) })),
   ];
 }
+
+/** Such a folder belongs to the operator, so it is never garbage-collected. */
+export const isInOverlay = ({ settings }: House, { kind, name }: Replaced): boolean =>
+  kind === 'folder' && !name.startsWith(`${settings.stateDir}/stacks/`);
 
 /** Told from the manifest and the state alone. */
 export const replacedFrom = (house: House, applied: Applied | null, manifest: Manifest): readonly Replaced[] =>

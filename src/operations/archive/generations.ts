@@ -102,7 +102,7 @@ function restoredData(stack: string, treeDir: string, index: ObservedIndex) {
 }
 
 /** Where the files of a stack are to lie: those below a mounted folder of another generation in that one too. */
-export function filesInPlace<File extends { readonly path: string }>(
+export function filesInPlace<File extends { readonly path: string; readonly isSealed?: boolean }>(
   files: readonly File[],
   generation: Generation | null,
 ): readonly File[] {
@@ -110,7 +110,8 @@ export function filesInPlace<File extends { readonly path: string }>(
   return files.flatMap((file) => [
     file,
     ...folders.flatMap(([path, to]) =>
-      file.path.startsWith(`${path}/`) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
+      // A restore writes sealed files into the folder once, as data.
+      !file.isSealed && file.path.startsWith(`${path}/`) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
     ),
   ]);
 }

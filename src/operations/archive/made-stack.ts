@@ -1,6 +1,9 @@
 // Made stack: the commit that an archive stands for: its stack's own document under the name of the target with what the request overrides,
 // its files, its packaged app, and the providers as they are declared or deployed here. Says what it had to derive; deploys nothing.
+
 import type { DerivedField, FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
+import { pathMistake } from '../../core/archive/safe-path.ts';
+import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
 import { isHostPort } from '../../core/render/variant.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
@@ -10,6 +13,8 @@ import type { FleetAt } from '../fleet-at.ts';
 import { FILE_BYTES } from '../resolve.ts';
 import type { Workbench } from '../workbench.ts';
 import { blobOid, type MadeCommit, type MadeFile, readWhole, textFile } from './archive-source.ts';
+import { FOLDER_KEY } from './pinned-layout.ts';
+import { openContent } from './sealed-content.ts';
 
 export interface Overrides {
   readonly vars?: Readonly<Record<string, unknown>>;
@@ -47,6 +52,7 @@ export interface MadeStack {
 
 type Doc = Record<string, unknown>;
 
+const FLEET_FILES = ['fleet.yaml', 'fleet.yml'];
 const DEFAULT_COMPOSE = /^(?:docker-)?compose\.ya?ml$/;
 const dirname = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 const join = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
@@ -65,6 +71,11 @@ export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
     missing('app') && missing('layout') && declared ? declared.layout.kind === 'app' : manifest.app !== null;
   const integrate = edgesOf(manifest, missing('integrate') ? declared : null, overrides);
   const own = await ownFiles(input, declared, isApp);
+  for (const { path, sealed } of own)
+    if (sealed)
+      lines.push(
+        `host file ${path} comes from the archive until the stack follows git again; the host's copy is not changed`,
+      );
   const folder = isApp ? '' : projectFolder(manifest, declared, own);
   const document = documentOf(input, { declared, isApp, integrate, missing });
   const docPath = isApp ? `stacks/${target}.yaml` : join(folder, 'stack.yaml');
@@ -151,12 +162,18 @@ async function ownFiles(
         path: one.path.startsWith(`apps/${name}/`) ? one.path : `apps/${name}/${one.path}`,
       }))
     : [...manifest.files];
+  if (isApp) records.push(...manifest.files.filter(({ path }) => path.startsWith(SEALED_PREFIX)));
   const files: MadeFile[] = [];
   for (const { path, mode, blob } of records) {
     if (blob.sizeBytes > FILE_BYTES)
       throw new Fault('ARCHIVE_INVALID', `${path} has ${blob.sizeBytes} bytes, more than a file of a project may have`);
     const bytes = await readWhole(archives, blob.digest, blob.sizeBytes, signal);
-    files.push({ path, mode: mode as MadeFile['mode'], oid: blobOid(bytes), blob: { ...blob } });
+    const file = { path, mode: mode as MadeFile['mode'], oid: blobOid(bytes), blob: { ...blob } };
+    if (path.startsWith(SEALED_PREFIX)) {
+      const restoredPath = path.slice(SEALED_PREFIX.length);
+      const opened = await openContent(bench.house, restoredPath, bytes);
+      files.push({ ...file, path: restoredPath, oid: blobOid(opened.bytes), sealed: { salt: opened.salt } });
+    } else files.push(file);
   }
   return files;
 }
@@ -165,6 +182,9 @@ async function ownFiles(
 function projectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly MadeFile[]): string {
   const layout = manifest.layout.kind === 'compose' ? manifest.layout : declared?.layout;
   if (layout?.kind !== 'compose') throw new Fault('ARCHIVE_INVALID', 'the archive holds neither an app nor a project');
+  const pinned = manifest.spec[FOLDER_KEY];
+  if (typeof pinned === 'string' && (pinned === '' || pathMistake(pinned) === null)) return pinned;
+  if (pinned !== undefined) throw new Fault('ARCHIVE_HOSTILE', 'the manifest names an unsafe project folder');
   const has = (path: string): boolean => files.some((file) => file.path === path);
   for (let folder = layout.directory; ; folder = dirname(folder)) {
     const hasDefault = files.some(
@@ -190,6 +210,9 @@ function documentOf(
     (missing(key) && declared ? declared[key] : manifest[key]) as Doc;
   // What is about git and its clock, not about what runs.
   const { suspend: _suspend, windows: _windows, adopt: _adopt, onFailure: _onFailure, ...spec } = manifest.spec as Doc;
+  // The synthetic commit does not hold the stacks that `dependsOn` names.
+  delete spec['dependsOn'];
+  delete spec[FOLDER_KEY];
   const vars: Doc =
     missing('vars') && declared
       ? { ...declared.vars }
@@ -283,10 +306,7 @@ export const scopeFor = (scope: string, stack: string, target: string): string =
   scope === `stack/${stack}` ? `stack/${target}` : scope;
 
 async function fleetDocument({ live, bench }: MadeStackInput, folders: ReadonlySet<string>): Promise<Doc> {
-  const file = live?.listing.entries.find(({ path }) => path === 'fleet.yaml' || path === 'fleet.yml');
-  const text = file ? Buffer.from(await bench.house.source.blob(file.oid, FILE_BYTES)).toString('utf8') : '';
-  const said = text === '' ? null : (parseDocument('fleet.yaml', text).parsed?.value as Doc | null | undefined);
-  const defaults = said?.['defaults'];
+  const defaults = (await readDocument(bench, live, FLEET_FILES))['defaults'];
   return {
     apiVersion: 'windlass/v1',
     kind: 'Fleet',
@@ -323,13 +343,29 @@ async function providerFiles(
       path === stack.place.file ||
       stack.files.some((file) => file.path === path) ||
       (layout.kind === 'app' && path.startsWith(`${layout.app.directory}/`));
-    for (const { path, mode, oid } of at.listing.entries)
-      if (mode !== '160000' && isOurs(path)) files.push({ path, mode, oid });
+    for (const { path, mode, oid, isSealed } of at.listing.entries)
+      if (mode !== '160000' && isOurs(path)) files.push({ path, mode, oid, ...(isSealed ? { sealed: {} } : {}) });
+    files.push(...(await detachProvider(bench, at, stack)));
     if (layout.kind === 'compose') folders.add(layout.directory);
     if (stack.place.file.endsWith('/stack.yaml')) folders.add(dirname(stack.place.file));
     open.push(...Object.entries(stack.integrate));
   }
   return files;
+}
+
+/** Rewrites a provider's document if it relies on fleet-wide `vars` or `dependsOn`. The synthetic commit has neither. */
+async function detachProvider(ctx: Workbench, snapshot: FleetAt, stack: LoadedStack): Promise<readonly MadeFile[]> {
+  if (stack.dependsOn.length === 0 && !(await readDocument(ctx, snapshot, FLEET_FILES))['vars']) return [];
+  const { dependsOn: _dependsOn, ...document } = await readDocument(ctx, snapshot, [stack.place.file]);
+  if (document['kind'] !== 'Stack') return [];
+  return [textFile(stack.place.file, stringifyDocument({ ...document, vars: stack.vars }))];
+}
+
+async function readDocument({ house }: Workbench, snapshot: FleetAt | null, paths: readonly string[]): Promise<Doc> {
+  const entry = snapshot?.listing.entries.find(({ path }) => paths.includes(path));
+  if (!entry) return {};
+  const text = Buffer.from(await house.source.blob(entry.oid, FILE_BYTES)).toString('utf8');
+  return (parseDocument(entry.path, text).parsed?.value as Doc | null | undefined) ?? {};
 }
 
 async function declaredAt(

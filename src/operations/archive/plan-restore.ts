@@ -1,6 +1,7 @@
 // Plan of a restore: reads every blob, renders what the archive holds under the name of its target, and looks at everything that could stand
 // in its way, before anything is touched. Changes nothing, and remembers an archive that it found damaged; its answer is plain JSON without
 // secrets.
+
 import { blobsOf, type Manifest, type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
 import { fieldChanges, projectContainers } from '../../core/diff/diff.ts';
 import { imageNamed } from '../../core/diff/index-observed.ts';
@@ -26,6 +27,7 @@ import {
   instant,
   isElsewhere,
   isInMemory,
+  isInOverlay,
   measured,
   type Replaced,
   replacedBy,
@@ -40,6 +42,7 @@ import {
   originalFolder,
   recallGeneration,
 } from './generations.ts';
+import { describeOverlayRestore } from './host-mounts.ts';
 import { madeStack, type Overrides, refuseBarePorts, scopeFor } from './made-stack.ts';
 import { putWrongWithOthers } from './proof.ts';
 import { stacksAtRest } from './quiesce.ts';
@@ -200,7 +203,7 @@ export async function planRestore(
     volumes: Object.fromEntries(staged.volumes.map(({ key, name }) => [key, name])),
     folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
   };
-  const offering = new ArchiveSource(house.source, store, archives.store);
+  const offering = new ArchiveSource(house, archives.store);
   const commit = offering.offer(made, mergeGenerations(generationOf(store, target), generation));
   const { vault } = house;
   const content = { values, stack: manifest.stack, target, group: manifest.group };
@@ -296,6 +299,11 @@ export async function planRestore(
   const told = [
     ...(await words(bench, plan, manifest, live, signal)),
     ...(await whereGitDiffers(bench, judged, live, signal)),
+    ...describeOverlayRestore(
+      house,
+      target,
+      folders.map(({ path }) => path),
+    ),
     ...imageWords(judged, manifest),
     ...lines,
   ];
@@ -438,7 +446,9 @@ async function words(
     );
     const keptUntil = instant(clock.nowMs() + 7 * 24 * 60 * 60_000);
     for (const discard of await measured(bench.house, target, plan.replaced, manifest.madeAtMs, signal))
-      lines.push(`${formatDiscard(discard)}, and it stays as it is until ${keptUntil}`);
+      lines.push(
+        `${formatDiscard(discard)}, and it stays as it is${isInOverlay(bench.house, discard) ? '' : ` until ${keptUntil}`}`,
+      );
     for (const one of current.desired.volumes)
       if (!one.external && !Object.hasOwn(plan.generation.volumes, one.key))
         lines.push(`volume ${one.name} is not in the archive and stays as it is`);

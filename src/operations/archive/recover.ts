@@ -89,7 +89,7 @@ export async function planRecover(
     signal,
   );
 
-  const source = new ArchiveSource(house.source, house.store, archives.store);
+  const source = new ArchiveSource(house, archives.store);
   const beside = new Map<string, string>();
   const lent = new Map<string, MadeFile>();
   let { vault } = house;

@@ -1,5 +1,6 @@
 // Restore: deploy of what an archive holds, on data that was put back beside the live one. Every step is on record before it changes
 // anything and is found done when it is taken up again, so that it ends in the old data whole or the new data whole, whenever it is cut.
+
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Hold } from '../../core/state/applied.ts';
@@ -16,11 +17,13 @@ import { takeUpHooks } from '../steps/run-hook.ts';
 import type { Judged } from '../survey.ts';
 import { needsWork, type Workbench } from '../workbench.ts';
 import { commitIdOf, forgetMade, putMade, releaseMadePins } from './archive-source.ts';
+import { isInOverlay } from './discards.ts';
 import { bootName, deployAs, dropFirstBoot, firstBoot } from './first-boot.ts';
 import { GRACE_MS, generationOf, keep, mergeGenerations, putGeneration, safetyPin } from './generations.ts';
 import { judge, liveFleet, type RestorePlan, readArchive, toolsOf } from './plan-restore.ts';
 import { wake } from './quiesce.ts';
 import { formatReport, reportRestore } from './restore-report.ts';
+import { restoreSealedIn } from './sealed-files.ts';
 import { copiesTold, openVaultValues, type VaultBefore, vaultWrites } from './vault-values.ts';
 
 export interface RestoreOptions {
@@ -376,6 +379,7 @@ class Restoring {
         { kind: 'folder', path, within: tree },
         { signal, expected },
       );
+      await restoreSealedIn(this.#house, this.#plan.made, one.path, path);
       done(path, 'folder');
     }
   }
@@ -439,6 +443,10 @@ class Restoring {
     const { plan, id } = this.#record;
     const { target } = plan;
     for (const { kind, name } of plan.replaced) {
+      if (isInOverlay(this.#house, { kind, name })) {
+        this.#say(`${kind} ${name}`, 'no longer mounted, and left untouched');
+        continue;
+      }
       keep(store, { kind, name, stack: target, restore: id, sinceMs: nowMs, untilMs: nowMs + GRACE_MS });
       this.#say(`${kind} ${name}`, `of before, kept until ${new Date(nowMs + GRACE_MS).toISOString()}`);
     }

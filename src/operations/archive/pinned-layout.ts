@@ -1,0 +1,33 @@
+// Records a project's files, profiles and env files in the archived Stack document, so that a restore selects the same ones wherever
+// the document was and whatever the overlay holds by then.
+import { posix } from 'node:path';
+import { archivedHostPath } from '../../core/archive/sealed-path.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { dirname, isBelow } from '../../core/spec/repository-path.ts';
+
+/** Not a Stack key: the repository folder that the archived paths are relative to. */
+export const FOLDER_KEY = 'x-folder';
+
+type Document = Record<string, unknown>;
+
+export function pinLayout(document: Document, stack: LoadedStack, usesHost: boolean): Document {
+  const { layout } = stack;
+  if (layout.kind !== 'compose') return document;
+  if (!usesHost && !document['files'] && !layout.envFiles && !stack.vars['COMPOSE_FILE']) return document;
+  const folder = findOwnFolder(stack) ?? layout.directory;
+  const toRelative = (path: string): string =>
+    posix.relative(`/${folder}`, `/${path.startsWith('/') ? archivedHostPath(path) : path}`);
+  return {
+    ...document,
+    [FOLDER_KEY]: folder,
+    files: layout.files.map(toRelative),
+    ...(layout.profiles.length > 0 ? { profiles: layout.profiles } : {}),
+    ...(layout.envFiles ? { envFiles: layout.envFiles.map(toRelative) } : {}),
+  };
+}
+
+function findOwnFolder({ place, files }: LoadedStack): string | null {
+  const paired = /^(stacks\/[^/]+)\.ya?ml$/.exec(place.file)?.[1];
+  if (paired === undefined) return dirname(place.file);
+  return files.some(({ path }) => isBelow(path, paired)) ? paired : null;
+}

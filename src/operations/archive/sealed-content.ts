@@ -1,0 +1,48 @@
+// Encrypts and decrypts one host file of an archive, to the same recipients as its vault values.
+import { Fault } from '../../core/fault.ts';
+import type { House } from '../house.ts';
+
+/** Redacting a shorter value would garble unrelated output. */
+const MIN_SECRET_LENGTH = 6;
+
+interface SealedContent {
+  readonly base64: string;
+  /** The whole file is one secret, to be redacted. */
+  readonly isSecret: boolean;
+  /** Goes into the synthetic commit, whose public ID could otherwise confirm a guess of the content. */
+  readonly salt: string;
+}
+
+export async function sealContent(
+  { envelope, archives }: House,
+  bytes: Uint8Array,
+  isSecret: boolean,
+): Promise<Uint8Array> {
+  if (!envelope) throw new Fault('USAGE', 'cannot seal host files: there is no age identity');
+  const recipients = [...new Set([await envelope.recipient(), ...(archives?.recipients ?? [])])];
+  const content: SealedContent = { base64: Buffer.from(bytes).toString('base64'), isSecret, salt: crypto.randomUUID() };
+  return Buffer.from(await envelope.seal(recipients, JSON.stringify(content)));
+}
+
+/** Throws VAULT_KEY_WRONG if this controller is not a recipient. */
+export async function openContent(
+  { envelope, hide }: Pick<House, 'envelope' | 'hide'>,
+  path: string,
+  ciphertext: Buffer,
+): Promise<{ readonly bytes: Buffer; readonly salt: string }> {
+  if (!envelope) throw new Fault('VAULT_KEY_WRONG', `cannot open the archived ${path}: there is no age identity`);
+  let content: Partial<SealedContent> | null = null;
+  try {
+    content = JSON.parse(await envelope.open(ciphertext.toString()));
+  } catch (cause) {
+    if (cause instanceof Fault)
+      throw new Fault(cause.code, `cannot open the archived ${path}: ${cause.message}`, { cause });
+    if (!(cause instanceof SyntaxError)) throw cause;
+  }
+  if (typeof content?.base64 !== 'string' || typeof content.salt !== 'string')
+    throw new Fault('ARCHIVE_INVALID', `the sealed file ${path} is malformed`);
+  const bytes = Buffer.from(content.base64, 'base64');
+  const secret = content.isSecret ? bytes.toString().trim() : '';
+  if (secret.length >= MIN_SECRET_LENGTH) hide(secret);
+  return { bytes, salt: content.salt };
+}

@@ -1,0 +1,84 @@
+// Collects the env, secret, config and Compose files that a stack takes from the host, and keeps them out of unencrypted payloads.
+import { join } from 'node:path';
+import { archivedHostPath } from '../../core/archive/sealed-path.ts';
+import { listMountSources } from '../../core/render/mount-sources.ts';
+import type { HookSubject } from '../hook-subject.ts';
+import type { House } from '../house.ts';
+import { leavesRepository } from '../overlay/paths.ts';
+import { FILE_BYTES, pathWithin, treeDirOf } from '../resolve/paths.ts';
+import type { MadeCommit } from './archive-source.ts';
+import { sealContent } from './sealed-content.ts';
+
+export interface SealedFile {
+  /** Its repository path in a restored stack. */
+  readonly path: string;
+  /** Null if it came from an earlier archive. */
+  readonly hostPath: string | null;
+  /** `hostPath` with its links resolved. */
+  readonly realPath: string | null;
+  readonly mode: string;
+  readonly ciphertext: Uint8Array;
+}
+
+export async function sealHostFiles(
+  house: House,
+  { stack, at, resolved }: HookSubject,
+  signal: AbortSignal,
+): Promise<readonly SealedFile[]> {
+  const { hostFiles, source, settings } = house;
+  const sealed = new Map<string, SealedFile>();
+  const treeDir = treeDirOf(settings.stateDir, stack.name);
+  for (const { path, mode, oid } of at.listing.entries.filter(({ isSealed }) => isSealed)) {
+    const mounts = listMountSources(await resolved.shown(signal));
+    const isSecret = mounts.some((mount) => mount.kind === 'secret' && mount.path === join(treeDir, path));
+    const ciphertext = await sealContent(house, await source.blob(oid, FILE_BYTES), isSecret);
+    sealed.set(path, { path, hostPath: null, realPath: null, mode, ciphertext });
+  }
+  const { overlay } = hostFiles;
+  for (const { path: hostPath, repositoryPath, kind } of resolved.hostFiles) {
+    const path =
+      repositoryPath === null ? archivedHostPath(hostPath) : findRestoredPath(hostPath, repositoryPath, kind);
+    if (leavesRepository(path)) continue;
+    const ciphertext = await sealContent(house, await hostFiles.read(hostPath, FILE_BYTES), kind === 'secret');
+    const realPath = (await hostFiles.inspect(hostPath))?.realPath ?? hostPath;
+    let mode = '100644';
+    for await (const entry of hostFiles.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
+    sealed.set(path, { path, hostPath, realPath, mode, ciphertext });
+  }
+  return [...sealed.values()];
+
+  /** A mount may be declared through a committed link, which the archive keeps. The file belongs at the link's target. */
+  function findRestoredPath(hostPath: string, repositoryPath: string, kind: string): string {
+    return (
+      (overlay !== null && (kind === 'secret' || kind === 'config') && pathWithin(overlay, hostPath)) || repositoryPath
+    );
+  }
+}
+
+/** The sealed files inside a captured folder, by their path in it. `folder` is its repository path and `location` its host path. */
+export function findSealedIn(
+  sealed: readonly SealedFile[],
+  folder: string,
+  location: string,
+): ReadonlyMap<string, SealedFile> {
+  const found = new Map<string, SealedFile>();
+  for (const file of sealed)
+    for (const path of [pathWithin(folder, file.path), file.realPath && pathWithin(location, file.realPath)])
+      if (path) found.set(path, file);
+  return found;
+}
+
+/** Puts back what the folder's payload left out. These copies are data from now on, so they stay when the stack follows git again. */
+export async function restoreSealedIn(
+  { files, source }: House,
+  made: MadeCommit,
+  folder: string,
+  directory: string,
+): Promise<void> {
+  const missing = made.files.flatMap(({ path, mode, oid, sealed }) => {
+    const inside = sealed && pathWithin(folder, path);
+    return inside ? [{ path: inside, mode, oid }] : [];
+  });
+  if (missing.length > 0)
+    await files.materialize({ directory, files: missing, before: {}, read: (oid) => source.blob(oid, FILE_BYTES) });
+}

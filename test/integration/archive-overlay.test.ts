@@ -1,0 +1,166 @@
+// Archives of a stack that takes its values and data from the host, on the real engine.
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { zstdDecompressSync } from 'node:zlib';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { blobsOf } from '../../src/core/archive/manifest.ts';
+import { readWhole } from '../../src/operations/archive/archive-source.ts';
+import { backup } from '../../src/operations/archive/backup.ts';
+import { drill } from '../../src/operations/archive/drill.ts';
+import { keptData } from '../../src/operations/archive/generations.ts';
+import { planRestore, readArchive } from '../../src/operations/archive/plan-restore.ts';
+import { restore } from '../../src/operations/archive/restore.ts';
+import { Workbench } from '../../src/operations/workbench.ts';
+import { type HouseOptions, type OpenHouse, openHouse } from '../../src/wire.ts';
+import { docker, Fleet } from '../e2e/fleet.ts';
+
+const STACK = 'wlt-sealed';
+const { signal } = new AbortController();
+const fleet = new Fleet();
+const overlay = join(fleet.dir, 'overlay');
+const opened: OpenHouse[] = [];
+const ARCHIVED = 'fleet-old private-a-old private-b-old private-c-old private-d-old private-d-old rows-old';
+let ctx: Workbench;
+let archive: string;
+
+function writeHostFiles(version: string): void {
+  for (const [path, text] of Object.entries({
+    'a/b/shop/prod.env': `A=private-a-${version}`,
+    'global.env': `B=private-b-${version}`,
+    'service.env': `C=private-c-${version}`,
+    'a/b/shop/data/key[1]': `private-d-${version}`,
+    'a/b/shop/data/rows': `rows-${version}`,
+    'a/b/shop/acme.json': version,
+  })) {
+    mkdirSync(dirname(join(overlay, path)), { recursive: true });
+    writeFileSync(join(overlay, path), `${text}\n`);
+  }
+}
+
+const fleetFile = (version: string) => ({
+  'fleet.yaml': `apiVersion: windlass/v1\nkind: Fleet\nvars: { F: fleet-${version} }\n`,
+});
+
+const readValues = (stack: string): string =>
+  docker('exec', `${stack}-web-1`, 'sh', '-c', 'echo $VALUES $C $(cat /run/secrets/key /data/key* /data/rows)');
+
+async function open(options: Partial<HouseOptions>): Promise<Workbench> {
+  const source = { name: 'main', url: fleet.bare, ref: 'main' };
+  const house = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 1, ...options });
+  opened.push(house);
+  return new Workbench(house);
+}
+
+async function runCli(...args: string[]): Promise<void> {
+  const { code, out, err } = await fleet.windlass(...args, '--overlay', overlay);
+  expect(code, out + err).toBe(0);
+}
+
+async function restoreAs(target: string, context = ctx): Promise<void> {
+  const planned = await planRestore(context, { stack: STACK, target, archive }, signal);
+  if (planned.kind === 'wait') throw new Error(planned.why);
+  expect(JSON.stringify(planned)).not.toContain('private-');
+  await restore(context, planned.plan, {
+    signal,
+    backup: async (stack, purpose) => (await backup(context, stack, { signal, purpose, within: true })).archive,
+  });
+}
+
+async function expectSealed(id: string): Promise<void> {
+  const archives = ctx.house.archives!;
+  const read = await readArchive(archives, id);
+  let content = JSON.stringify(read.manifest);
+  for (const { digest, sizeBytes } of blobsOf(read)) {
+    const bytes = await readWhole(archives.store, digest, sizeBytes);
+    content += read.manifest.payloads.some(({ blob }) => blob.digest === digest) ? zstdDecompressSync(bytes) : bytes;
+  }
+  expect([content.includes('rows-old'), content.includes('private-')]).toEqual([true, false]);
+  expect(read.manifest.notCaptured).toEqual([expect.stringContaining('acme.json')]);
+}
+
+beforeAll(async () => {
+  fleet.owns(STACK, ...['root', 'root-drill', 'copy', 'drill', 'bare'].map((suffix) => `${STACK}-${suffix}`));
+  fleet.removeLeftovers();
+  writeHostFiles('old');
+  const service = 'image: windlass-test/busybox:1, command: sleep 1d, stop_grace_period: 0s, network_mode: none';
+  fleet.push({
+    ...fleetFile('old'),
+    'compose.yaml': `name: ${STACK}-root\nservices: { web: { ${service} } }\n`,
+    [`stacks/${STACK}.yaml`]: `apiVersion: windlass/v1
+kind: Stack
+name: ${STACK}
+files: [../a/b/shop/base.yaml, ../a/b/shop/prod.yaml]
+envFiles: [../a/b/shop/prod.env, ${overlay}/global.env]
+profiles: [live]
+dependsOn: [${STACK}-root]
+`,
+    'a/b/shop/acme.json': '',
+    'a/b/shop/base.yaml': `services: { web: { ${service} } }\n`,
+    'a/b/shop/prod.yaml': `x-env: &env [${overlay}/service.env]
+services:
+  web:
+    profiles: [live]
+    environment: { VALUES: $F $A $B }
+    env_file: *env
+    secrets: [key]
+    volumes: [./data:/data, ./acme.json:/acme.json]
+secrets: { key: { file: "./data/key[1]" } }
+`,
+  });
+  await runCli('apply', `${STACK}-root`, STACK, '--yes');
+  ctx = await open({ overlay });
+  ({ archive } = await backup(ctx, STACK, { signal }));
+  writeHostFiles('new');
+  fleet.push(fleetFile('new'));
+  await runCli('apply', '--yes');
+}, 180_000);
+
+afterAll(async () => {
+  for (const house of opened) await house.close();
+  await fleet.dispose();
+}, 60_000);
+
+it('holds the data, and no value of a host file in clear', () => expectSealed(archive));
+
+it('gives a copy the archived values and data of its own', async () => {
+  await restoreAs(`${STACK}-copy`);
+  expect(readValues(`${STACK}-copy`)).toBe(ARCHIVED);
+  expect(docker('inspect', '--format={{json .Mounts}}', `${STACK}-copy-web-1`)).not.toContain(overlay);
+});
+
+it('passes a drill, as does the root project', async () => {
+  await backup(ctx, `${STACK}-root`, { signal });
+  for (const stack of [STACK, `${STACK}-root`]) expect((await drill(ctx, stack, { signal })).outcome).toBe('verified');
+});
+
+it('refuses a move that would leave a written file behind', async () => {
+  await expect(backup(ctx, STACK, { signal, move: 'rename' })).rejects.toMatchObject({ code: 'PAYLOAD_NO_WAY' });
+});
+
+it('restores in place without touching the overlay, and seals the files again in the next backup', async () => {
+  await restoreAs(STACK);
+  expect(readValues(STACK)).toBe(ARCHIVED);
+  expect(readFileSync(join(overlay, 'a/b/shop/data/rows'), 'utf8')).toBe('rows-new\n');
+  expect(keptData(ctx.house.store)).toEqual([]);
+  ({ archive } = await backup(ctx, STACK, { signal }));
+  await expectSealed(archive);
+});
+
+it('keeps the restored data and reads the host files once it follows git again', async () => {
+  await runCli('resume', STACK);
+  await runCli('apply', STACK, '--yes');
+  expect(readValues(STACK)).toBe(
+    'fleet-new private-a-new private-b-new private-c-new private-d-new private-d-old rows-old',
+  );
+});
+
+it('restores on a machine that has only the archive and the age key', async () => {
+  rmSync(overlay, { recursive: true });
+  const stateDir = join(fleet.dir, 'bare-state');
+  mkdirSync(stateDir);
+  copyFileSync(join(fleet.state, 'age.key'), join(stateDir, 'age.key'));
+  const { house } = await open({ stateDir });
+  const bare = new Workbench({ ...house, source: opened.at(-1)!.source, archives: ctx.house.archives });
+  await restoreAs(`${STACK}-bare`, bare);
+  expect(readValues(`${STACK}-bare`)).toBe(ARCHIVED);
+});
