@@ -94,9 +94,10 @@ class InputWalker {
       : withoutUnset(lookup('COMPOSE_PROFILES') ?? '').split(/\s*,\s*/);
     for (const parts of this.#services.values())
       for (const part of parts) {
-        this.#traceMounts(part);
         await this.#stageLabelFiles(part);
-        if (isActive(parts, profiles)) await this.#stageEnvFiles(part);
+        if (!isActive(parts, profiles)) continue;
+        this.#traceMounts(part);
+        await this.#stageEnvFiles(part);
       }
     return { envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path), unsetMounts: this.#unsetMounts };
   }
