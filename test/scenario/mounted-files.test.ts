@@ -41,7 +41,10 @@ describe('the mounted files of a stack', () => {
   it('above its folder are told to be its own, and a backup.yaml to be unread', async () => {
     push({ 'compose.yaml': compose().replace('./data', '../media'), 'stack.yaml': HOOK, 'backup.yaml': '' });
     expect(await sim.survey()).toMatchObject([
-      { stack: { warnings: [{ code: 'MOUNT_NOT_SHARED' }, { code: 'BACKUP_FILE_UNUSED' }] } },
+      {
+        stack: { warnings: [{ code: 'BACKUP_FILE_UNUSED' }] },
+        resolved: { diagnostics: [{ code: 'MOUNT_NOT_SHARED' }] },
+      },
     ]);
   });
 
