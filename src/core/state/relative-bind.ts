@@ -1,3 +1,4 @@
+// Resolves the bind sources that Windlass mounts itself, without Compose.
 import { isAbsolute, join, resolve } from 'node:path';
 import { isWithin } from './bind-mounts.ts';
 import type { Desired } from './desired.ts';

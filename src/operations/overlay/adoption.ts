@@ -57,12 +57,14 @@ async function checkDotenv(house: House, judged: Judged, workingDir: string, tre
   const folder = relative(tree, resolved.desired.projectDir);
   const dotenv = join(workingDir, '.env');
   const previous = await hostFiles.stat(dotenv);
-  if (previous === null) return null;
+  if (previous?.kind !== 'file' || (await hostFiles.inspect(dotenv))?.isEmpty) return null;
   const isTracked = stack.files.some(({ path }) => path === join(folder, '.env'));
   if (!isTracked && hostFiles.overlay !== null && (await hostFiles.stat(join(hostFiles.overlay, folder, '.env'))))
     return null;
   const unset = formatUnset(resolved.desired);
-  if (unset === null) return null;
+  // With `${VERSION:-latest}` nothing is unset, yet the value is lost unless the stack declares its own.
+  const hasOwnValues = Object.keys(stack.vars).length > 0 || (stack.layout.kind === 'compose' && stack.layout.envFiles);
+  if (unset === null && hasOwnValues) return null;
   if (isTracked) {
     const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true };
     if ((await findLocalData(house, query)).length === 0) return null;
@@ -70,12 +72,16 @@ async function checkDotenv(house: House, judged: Judged, workingDir: string, tre
   const overlay = isTracked ? null : checkoutRoot(workingDir, folder);
   const useVars =
     'give each its value in `vars`, a secret as `ref+vault://KEY` after `windlass vault set KEY`; "" where empty is meant';
-  return new Fault('DATA_NOT_ADOPTED', `${name} was started with ${dotenv}, and here there is ${unset}`, {
-    data: {
-      stack: name,
-      ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}, or ${useVars}` } : { cure: useVars }),
+  return new Fault(
+    'DATA_NOT_ADOPTED',
+    `${name} was started with ${dotenv}, and here there is ${unset ?? 'no source for its values'}`,
+    {
+      data: {
+        stack: name,
+        ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}, or ${useVars}` } : { cure: useVars }),
+      },
     },
-  });
+  );
 }
 
 /** The directory in which `location` has the repository path `path`; null when it is laid out differently. */
