@@ -20,6 +20,8 @@ const TIMEOUT_MS = 240_000;
 const PROXY_COMPOSE = `services:
   proxy:
     image: windlass-test/busybox:1
+    command: [sleep, "3600"]
+    stop_signal: SIGKILL
     volumes: ["./acme.json:/acme.json"]
     networks: [proxy]
 networks:

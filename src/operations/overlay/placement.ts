@@ -37,6 +37,8 @@ export async function placeMounts(
   for (const declared of [...new Set(mounts.map(({ path }) => path))].sort()) {
     if (Object.hasOwn(variant.generation?.folders ?? {}, declared)) continue;
     const path = await followTrackedLinks(context, declared);
+    // A restored stack mounts the archived copy of a host file.
+    if (stack.files.some((file) => file.isSealed && file.path === path)) continue;
     const mount = { path, isWritable: isWrittenTo(declared, mounts) };
     const pin = pins.get(path);
     if (!pin && mount.isWritable && (context.isFromArchive || isTrial)) continue;
