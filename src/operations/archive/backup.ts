@@ -37,6 +37,7 @@ import { deployedSubject, type HookSubject } from '../hook-subject.ts';
 import { backupOf } from '../hooks-of.ts';
 import type { House } from '../house.ts';
 import { holdLeases } from '../leases.ts';
+import { withoutOmittedFiles } from '../resolve/paths.ts';
 import { InvalidStack, treeDirOf } from '../resolve.ts';
 import { takeUpHooks, withHooks } from '../steps/run-hook.ts';
 import type { Workbench } from '../workbench.ts';
@@ -467,7 +468,7 @@ async function manifestOf(
     blob: await put(bytes),
   });
   const files: FileRecord[] = [];
-  for (const { path, mode, oid } of stack.files) {
+  for (const { path, mode, oid } of withoutOmittedFiles(stack, desired).files) {
     if (path.startsWith(SEALED_PREFIX))
       throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
     // A restore writes the document anew, and a second one in stacks/ would declare the stack twice.

@@ -1,4 +1,5 @@
 // Finds a file that Compose will read, in git or on the host, and stages it for the scratch copy.
+
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import {
@@ -12,6 +13,7 @@ import { classifyValue, listSecretForms } from '../../core/render/private-values
 import type { Place } from '../../core/spec/diagnostic.ts';
 import { isBelow } from '../../core/spec/repository-path.ts';
 import type { HostFile, Resolution } from './resolution.ts';
+import { stageSealed } from './sealed-inputs.ts';
 import { ENV_FILE_DECODERS } from './stages.ts';
 
 const MAX_HOST_FILE_BYTES = 1024 * 1024;
@@ -44,6 +46,8 @@ export async function readInputFile(
     return readHostFile(resolution, { path: reference.path, repositoryPath: null, kind }, reference);
   const path = await tracked.followLinks(reference.path);
   if (path === null) return null;
+  const sealed = await stageSealed(resolution, path);
+  if (sealed) return { bytes: sealed, isOnHost: true, stagedPath: path };
   const entry = tracked.get(path);
   const bytes = entry && (await tracked.read(entry.oid));
   const problem = [...tracked.unusable].find(([unusable]) => isBelow(path, unusable))?.[1];

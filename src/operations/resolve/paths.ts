@@ -20,7 +20,7 @@ export const projectDirOf = (stateDir: string, stack: LoadedStack): string =>
   join(treeDirOf(stateDir, stack.name), projectPathOf(stack));
 
 export function filesToWrite(stack: Pick<LoadedStack, 'files'>): readonly FileToWrite[] {
-  return stack.files.flatMap(({ path, mode, oid }) => (mode === '160000' ? [] : [{ path, mode, oid }]));
+  return stack.files.flatMap(({ mode, ...entry }) => (mode === '160000' ? [] : [{ ...entry, mode }]));
 }
 
 /** `path` relative to `directory`, or null if it lies outside. Both must be absolute and normalized. */

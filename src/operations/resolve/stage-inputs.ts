@@ -14,6 +14,7 @@ import type { Declaration } from './declaration.ts';
 import { type FileReference, readEnvFile, readInputFile } from './input-files.ts';
 import { projectPathOf } from './paths.ts';
 import type { Resolution } from './resolution.ts';
+import { redirectEnvFile } from './sealed-inputs.ts';
 
 const MAX_COMPOSE_FILES = 1_000;
 
@@ -166,7 +167,9 @@ class InputWalker {
     const base = include.project_directory ? this.#locate(include.project_directory, scope, place) : dirname(first);
     const documents: Parsed[] = [];
     for (const path of paths) documents.push(...(await this.#parse(path, place)));
-    const envFiles = asList(include.env_file).map((path) => ({ path: this.#locate(path, scope, place), place }));
+    const envFiles: FileReference[] = [];
+    for (const path of asList(include.env_file))
+      envFiles.push({ path: await this.#locateEnvFile(path, scope, place), place });
     const dotenv = { path: join(base, '.env'), place, isOptional: true };
     const lookup = await this.#loadVariables(envFiles.length > 0 ? envFiles : [dotenv], scope.lookup);
     await this.#visitProject(documents, { base, lookup }, [...ancestors, first]);
@@ -196,7 +199,7 @@ class InputWalker {
       if (expand(path, part) === '') continue;
       const place = part.place('env_file', index);
       const reference = {
-        path: this.#locate(path, part, place),
+        path: await this.#locateEnvFile(path, part, place),
         place,
         isOptional: expand(required, part) === 'false',
         isRaw: format === 'raw',
@@ -228,6 +231,11 @@ class InputWalker {
     if (variables.length === 0) return;
     const source = resolve(this.#resolution.treeDir, base, expandHome(withoutUnset(traced)));
     this.#unsetMounts.push({ variables, source, target, place });
+  }
+
+  #locateEnvFile(written: unknown, scope: Scope, place: Place): Promise<string> {
+    const path = this.#locate(written, scope, place);
+    return redirectEnvFile(this.#resolution, path, { file: place.file, written, base: scope.base });
   }
 
   /** A repository path, or an absolute path on the host. */
