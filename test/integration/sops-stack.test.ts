@@ -86,8 +86,11 @@ it('gives plaintext to a non-root container and its job, and to no output', asyn
   expect(shell('web', 'echo $FROM_DOTENV $FROM_FILE $(cat /token /run/secrets/token /conf/app.yaml)')).toBe(
     'hush-a hush-b hush-c hush-c a: hush-1',
   );
+  const { Id } = inspect(`${STACK}-web-1`);
   await windlass('render', STACK);
-  await windlass('diff');
+  await windlass('diff', STACK);
+  expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
+  expect(inspect(`${STACK}-web-1`).Id).toBe(Id);
 });
 
 it('updates the file inside a running container, and rolls back', async () => {

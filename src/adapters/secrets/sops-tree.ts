@@ -105,13 +105,13 @@ class Collector {
       while ((this.#keys[next]?.start ?? Infinity) < start) next++;
       const neighbours = [this.#keys[next]?.path ?? [], this.#keys[next - 1]?.path ?? []];
       const comment = { start, end: start + whole.length, stored: whole.slice(1), neighbours, quote: formatComment };
-      const keyStart = this.#keys[next - 1]?.start ?? -1;
-      const keyColumn = keyStart - this.#text.lastIndexOf('\n', start) - 1;
-      if (keyColumn < 0) comments.push(comment);
+      const lineStart = this.#text.lastIndexOf('\n', start) + 1;
+      const indent = this.#text.slice(lineStart, start).search(/[^ ]/);
+      if (indent < 0 || (this.#keys[next - 1]?.start ?? -1) < lineStart) comments.push(comment);
       else {
         // sops moves a comment from the end of a line to the line above.
-        const quote = (plaintext: string): string => `${formatComment(plaintext)}\n${' '.repeat(keyColumn)}`;
-        comments.push({ ...comment, start: keyStart, end: keyStart, quote });
+        const quote = (plaintext: string): string => `${' '.repeat(indent)}${formatComment(plaintext)}\n`;
+        comments.push({ ...comment, start: lineStart, end: lineStart, quote });
         comments.push({ ...comment, start: start - 1, quote: () => '' });
       }
     }
