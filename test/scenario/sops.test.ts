@@ -148,3 +148,17 @@ it('removes plaintext that is no longer mounted, and on uninstall', async () => 
   await sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal));
   expect(existsSync(privateDir())).toBe(false);
 });
+
+it('keeps the variable names of an env file that cannot be decrypted', async () => {
+  const { data } = JSON.parse(FIRST);
+  push({ 'compose.yaml': compose('env_file: a.env'), 'a.env': `A=${data}\nB=clear\nsops_mac=${data}\n` });
+  await expectBlocked('SOPS_INVALID');
+  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+  const resolved = await sim.bench.resolver.resolve(snapshot.fleet.stacks.get('shop')!, snapshot, undefined, {
+    allowBlocked: true,
+  });
+  expect(JSON.parse(await resolved.shown()).services.web.environment).toEqual({
+    A: expect.not.stringContaining('ENC['),
+    B: 'clear',
+  });
+});

@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
-import { detectEncryption, type Encryption } from '../../core/spec/encrypted-file.ts';
+import { detectEncryption, detectSopsFormat, type Encryption } from '../../core/spec/encrypted-file.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { decryptFile } from './plaintext.ts';
@@ -23,7 +23,16 @@ export async function decodeEnvFile(
 ): Promise<Uint8Array | null> {
   const encryption = detectEncryption(name, bytes);
   if (encryption === null) return null;
-  return (await decryptOrBlock(resolution, { name, bytes, encryption }, 'env')) ?? new Uint8Array();
+  return (await decryptOrBlock(resolution, { name, bytes, encryption }, 'env')) ?? withPlaceholders(name, bytes);
+}
+
+/** The names in a dotenv file are readable without the key, so the blocked stack can still be rendered and validated. */
+function withPlaceholders(name: string, bytes: Uint8Array): Uint8Array {
+  if (detectSopsFormat(name, bytes) !== 'dotenv') return new Uint8Array();
+  const variables = Buffer.from(bytes)
+    .toString()
+    .replace(/^(sops_|#).*/gm, '');
+  return Buffer.from(variables.replace(/=ENC\[AES256_GCM,.*/g, '=unknown-encrypted-value'));
 }
 
 /** Returns null after blocking the stack. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
-import { FILE_BYTES, filesToWrite, pathWithin } from '../resolve/paths.ts';
+import { filesToWrite, pathWithin } from '../resolve/paths.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import type { EncryptedFile } from './decrypt.ts';
 import { MAX_ENCRYPTED_BYTES } from './plaintext.ts';
@@ -29,19 +29,19 @@ export async function findEncrypted(resolution: Resolution, source: string): Pro
 }
 
 async function findInGit(resolution: Resolution, path: string, hops: number): Promise<readonly MountedCiphertext[]> {
-  const { source } = resolution.house;
+  const { tracked } = resolution;
   const found: MountedCiphertext[] = [];
   for (const { path: name, mode, oid } of filesToWrite(resolution.stack)) {
     if (mode === '120000') {
       // The engine follows links in the source. Links inside a mounted folder are resolved in the container.
       const rest = pathWithin(name, path);
       if (rest === null || hops === MAX_LINK_HOPS) continue;
-      const target = Buffer.from(await source.blob(oid, FILE_BYTES)).toString();
+      const target = await tracked.readText(oid);
       return findInGit(resolution, join(dirname(name), target, rest, '.').replace(/^\.$/, ''), hops + 1);
     }
     const subpath = path === '' ? name : pathWithin(path, name);
     if (subpath === null) continue;
-    const bytes = await source.blob(oid, FILE_BYTES);
+    const bytes = await tracked.read(oid);
     const encryption = detectEncryption(name, bytes);
     if (encryption) found.push({ name, bytes, encryption, subpath, oid, executable: mode === '100755' });
   }
