@@ -133,6 +133,13 @@ it('keeps the folder name of a deployed stack whose `name` has a variable', asyn
   expect((await push({ 'a/compose.yaml': `name: \${NAME:-shop}\n${compose}` })).layers).toEqual([['a']]);
 });
 
+it('recognises a running `root` that the database has lost', async () => {
+  await push({ 'compose.yaml': `name: root\n${compose}` });
+  await sim.apply();
+  sim.house.store.deleteApplied('root');
+  expect((await push({ 'compose.yaml': compose })).rootStack).toBe('root');
+});
+
 it('finds the stack behind `root` before and after its first deploy', async () => {
   expect(await findRootStack(sim.house.store, () => push({ 'compose.yaml': compose }))).toBe('memory');
   await sim.apply();

@@ -4,7 +4,7 @@
 export function parseDotenv(text: string): Readonly<Record<string, string>> {
   const values: Record<string, string> = {};
   for (const line of text.split(/\r?\n/)) {
-    const match = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.]*)\s*[=:]\s*(.*)$/.exec(line);
+    const match = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.]*)\s*[=:]\s*(.*)$/s.exec(line);
     if (!match) continue;
     const raw = (match[2] ?? '').trim();
     const quoted = /^(["'])(.*?)\1/.exec(raw);

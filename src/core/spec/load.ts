@@ -22,7 +22,11 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
   const apps = new Apps(ctx);
   yield* apps.readFleetApps();
 
-  const { declarations: found, aliases, changedNameRecords } = keepDeployedNames(ctx, yield* discoverStacks(ctx));
+  const {
+    declarations: found,
+    aliases,
+    changedNameRecords,
+  } = yield* keepDeployedNames(ctx, yield* discoverStacks(ctx));
   reportUndiscoveredProjects(ctx, found);
   const declarations = dropIncludedProjects(ctx, found);
   const candidates = declarations.map((declaration) => {

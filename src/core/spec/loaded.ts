@@ -18,6 +18,8 @@ export type Query =
   | { readonly kind: 'lenient-text'; readonly path: string }
   /** An untracked file: a repository path is looked up in the overlay, an absolute path on the host. */
   | { readonly kind: 'host-file'; readonly path: string }
+  /** The projects on the engine that were created from this state directory, as a JSON array. */
+  | { readonly kind: 'managed-projects' }
   /** The plaintext of a SOPS file. */
   | { readonly kind: 'decrypt'; readonly path: string; readonly text: string }
   /** The documents of a YAML file as Compose parses them, uninterpolated, as a JSON array. */

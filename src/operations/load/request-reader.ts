@@ -7,6 +7,7 @@ import type { Listing } from '../../core/state/listing.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
 import type { House } from '../house.ts';
 import type { ComposeQueries } from './compose-queries.ts';
+import { listManagedProjects } from './stack-names.ts';
 
 export class RequestReader {
   readonly #house: House;
@@ -16,6 +17,7 @@ export class RequestReader {
   /** By host path; undefined for a file that did not exist. */
   readonly #fingerprints = new Map<string, string | undefined>();
   #hasRetryableFailure = false;
+  #managedProjects: Promise<string[]> | undefined;
 
   constructor(house: House, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
     this.#house = house;
@@ -51,6 +53,10 @@ export class RequestReader {
 
   async #answer(query: Exclude<Query, { kind: 'lenient-text' }>): Promise<Text> {
     if (query.kind === 'host-file') return this.#readHostFile(query.path);
+    if (query.kind === 'managed-projects') {
+      this.#managedProjects ??= listManagedProjects(this.#house);
+      return JSON.stringify(await this.#managedProjects);
+    }
     if (query.kind !== 'decrypt') return this.#compose.answer(query);
     const sops = this.#house.providers?.sopsFiles;
     if (!sops) throw new Fault('SECRET_REFUSED', 'SOPS decryption is not configured');

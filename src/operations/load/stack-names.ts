@@ -3,6 +3,8 @@ import type { DeployedStack, LoadedFleet, NameRecord } from '../../core/spec/loa
 import type { Store } from '../../ports/store.ts';
 import { madeCommit } from '../archive/archive-source.ts';
 import { everDeployed } from '../gone.ts';
+import type { House } from '../house.ts';
+import { homeOf } from '../resolve/paths.ts';
 
 const RECORD_PREFIX = 'project-name/';
 
@@ -19,6 +21,14 @@ export function listDeployedStacks(store: Store): DeployedStack[] {
     directory: (desired.projectDir.split(`/stacks/${stack}/tree`)[1] ?? '').slice(1),
     isFromArchive: madeCommit(store, revision) !== null,
   }));
+}
+
+/** The projects whose containers were created from this state directory. A new state directory needs no engine call. */
+export async function listManagedProjects({ hostFiles, runtime, settings }: House): Promise<string[]> {
+  const home = homeOf(settings.stateDir);
+  if ((await hostFiles.stat(home)) === null) return [];
+  const { containers } = await runtime.observe({ inspect: 'known' });
+  return containers.filter(({ workingDir }) => workingDir.startsWith(`${home}/`)).map(({ project }) => project);
 }
 
 export const readNameRecords = (store: Store): Map<string, NameRecord> =>

@@ -188,6 +188,11 @@ describe('an unnamed root project', () => {
       names(load(files, { repositoryName: 'lab', deployed: [deployedAt('lab', '', true), deployedAt('root', '')] })),
     ).toEqual(['root']));
 
+  it('is `root` on a new host when a request restores `root`', () => {
+    const request = `apiVersion: windlass/v1\nkind: Restore\nstack: root\narchive: ${'a'.repeat(64)}\nreason: new host\nexpires: 2026-01-02T00:00:00Z`;
+    expect(names(load({ ...files, 'requests/restore.yaml': request }, { repositoryName: 'lab' }))).toEqual(['root']);
+  });
+
   it('is `root` when a folder has the name of the repository', () =>
     expect(names(load({ ...files, 'lab/compose.yaml': compose }, { repositoryName: 'lab' }))).toEqual(['lab', 'root']));
 

@@ -279,14 +279,15 @@ export class ComposeGraph {
     // Host paths are legal where Compose mounts or reads them; a relative path out of the repository would reach the controller's own state.
     const isLegal = isAbsolute && ['bind', 'build', 'config', 'secret', 'env_file'].includes(kind);
     // With an overlay, the resolver looks for a mount source beside the old checkout.
-    const mayBeBesideOverlay = this.#files.hasOverlay && ['bind', 'config', 'secret'].includes(kind);
+    const isMount = ['bind', 'config', 'secret'].includes(kind);
+    const mayBeBesideOverlay = isMount && this.#files.hasOverlay;
     if (!isLegal && !mayBeBesideOverlay && !this.#isPastVariable)
       this.#error(
         'PATH_OUTSIDE',
         place,
         `\`${kind}\` names ${JSON.stringify(reference.text)}, outside the repository`,
         isAbsolute ? 'expected a file of the repository' : 'expected a path that stays inside the repository',
-        kind === 'bind' ? 'write an absolute path for a folder of the host' : 'put the file into the repository',
+        isMount ? 'write an absolute host path, or pass the checkout as --overlay' : 'put the file into the repository',
       );
     return null;
   }

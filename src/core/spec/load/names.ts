@@ -2,9 +2,11 @@
 // name that is spelled out in git: never by a variable, a host file, the source URL or an upgrade.
 import type { Diagnostic } from '../diagnostic.ts';
 import type { NameRecord } from '../loaded.ts';
+import type { Reading } from '../together.ts';
 import type { LoadContext } from './context.ts';
 import type { Declaration } from './declaration.ts';
 import { STACK_NAME } from './file-names.ts';
+import { findUnrecordedName } from './unrecorded-names.ts';
 
 const MAX_RECORDED_NAMES = 20;
 
@@ -17,10 +19,10 @@ export interface Naming {
   readonly changedNameRecords: ReadonlyMap<string, NameRecord>;
 }
 
-export function keepDeployedNames(ctx: LoadContext, found: readonly Declaration[]): Naming {
+export function* keepDeployedNames(ctx: LoadContext, found: readonly Declaration[]): Reading<Naming> {
   const aliases = new Map<string, string>();
   const changedNameRecords = new Map<string, NameRecord>();
-  const declarations = found.map((declaration): Declaration => {
+  function* chooseName(declaration: Declaration): Reading<Declaration> {
     const { project, folder, name: composeName } = declaration;
     if (declaration.isNameExplicit) return declaration;
     const literalName =
@@ -41,7 +43,11 @@ export function keepDeployedNames(ctx: LoadContext, found: readonly Declaration[
           !project?.includes.includes(other.place.file) &&
           !other.listedFiles.includes(declaration.place.file),
       );
-    const name = deployedAs ?? (isRootNameTaken ? literalName : composeName);
+    const mayHaveLiteralName =
+      deployedAs === undefined && !ctx.isDeployed(literalName) && !found.some(({ name }) => name === literalName);
+    const unrecorded =
+      mayHaveLiteralName && !isRootNameTaken ? yield* findUnrecordedName(ctx, [composeName, literalName]) : undefined;
+    const name = deployedAs ?? unrecorded ?? (isRootNameTaken ? literalName : composeName);
     if (declaration.isNameCertain && STACK_NAME.test(name)) {
       const hostSelectedFile = project?.isHostSelected ? project.layout.files[0] : undefined;
       const updated: NameRecord = {
@@ -55,7 +61,9 @@ export function keepDeployedNames(ctx: LoadContext, found: readonly Declaration[
     const isExpected = name === composeName || (name === 'root' && composeName === declaration.defaultName);
     if (!isExpected && declaration.isNameCertain) ctx.diagnostics.push(nameKept(declaration, name));
     return { ...declaration, name };
-  });
+  }
+  const declarations: Declaration[] = [];
+  for (const declaration of found) declarations.push(yield* chooseName(declaration));
   const root = declarations.find(({ folder }) => folder === '');
   if (root) aliases.set('root', root.name);
   for (const { name } of declarations) aliases.delete(name);
