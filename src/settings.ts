@@ -78,7 +78,7 @@ async function configOf(named: string | undefined): Promise<Controller | null> {
   const text = readFileSync(file, 'utf8');
   const checked = checkText('Controller', basename(file), text);
   if (checked.value !== null) return checked.value;
-  // Diagnostics quote their line, which may hold a URL with a token.
+  // A diagnostic must not quote the token in a URL.
   const masked = text.replace(/(?<=https?:\/\/)[^\s/]+(?=@)/gi, (login) => login.replace(/\w/g, 'x'));
   throw new InvalidConfig(checkText('Controller', basename(file), masked).diagnostics);
 }

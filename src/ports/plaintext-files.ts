@@ -11,6 +11,8 @@ export interface PlaintextFile {
 
 /** Every method throws FILES_FAILED. */
 export interface PlaintextFiles {
+  /** Creates the directory if needed, and closes it to other users. */
+  protect(directory: string): Promise<void>;
   /** Writes the file durably. Only the owner can enter `directory`, but any user of a container can read the mounted file. */
   write(directory: string, file: PlaintextFile): Promise<void>;
   /** Changes with the file's content or mode, and reveals neither. Null when there is no such file. */

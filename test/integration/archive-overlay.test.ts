@@ -1,5 +1,5 @@
 // Archives of a stack that takes its values and data from the host, on the real engine.
-import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -163,4 +163,5 @@ it('restores on a machine that has only the archive and the age key', async () =
   const bare = new Workbench({ ...house, source: opened.at(-1)!.source, archives: ctx.house.archives });
   await restoreAs(`${STACK}-bare`, bare);
   expect(readValues(`${STACK}-bare`)).toBe(ARCHIVED);
+  expect(statSync(join(stateDir, 'stacks', `${STACK}-bare`)).mode & 0o777).toBe(0o700);
 });

@@ -7,6 +7,7 @@ import { Fault } from '../../core/fault.ts';
 import type { PlaintextFile, PlaintextFiles } from '../../ports/plaintext-files.ts';
 
 export const localPlaintextFiles: PlaintextFiles = {
+  protect: (directory) => withFault(`protect ${directory}`, protect(directory)),
   write: (directory, file) => withFault(`write ${file.path}`, write(directory, file)),
   prune: (directory, keep) => withFault(`clean up ${directory}`, prune(directory, keep)),
   async fingerprint(path) {
@@ -14,6 +15,11 @@ export const localPlaintextFiles: PlaintextFiles = {
     return stats?.isFile() ? [stats.size, stats.mtimeNs, stats.mode].join(':') : null;
   },
 };
+
+async function protect(directory: string): Promise<void> {
+  await mkdir(directory, { recursive: true });
+  await chmod(directory, 0o700);
+}
 
 async function write(directory: string, { path, content, executable, inPlace }: PlaintextFile): Promise<void> {
   await mkdir(dirname(path), { recursive: true });

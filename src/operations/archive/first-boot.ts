@@ -1,5 +1,6 @@
 // First boot: for data that is rebuilt from dumps. The archive's stack runs once under a name of its own, on the staged volumes, publishing
 // nothing and on networks of its own; its restore jobs replay the dumps, then it is stopped cleanly and taken away. The live stack runs on.
+
 import { Fault } from '../../core/fault.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
 import type { Attempt } from '../../core/state/applied.ts';
@@ -14,6 +15,7 @@ import { commitIdOf, type MadeCommit, putMade, textFile } from './archive-source
 import { putSecretsOf } from './boot-secrets.ts';
 import { containersOf, putGeneration } from './generations.ts';
 import { judge, type RestorePlan, toolsOf } from './plan-restore.ts';
+import { protectSealed } from './sealed-files.ts';
 
 export interface BootOptions {
   readonly signal: AbortSignal;
@@ -51,7 +53,9 @@ export async function firstBoot(bench: Workbench, plan: RestorePlan, { signal, n
     folders: Object.fromEntries(plan.folders.map(({ path, to }) => [path, `${tree}/${to}`])),
   });
   putSecretsOf(store, name, plan.target);
-  const commit = putMade(store, bootCommit(plan));
+  const made = bootCommit(plan);
+  await protectSealed(house, made);
+  const commit = putMade(store, made);
   note(`first boot as ${name}`);
   const judged = await deployAs(bench, await judge(bench, name, commit), 'heal', signal);
   if (plan.restoreJobs.length > 0) {

@@ -23,7 +23,7 @@ import { GRACE_MS, generationOf, keep, mergeGenerations, putGeneration, safetyPi
 import { judge, liveFleet, type RestorePlan, readArchive, toolsOf } from './plan-restore.ts';
 import { wake } from './quiesce.ts';
 import { formatReport, reportRestore } from './restore-report.ts';
-import { restoreSealedIn } from './sealed-files.ts';
+import { protectSealed, restoreSealedIn } from './sealed-files.ts';
 import { copiesTold, openVaultValues, type VaultBefore, vaultWrites } from './vault-values.ts';
 
 export interface RestoreOptions {
@@ -366,6 +366,7 @@ class Restoring {
       done(one.name, 'volume');
     }
     const tree = treeDirOf(settings.stateDir, target);
+    await protectSealed(this.#house, this.#plan.made);
     for (const one of this.#plan.folders) {
       const path = `${tree}/${one.to}`;
       if (isStaged(path)) continue;

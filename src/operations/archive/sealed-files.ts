@@ -5,7 +5,7 @@ import { listMountSources } from '../../core/render/mount-sources.ts';
 import type { HookSubject } from '../hook-subject.ts';
 import type { House } from '../house.ts';
 import { leavesRepository } from '../overlay/paths.ts';
-import { FILE_BYTES, pathWithin, treeDirOf } from '../resolve/paths.ts';
+import { FILE_BYTES, homeOf, pathWithin, treeDirOf } from '../resolve/paths.ts';
 import type { MadeCommit } from './archive-source.ts';
 import { sealContent } from './sealed-content.ts';
 
@@ -66,6 +66,12 @@ export function findSealedIn(
     for (const path of [pathWithin(folder, file.path), file.realPath && pathWithin(location, file.realPath)])
       if (path) found.set(path, file);
   return found;
+}
+
+/** Call this before any plaintext is written: a state directory that the operator created may be open to other users. */
+export async function protectSealed({ plaintextFiles, settings }: House, made: MadeCommit): Promise<void> {
+  if (made.files.some(({ sealed }) => sealed))
+    await plaintextFiles.protect(join(homeOf(settings.stateDir), made.stack));
 }
 
 /** Puts back what the folder's payload left out. These copies are data from now on, so they stay when the stack follows git again. */
