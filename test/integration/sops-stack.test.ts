@@ -1,6 +1,6 @@
 // The life of a stack with SOPS files, with the real sops program and the real engine.
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, expect, it, vi } from 'vitest';
@@ -17,6 +17,7 @@ const sops = pathOf(programOf('sops'));
 const key = await generateX25519Identity();
 const recipient = await identityToRecipient(key);
 const fleet = new Fleet();
+const overlay = join(fleet.dir, 'overlay');
 const COMMON = 'image: "windlass-test/busybox:1", command: sleep 1d, stop_grace_period: 0s, network_mode: none';
 const COMPOSE = `x-common: &common { ${COMMON}, user: "1234" }
 services:
@@ -24,7 +25,7 @@ services:
     <<: *common
     env_file: web.env
     environment: { FROM_DOTENV: "\${WORD:?}" }
-    volumes: ["./conf:/conf", "./token:/token"]
+    volumes: ["./conf:/conf", "./token:/token", "./host:/host:ro", "./host-token:/host-token"]
     secrets: [token]
   live:
     <<: *common
@@ -82,6 +83,13 @@ it('validates without the key, but does not deploy', async () => {
 
 it('gives plaintext to a non-root container and its job, and to no output', async () => {
   vi.stubEnv('SOPS_AGE_KEY', key);
+  vi.stubEnv('WINDLASS_OVERLAY', overlay);
+  mkdirSync(join(overlay, `stacks/${STACK}/host`), { recursive: true });
+  for (const [path, text] of Object.entries({
+    ...encrypted('host/key', 'hush-f\n'),
+    ...encrypted('host-token', 'hush-g\n'),
+  }))
+    writeFileSync(join(overlay, path), text);
   await windlass('apply', '--yes');
   expect(shell('web', 'echo $FROM_DOTENV $FROM_FILE $(cat /token /run/secrets/token /conf/app.yaml)')).toBe(
     'hush-a hush-b hush-c hush-c a: hush-1',
@@ -104,7 +112,7 @@ it('updates the file inside a running container, and rolls back', async () => {
 
 it('restores from an archive that holds only ciphertext', async () => {
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
-  const house = await openHouse({ stateDir: fleet.state, source, settleMs: 500, settleSamples: 2 });
+  const house = await openHouse({ stateDir: fleet.state, source, overlay, settleMs: 500, settleSamples: 2 });
   const { signal } = new AbortController();
   const target = `${STACK}-copy`;
   fleet.owns(target);
@@ -119,6 +127,7 @@ it('restores from an archive that holds only ciphertext', async () => {
     await house.close();
   }
   expect(shell('copy-web', 'echo $FROM_FILE $(cat /token /conf/app.yaml)')).toBe('hush-b hush-c a: hush-1');
+  for (const service of ['web', 'copy-web']) expect(shell(service, 'cat /host/key /host-token')).toBe('hush-f\nhush-g');
   const leaks = readdirSync(fleet.state, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && readFileSync(join(entry.parentPath, entry.name)).includes('hush-'))
     .map((entry) => relative(fleet.state, join(entry.parentPath, entry.name)))

@@ -144,12 +144,16 @@ class MountPlanner {
 
   /** Returns where the plaintext will be. */
   async #add(mountSource: string, file: MountedCiphertext): Promise<string> {
-    const { house, stack, treeDir } = this.#resolution;
+    const { house, stack, treeDir, hostFiles } = this.#resolution;
     const { name, bytes, oid, executable } = file;
     const source = join(mountSource, file.subpath);
     const directory = decryptedDirOf(house.settings.stateDir, stack.name);
     const path = join(directory, pathWithin(treeDir, source) ?? source);
     if (!this.#files.has(path)) await decryptOrBlock(this.#resolution, file, 'mount');
+    // Archives then hold the ciphertext as an input, so that a restored stack decrypts it too.
+    const repositoryPath = house.hostFiles.overlay === null ? null : pathWithin(house.hostFiles.overlay, source);
+    if (oid === null && repositoryPath !== null && !hostFiles.has(source))
+      hostFiles.set(source, { path: source, repositoryPath, kind: 'secret' });
     this.#files.set(path, { path, name, source, oid, executable, digest: digestCiphertext(bytes, executable) });
     return path;
   }
