@@ -51,9 +51,11 @@ function reserveName({ folder, files }: Project, taken: Set<string>): string {
   const parts = [...folder.split('/'), stem]
     .map((part) => (part.toLowerCase().match(/[a-z0-9]+/g) ?? []).join('-'))
     .filter((part) => part !== '');
+  // `gitea.yml` names its project, while the `prod` of `compose.prod.yml` needs the folder.
+  const minParts = basename(files[0] ?? '').includes('compose') ? 2 : 1;
   const options = parts.map((_, index) =>
     parts
-      .slice(-index - 2)
+      .slice(-index - minParts)
       .join('-')
       .slice(0, MAX_NAME_LENGTH - 6),
   );
