@@ -118,6 +118,21 @@ it.each(['init: true', `${FOLDER}, secrets: [s], x-windlass: { decrypt: false }`
   expect(existsSync(privateDir())).toBe(false);
 });
 
+it.each(MOUNTS)('%s keeps deployed ciphertext until it changes, so an upgrade recreates nothing', async (use) => {
+  // With `decrypt: false` the containers are those that release 0.1.0 created.
+  push({ 'compose.yaml': compose(`${use}, x-windlass: { decrypt: false }`), 'conf/secret': FIRST });
+  await apply();
+  push({ 'compose.yaml': compose(use) });
+  await expectChanges();
+  push({ 'compose.yaml': compose(`${use}, x-windlass: { decrypt: true }`) });
+  await expectChanges({ service: 'web' });
+  push({ 'compose.yaml': compose(use), 'conf/secret': SECOND });
+  await apply();
+  push({ README: 'unrelated' });
+  await expectChanges();
+  expect(findOnDisk('second-value')).toEqual([plaintextPath()]);
+});
+
 it('heals plaintext that the engine replaced with a directory', async () => {
   push({ 'compose.yaml': compose(FOLDER), 'conf/secret': FIRST });
   await apply();

@@ -63,7 +63,10 @@ const sha = (...parts: readonly string[]): string => {
 };
 
 /** Digest of what lies at an absolute path of the stable tree; null when it is not from the repository. */
-function contentDigest(context: ProjectContext, path: string): string | null {
+export function contentDigest(
+  context: Pick<ProjectContext, 'treeDir' | 'files' | 'salt' | 'decrypted' | 'overlayContent'>,
+  path: string,
+): string | null {
   const decrypted = context.decrypted?.find((file) => file.path === path.replaceAll('$$', '$'));
   if (decrypted) return decrypted.digest;
   const root = `${context.treeDir}/`;

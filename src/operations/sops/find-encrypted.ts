@@ -100,3 +100,7 @@ async function listHostFiles({ house, stack }: Resolution, source: string): Prom
 /** Large files, and those that only the container's user can read, are data and must not stop the stack. */
 const isInaccessible = (error: unknown): boolean =>
   error instanceof Fault && (error.code === 'HOST_FILE_REFUSED' || error.code === 'HOST_FILE_UNREADABLE');
+
+/** A mounted folder may hold documents that quote SOPS values, or vaults for the Ansible that runs in the container. */
+export const needsDecryption = ({ encryption, subpath, oid }: MountedCiphertext): boolean =>
+  subpath === '' || encryption === 'sops' || (encryption === 'git-crypt' && oid !== null);

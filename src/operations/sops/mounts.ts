@@ -16,7 +16,8 @@ import { type Declaration, renderDeclaration } from '../resolve/declaration.ts';
 import { pathWithin, projectDirOf } from '../resolve/paths.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { decryptOrBlock } from './decrypt.ts';
-import { findEncrypted, type MountedCiphertext } from './find-encrypted.ts';
+import { findDeployedCiphertext } from './deployed-ciphertext.ts';
+import { findEncrypted, type MountedCiphertext, needsDecryption } from './find-encrypted.ts';
 import { decryptedDirOf, digestCiphertext } from './plaintext.ts';
 
 type Section = 'secrets' | 'configs';
@@ -43,6 +44,7 @@ class MountPlanner {
   readonly #extensions: Declaration['extensions'];
   readonly #mounts: DecryptedMounts = { binds: [], secrets: new Map(), configs: new Map() };
   readonly #files = new Map<string, DecryptedFile>();
+  readonly #keepsCiphertext = new Set<string>();
 
   constructor(resolution: Resolution) {
     this.#resolution = resolution;
@@ -51,6 +53,7 @@ class MountPlanner {
 
   async plan(project: Project): Promise<DecryptedMounts> {
     const resolution = this.#resolution;
+    await this.#keepDeployedCiphertext(project);
     for (const [name, service] of Object.entries(project.services ?? {}))
       this.#mounts.binds.push(...(await this.#planBinds(name, service)));
     for (const job of listContainerJobs({ stack: resolution.stack, at: resolution.snapshot })) await this.#planJob(job);
@@ -64,8 +67,23 @@ class MountPlanner {
     return this.#mounts;
   }
 
+  async #keepDeployedCiphertext(project: Project): Promise<void> {
+    const { house, stack } = this.#resolution;
+    for (const service of house.store.applied(stack.name)?.desired.services ?? []) {
+      if (!project.services?.[service.name] || this.#decrypts(service.name) !== undefined) continue;
+      const file = await findDeployedCiphertext(this.#resolution, service);
+      if (!file) continue;
+      this.#keepsCiphertext.add(service.name);
+      this.#resolution.warn({
+        code: 'FILE_ENCRYPTED',
+        summary: `service ${service.name} was deployed with the ciphertext of ${file.name}, so its mounts are not decrypted`,
+        help: 'set `x-windlass.decrypt` of the service to `true` or `false`; otherwise decryption starts when that mount changes',
+      });
+    }
+  }
+
   #decrypts(service: string): boolean | undefined {
-    return this.#extensions[service]?.decrypt;
+    return this.#keepsCiphertext.has(service) ? false : this.#extensions[service]?.decrypt;
   }
 
   async #planBinds(service: string, { volumes = [], secrets = [], configs = [] }: Service): Promise<DecryptedBind[]> {
@@ -163,7 +181,3 @@ class MountPlanner {
     this.#resolution.block({ code: 'FILE_ENCRYPTED', summary: `${name} ${problem}`, help, place });
   }
 }
-
-/** A mounted folder may hold documents that quote SOPS values, or vaults for the Ansible that runs in the container. */
-const needsDecryption = ({ encryption, subpath, oid }: MountedCiphertext): boolean =>
-  subpath === '' || encryption === 'sops' || (encryption === 'git-crypt' && oid !== null);
