@@ -30,7 +30,8 @@ export async function redirectEnvFile(
   if (!composeFile || !entries.some((entry) => entry.isSealed && entry.path === archived)) return path;
   const replacement = JSON.stringify(posix.relative(`/${base}`, `/${archived}`).replaceAll('$', '$$$$'));
   let text = Buffer.from(staged.get(file) ?? (await house.source.blob(composeFile.oid, FILE_BYTES))).toString();
-  for (const [start, end] of findEnvFileRanges(text, written)) text = text.slice(0, start) + replacement + text.slice(end);
+  for (const [start, end] of findEnvFileRanges(text, written))
+    text = text.slice(0, start) + replacement + text.slice(end);
   // An app's template and a Compose file behind a link are not edited, so Compose reads the host's file.
   if (!text.includes(replacement)) return path;
   staged.set(file, Buffer.from(text));
