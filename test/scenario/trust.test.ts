@@ -1506,7 +1506,7 @@ describe('a flood of commits with words of statements', () => {
     const tags = async () => {
       throw new Fault('GIT_TOO_LARGE', 'too many tags');
     };
-    const source = Object.assign(Object.create(house.source), { tags }) as typeof house.source;
+    const source = { spec: house.source.spec, tags } as unknown as typeof house.source;
     for (const name of ['tip', 'fetch', 'commit', 'descends', 'list', 'blob', 'object', 'commitsSince'] as const)
       Object.assign(source, { [name]: (house.source[name] as (...args: unknown[]) => unknown).bind(house.source) });
     const bench = new Workbench({ ...house, source });

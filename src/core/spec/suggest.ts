@@ -52,7 +52,7 @@ export function didYouMean(word: string, known: Iterable<string>): { help?: stri
 }
 
 /** A list for people, cut when it is long. */
-export function listed(words: readonly string[], most = 24): string {
+export function listed(words: readonly string[], most = 32): string {
   const shown = words.slice(0, most).join(', ');
   return words.length > most ? `${shown}, … (${words.length} in all)` : shown;
 }

@@ -582,7 +582,7 @@ describe('a container cannot lead us out of the folder', () => {
     symlinkSync(outside, at('conf'));
     const fault = await faultOf(write({ 'conf/precious': 'overwritten' }));
     expect([fault.code, fault.message]).toEqual(['FILE_IN_THE_WAY', expect.stringContaining('conf is a link')]);
-    expect(fault.help).toContain('move what the message names away');
+    expect(fault.help).toContain('windlass resolve');
     expect(readFileSync(join(outside, 'precious'), 'utf8')).toBe('keep');
   });
 
