@@ -43,6 +43,7 @@ export class ScratchFolders {
 
   async make(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     await this.clean();
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const directory = join(this.#directory, `wl-scratch-${randomBytes(16).toString('hex')}`);
     const note = directory + NOTE;
     // The note first: a folder without one would be taken for abandoned by another process.
@@ -67,10 +68,12 @@ export class ScratchFolders {
   }
 
   async #clean(): Promise<void> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    const names = new Set(
-      (await readdir(this.#directory)).map((name) => (name.endsWith(NOTE) ? name.slice(0, -NOTE.length) : name)),
-    );
+    // This runs in the background and must create nothing: a temporary state directory may already be being removed.
+    const entries = await readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return [];
+      throw error;
+    });
+    const names = new Set(entries.map((name) => (name.endsWith(NOTE) ? name.slice(0, -NOTE.length) : name)));
     for (const name of names) {
       if (!NAME.test(name) || !(await this.#isAbandoned(name))) continue;
       await rm(join(this.#directory, name), { recursive: true, force: true });
