@@ -11,7 +11,7 @@ import type { Run, RunOutput } from '../process/run.ts';
 import { aborted } from './api-client.ts';
 import { clientEnvironment, dockerConfigFolder, type EngineHost, type Environment } from './host.ts';
 import { refusal } from './refusal.ts';
-import { findUnsetVariables, listEnvFiles, RESERVED_NAMES } from './variables.ts';
+import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
 
 export interface ComposeLimits {
   readonly resolveMs: number;
@@ -202,7 +202,7 @@ export function openCompose(options: {
               input.directory,
               ...files.flatMap((file) => ['-f', file]),
               ...envFiles.flatMap((file) => ['--env-file', file]),
-              ...input.profiles.flatMap((profile) => ['--profile', profile]),
+              ...listProfiles(input).flatMap((profile) => ['--profile', profile]),
               'config',
               '--format',
               'json',

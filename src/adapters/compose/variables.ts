@@ -22,5 +22,9 @@ export async function listEnvFiles(input: ResolveInput, folder: string): Promise
   return [reserved, ...(input.envFiles ?? (hasDotenv ? [dotenv] : [])), reserved];
 }
 
+/** The values for `--profile`. The caller has already chosen them; an empty name stops Compose from falling back to the variable. */
+export const listProfiles = ({ profiles, environment }: ResolveInput): readonly string[] =>
+  profiles.length === 0 && environment['COMPOSE_PROFILES'] ? [''] : profiles;
+
 export const findUnsetVariables = (stderr: string): string[] =>
   Array.from(stderr.matchAll(/The \\?"(\w+)\\?" variable is not set/g), ([, name = '']) => name);
