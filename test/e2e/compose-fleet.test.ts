@@ -74,7 +74,23 @@ describe('the 39 projects of awesome-compose', () => {
   });
   afterAll(() => fleet.dispose());
 
-  it('validate', async () => {
+  it('validate once the secret files that the fixture leaves out are supplied', async () => {
+    const incomplete = [
+      'nginx-aspnet-mysql',
+      'nginx-flask-mysql',
+      'nginx-golang-mysql',
+      'nginx-golang-postgres',
+      'react-express-mysql',
+      'react-java-mysql',
+      'sparkjava-mysql',
+      'spring-postgres',
+    ];
+    const { diagnostics } = JSON.parse((await fleet.windlass('validate', '-o', 'json')).out);
+    expect(diagnostics.filter(({ severity }: { severity: string }) => severity === 'error')).toMatchObject(
+      incomplete.map((stack) => ({ stack, code: 'REFERENCE_MISSING' })),
+    );
+
+    fleet.push(Object.fromEntries(incomplete.map((stack) => [`${stack}/db/password.txt`, 'test-password'])));
     const validated = await fleet.windlass('validate');
     expect(validated.err).toMatch(/39 stacks: 0 errors/);
     expect(validated.code).toBe(0);
