@@ -1,27 +1,26 @@
-// PlanCache: what one run has read of the world, shared by probe, execute and all cells; and what must be closed after it.
-// Entries are reached by typed keys only, made once by `planKey`, so the key space stays stable.
+// Caches reads under typed keys for the probe and execution of one run, and closes the run's resources afterwards.
 import { asError } from './thrown.ts';
 
-/** A typed place in the cache. Two keys are never the same place, even when their names are equal. */
+/** A typed cache key. Keys from separate `planKey` calls never collide, even if their names are equal. */
 export interface PlanKey<T> {
   readonly name: string;
   readonly id: string;
-  /** The same kind of fact about one thing, for example a target. */
+  /** Derives a key of the same type for one item, such as a target. */
   at(part: string): PlanKey<T>;
-  /** Carries T for the compiler; never set. */
+  /** Exists only so that the compiler tracks T. It is never set. */
   readonly holds?: (value: T) => T;
 }
 
 export type Closer = (() => unknown) | { close(): unknown };
 
-let keysMade = 0;
+let keyCount = 0;
 
 export function planKey<T>(name: string): PlanKey<T> {
-  return keyOf(name, String(++keysMade));
+  return createKey(name, String(++keyCount));
 }
 
-function keyOf<T>(name: string, id: string): PlanKey<T> {
-  return { name, id, at: (part) => keyOf(`${name}/${part}`, id + JSON.stringify(part)) };
+function createKey<T>(name: string, id: string): PlanKey<T> {
+  return { name, id, at: (part) => createKey(`${name}/${part}`, id + JSON.stringify(part)) };
 }
 
 export class PlanCache {
@@ -39,7 +38,7 @@ export class PlanCache {
     return this.#values.get(key.id) as T | undefined;
   }
 
-  /** True, false, or undefined when nobody has looked yet. */
+  /** Returns the cached boolean, or undefined if none is cached. */
   bool(key: PlanKey<boolean>): boolean | undefined {
     return this.get(key);
   }
@@ -49,7 +48,10 @@ export class PlanCache {
     this.#values.delete(key.id);
   }
 
-  /** The cached value, or one load shared by all who ask meanwhile. A fresh context loads anew; a failed load is not kept. */
+  /**
+   * Returns the cached value or loads it. Concurrent callers share one load. A fresh context always reloads, and a
+   * failed load is not cached.
+   */
   async read<T>(key: PlanKey<T>, ctx: { readonly fresh: boolean }, load: () => T | Promise<T>): Promise<T> {
     if (ctx.fresh) this.forget(key);
     if (this.#values.has(key.id)) return this.#values.get(key.id) as T;
@@ -66,13 +68,15 @@ export class PlanCache {
     }
   }
 
-  /** Closed at the end of the run; at once when the run is already over, so that late work leaks nothing. */
+  /**
+   * Registers a resource to close after the run. If the run has ended, it is closed immediately so that it cannot leak.
+   */
   registerCloser(closer: Closer): void {
-    if (this.#closing) void closeOne(closer);
+    if (this.#closing) void runCloser(closer);
     else this.#closers.push(closer);
   }
 
-  /** Runs every closer once, last registered first, each even when another failed. Answers their errors; never rejects. */
+  /** Runs every closer once, in reverse order, even if some fail. Returns their errors and never rejects. */
   close(): Promise<Error[]> {
     this.#closing ??= this.#closeAll();
     return this.#closing;
@@ -81,14 +85,14 @@ export class PlanCache {
   async #closeAll(): Promise<Error[]> {
     const errors: Error[] = [];
     for (let closer = this.#closers.pop(); closer; closer = this.#closers.pop()) {
-      const error = await closeOne(closer);
+      const error = await runCloser(closer);
       if (error) errors.push(error);
     }
     return errors;
   }
 }
 
-async function closeOne(closer: Closer): Promise<Error | undefined> {
+async function runCloser(closer: Closer): Promise<Error | undefined> {
   try {
     await (typeof closer === 'function' ? closer() : closer.close());
     return undefined;

@@ -1,5 +1,4 @@
-// Cell: one step on one target, applicable → check → execute → verify. Every branch about skipping, journalling and deadlines is here.
-// It never throws: what went wrong is in the result.
+// Runs one step on one target: applicable, check, execute, verify. Errors are returned in the result, never thrown.
 import { contextFor, type Shared } from './context.ts';
 import { DeadlineError, openDeadline } from './deadline.ts';
 import { type Journal, type JournalOutcome, record } from './journal.ts';
@@ -7,15 +6,15 @@ import type { Observer } from './observer.ts';
 import { asCheck, type CellOutcome, type CellResult, type Check, type Step, type Target } from './step.ts';
 import { asError } from './thrown.ts';
 
-/** Execute returned, and the desired state is still not there. */
+/** The step executed, but verification did not find the desired state. */
 export class VerifyError extends Error {
   override readonly name = 'VerifyError';
   constructor(step: string, targetId: string, note?: string) {
-    super(`${step} on ${targetId} is not satisfied after its execute${note ? `: ${note}` : ''}`);
+    super(`${step} on ${targetId} is not satisfied after executing${note ? `: ${note}` : ''}`);
   }
 }
 
-/** What all cells of one run share. */
+/** The state that all cells of a run share. */
 export interface Run extends Shared {
   readonly plan: string;
   readonly journal: Journal | undefined;
@@ -32,15 +31,15 @@ export async function runCell<P>(
   const startedAt = run.clock.now();
   run.observer.onStepStart(phase, target.id, step.name, slot);
   const deadline = openDeadline(step, target.id, run);
-  let open = true;
+  let isRunning = true;
   let executed = false;
-  let found: Check = { satisfied: false };
+  let check: Check = { satisfied: false };
   const ctx = contextFor(run, {
     signal: deadline.signal,
     phase,
     slot,
     note: (line) => {
-      if (open) run.observer.onNote(phase, target.id, step.name, slot, line);
+      if (isRunning) run.observer.onNote(phase, target.id, step.name, slot, line);
     },
   });
   const journal = (event: 'start' | 'end', outcome: JournalOutcome, error?: Error) => {
@@ -48,35 +47,37 @@ export async function runCell<P>(
     return record(run.journal, error ? { ...entry, error: error.message } : entry);
   };
 
-  /** From here on the world may change: not after a stop, and not when the journal does not know. */
-  const change = async (): Promise<CellOutcome> => {
+  /** Must be called after the start is journaled. It checks again for a stop, which may arrive during that write. */
+  const executeAndVerify = async (): Promise<CellOutcome> => {
     if (run.halted()) return 'cancelled';
     await deadline.call(() => {
       executed = true;
       return step.execute(ctx, target);
     });
     const fresh = { ...ctx, fresh: true };
-    const answer = await deadline.call(() => (step.verify ? step.verify(fresh, target) : step.check(fresh, target)));
-    const after = answer === undefined && step.verify ? { satisfied: true } : asCheck(answer as boolean | Check);
-    if (!after.satisfied) throw new VerifyError(step.name, target.id, after.note);
-    // What was done says more than what was to be done.
-    if (step.verify && after.note) found = { ...found, note: after.note };
+    const returned = await deadline.call(() => (step.verify ? step.verify(fresh, target) : step.check(fresh, target)));
+    const verification =
+      returned === undefined && step.verify ? { satisfied: true } : asCheck(returned as boolean | Check);
+    if (!verification.satisfied) throw new VerifyError(step.name, target.id, verification.note);
+    // Prefer the note from verify, which describes the actual result rather than the planned change.
+    if (step.verify && verification.note) check = { ...check, note: verification.note };
     return 'done';
   };
 
-  const walk = async (): Promise<CellOutcome> => {
+  const runLifecycle = async (): Promise<CellOutcome> => {
     if (!(await deadline.call(() => step.applicable(ctx, target)))) return 'skipped';
-    found = asCheck(await deadline.call(() => step.check(ctx, target)));
-    if (found.satisfied) return 'satisfied';
+    check = asCheck(await deadline.call(() => step.check(ctx, target)));
+    if (check.satisfied) return 'satisfied';
     if (run.halted()) return 'cancelled';
     await journal('start', 'started');
     let outcome: CellOutcome;
     try {
-      outcome = await change();
+      outcome = await executeAndVerify();
     } catch (thrown) {
       const error = asError(thrown);
-      const known = !(error instanceof DeadlineError) || error.workEnded;
-      await journal('end', known ? 'failed' : 'unknown', error).catch(() => {}); // the work's own error says more
+      const hasEnded = !(error instanceof DeadlineError) || error.workEnded;
+      // The step's error is more useful to the caller than a failure to journal it.
+      await journal('end', hasEnded ? 'failed' : 'unknown', error).catch(() => {});
       throw error;
     }
     await journal('end', outcome === 'done' ? 'done' : 'cancelled');
@@ -86,12 +87,12 @@ export async function runCell<P>(
   let outcome: CellOutcome;
   let error: Error | undefined;
   try {
-    outcome = await walk();
+    outcome = await runLifecycle();
   } catch (thrown) {
     outcome = 'failed';
     error = asError(thrown);
   }
-  open = false;
+  isRunning = false;
   deadline.close();
   const result: CellResult = {
     phase,
@@ -102,8 +103,8 @@ export async function runCell<P>(
     satisfied: outcome === 'satisfied',
     executed,
     ...(error && { error }),
-    ...(found.note !== undefined && { note: found.note }),
-    ...(found.detail !== undefined && { detail: found.detail }),
+    ...(check.note !== undefined && { note: check.note }),
+    ...(check.detail !== undefined && { detail: check.detail }),
     elapsedMs: run.clock.now() - startedAt,
   };
   run.observer.onStepEnd(phase, target.id, step.name, slot, outcome, result);

@@ -1,8 +1,8 @@
-// The time that the engine sees, injected so that tests own it. The system clock is the only place that sets a real timer.
+// Defines the plan engine's clock, which tests can replace. Only the system clock sets real timers.
 
 export interface Timer {
   cancel(): void;
-  /** Lets the process end while the timer still waits; optional for clocks of tests. */
+  /** Lets the process exit while the timer is pending. Test clocks may omit it. */
   unref?(): void;
 }
 
@@ -12,12 +12,13 @@ export interface Clock {
   setTimeout(run: () => void, ms: number): Timer;
 }
 
-const longestMs = 2 ** 31 - 1; // beyond this Node fires at once
+/** Node.js fires a timer immediately if its delay exceeds this value. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
   now: () => Date.now(),
   setTimeout(run, ms) {
-    const handle = setTimeout(run, Math.min(ms, longestMs));
+    const handle = setTimeout(run, Math.min(ms, MAX_TIMEOUT_MS));
     return { cancel: () => clearTimeout(handle), unref: () => void handle.unref() };
   },
 };

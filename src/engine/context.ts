@@ -1,4 +1,4 @@
-// Context: what all cells of one run or probe share, and what of it a step is given.
+// Builds the state that the cells of a run or probe share, and the context passed to each step.
 import { PlanCache } from './cache.ts';
 import { type Clock, systemClock } from './clock.ts';
 import { DEFAULT_GRACE_MS } from './deadline.ts';
@@ -10,9 +10,9 @@ export interface Shared {
   readonly cache: PlanCache;
   readonly clock: Clock;
   readonly graceMs: number;
-  /** Somebody said stop: nothing new may start. */
+  /** Returns true once the run is cancelled or draining. No new work may start after that. */
   halted(): boolean;
-  /** Why. */
+  /** Returns the abort reason of the signal that halted the run. */
   reason(): unknown;
 }
 
@@ -29,5 +29,5 @@ export function sharedFrom({ signal = new AbortController().signal, stop, ...opt
 
 export const contextFor = (
   { cache, clock }: Shared,
-  own: Pick<StepContext, 'signal' | 'phase' | 'slot'> & Partial<Pick<StepContext, 'fresh' | 'note'>>,
-): StepContext => ({ fresh: false, note() {}, cache, now: () => clock.now(), ...own });
+  cellFields: Pick<StepContext, 'signal' | 'phase' | 'slot'> & Partial<Pick<StepContext, 'fresh' | 'note'>>,
+): StepContext => ({ fresh: false, note() {}, cache, now: () => clock.now(), ...cellFields });

@@ -1,5 +1,4 @@
-// Deadline of one cell: aborts the cell's own signal so that the work ends, then waits a bounded grace for it to return.
-// It never leaves a timer or a listener behind once closed.
+// Enforces a cell's deadline: aborts its signal, then waits a grace period for the step to return.
 import type { Clock, Timer } from './clock.ts';
 
 export class DeadlineError extends Error {
@@ -7,11 +6,11 @@ export class DeadlineError extends Error {
   readonly step: string;
   readonly targetId: string;
   readonly deadlineMs: number;
-  /** False: it did not return within the grace and may still be running. */
+  /** False if the step did not return within the grace period and may still be running. */
   readonly workEnded: boolean;
   constructor(step: string, targetId: string, deadlineMs: number, workEnded: boolean, cause?: unknown) {
-    const state = workEnded ? 'its work has ended' : 'its work is not known to have ended';
-    super(`${step} on ${targetId} passed its deadline of ${deadlineMs} ms; ${state}`, { cause });
+    const state = workEnded ? 'the step has stopped' : 'the step may still be running';
+    super(`${step} on ${targetId} exceeded its deadline of ${deadlineMs} ms; ${state}`, { cause });
     this.step = step;
     this.targetId = targetId;
     this.deadlineMs = deadlineMs;
@@ -21,8 +20,9 @@ export class DeadlineError extends Error {
 
 export interface Deadline {
   readonly signal: AbortSignal;
-  /** Runs one method of the step; rejects with a DeadlineError when time is up before or while it runs. */
+  /** Calls one method of the step. Rejects with a DeadlineError if the deadline expires before or during the call. */
   call<T>(work: () => T | Promise<T>): Promise<T>;
+  /** Removes the deadline's timer and abort listener. */
   close(): void;
 }
 
@@ -36,41 +36,43 @@ export function openDeadline(
   const ms = step.deadlineMs;
   if (ms === undefined) return { signal: run.signal, call: async (work) => work(), close() {} };
 
-  const own = new AbortController();
-  const passOn = () => own.abort(run.signal.reason);
-  if (run.signal.aborted) passOn();
-  else run.signal.addEventListener('abort', passOn, { once: true });
+  const controller = new AbortController();
+  const forwardAbort = () => controller.abort(run.signal.reason);
+  if (run.signal.aborted) forwardAbort();
+  else run.signal.addEventListener('abort', forwardAbort, { once: true });
 
-  const late = (workEnded: boolean, cause?: unknown) => new DeadlineError(step.name, targetId, ms, workEnded, cause);
-  let over = false;
-  let giveUp: ((error: DeadlineError) => void) | undefined; // of the method that runs now
-  let grace: Timer | undefined;
+  const createError = (workEnded: boolean, cause?: unknown) =>
+    new DeadlineError(step.name, targetId, ms, workEnded, cause);
+  let isExpired = false;
+  let rejectCurrentCall: ((error: DeadlineError) => void) | undefined;
+  let graceTimer: Timer | undefined;
   const timer = run.clock.setTimeout(() => {
-    over = true;
-    if (giveUp) grace = run.clock.setTimeout(() => giveUp?.(late(false)), run.graceMs);
-    own.abort(new DOMException(`deadline of ${ms} ms passed`, 'TimeoutError'));
+    isExpired = true;
+    if (rejectCurrentCall)
+      graceTimer = run.clock.setTimeout(() => rejectCurrentCall?.(createError(false)), run.graceMs);
+    controller.abort(new DOMException(`deadline of ${ms} ms exceeded`, 'TimeoutError'));
   }, ms);
 
   return {
-    signal: own.signal,
+    signal: controller.signal,
     async call(work) {
-      if (over) throw late(true);
+      if (isExpired) throw createError(true);
       try {
         return await new Promise((resolve, reject) => {
-          giveUp = reject;
+          rejectCurrentCall = reject;
           (async () => work())().then(
-            (value) => (over ? reject(late(true)) : resolve(value)),
-            (thrown) => reject(over ? late(true, thrown) : thrown),
+            (value) => (isExpired ? reject(createError(true)) : resolve(value)),
+            (thrown) => reject(isExpired ? createError(true, thrown) : thrown),
           );
         });
       } finally {
-        giveUp = undefined;
-        grace?.cancel();
+        rejectCurrentCall = undefined;
+        graceTimer?.cancel();
       }
     },
     close() {
       timer.cancel();
-      run.signal.removeEventListener('abort', passOn);
+      run.signal.removeEventListener('abort', forwardAbort);
     },
   };
 }

@@ -1,11 +1,10 @@
-// Fan-out: works through a list with at most `width` workers, each with a stable slot, and keeps the order of results.
-// Also the error of whoever stopped it.
+// Processes a list with a bounded pool of workers, each in a stable slot, and returns the results in input order.
 import type { CellResult } from './step.ts';
 
-/** The run was stopped from outside. What had ended is listed; nothing was started after the stop. */
+/** The caller cancelled the run. No cell started after the cancellation. */
 export class CancelledError extends Error {
   override readonly name = 'CancelledError';
-  /** Cells that ended well: satisfied, not applicable, or executed and verified. */
+  /** The successful cells: satisfied, not applicable, or executed and verified. */
   readonly finished: readonly CellResult[];
   readonly failed: readonly CellResult[];
   /** How many cells were not started, or stopped before they changed anything. */
@@ -23,7 +22,7 @@ export class CancelledError extends Error {
 
 export async function fanOut<T, R>(
   items: readonly T[],
-  width: number,
+  concurrency: number,
   halted: () => boolean,
   work: (item: T, slot: number) => Promise<R>,
 ): Promise<R[]> {
@@ -32,11 +31,11 @@ export async function fanOut<T, R>(
   let next = 0;
   const worker = async (slot: number) => {
     while (next < items.length && !halted()) {
-      const at = next++;
-      results[at] = await work(items[at] as T, slot);
-      done[at] = true;
+      const index = next++;
+      results[index] = await work(items[index] as T, slot);
+      done[index] = true;
     }
   };
-  await Promise.all(Array.from({ length: Math.min(width, items.length) }, (_, slot) => worker(slot)));
-  return results.filter((_, at) => done[at]);
+  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, (_, slot) => worker(slot)));
+  return results.filter((_, index) => done[index]);
 }

@@ -1,7 +1,7 @@
-// Journal: the sink that is told of a cell before it changes anything and after. Where it writes is the caller's affair.
+// Defines the journal that records each cell before and after it executes. The caller provides the storage.
 import { asError } from './thrown.ts';
 
-/** `unknown`: the deadline passed and the work is not known to have ended. */
+/** `unknown` means that the deadline expired and the step may still be running. */
 export type JournalOutcome = 'started' | 'done' | 'failed' | 'cancelled' | 'unknown';
 
 export interface JournalRecord {
@@ -18,7 +18,10 @@ export interface JournalRecord {
 }
 
 export interface Journal {
-  /** The record is durable when this returns (or its promise resolves). A cell whose start could not be recorded does not execute. */
+  /**
+   * Must make the record durable before it returns or resolves. A cell does not execute if its start cannot be
+   * recorded.
+   */
   record(entry: JournalRecord): void | Promise<void>;
 }
 
@@ -27,7 +30,7 @@ export class JournalError extends Error {
   readonly entry: JournalRecord;
   constructor(entry: JournalRecord, cause: unknown) {
     super(
-      `the journal did not take the ${entry.event} of ${entry.step} on ${entry.target}: ${asError(cause).message}`,
+      `cannot write the ${entry.event} of ${entry.step} on ${entry.target} to the journal: ${asError(cause).message}`,
       { cause },
     );
     this.entry = entry;

@@ -1,8 +1,8 @@
-// Observer: what can be seen of a run. Watching never changes it: a watcher that throws is ignored.
+// Defines the progress events of a run. Observers cannot affect the run, and their errors are ignored.
 import type { CellOutcome, CellResult } from './step.ts';
 
 export interface BuildObserver {
-  /** Once per (phase, step) while the plan is built. */
+  /** Called once for each step of each phase while the plan is built. */
   onPlanning(phase: string, step: string): void;
 }
 
@@ -13,7 +13,7 @@ export interface PhaseOutline {
   readonly concurrency: number;
 }
 
-/** Every event is optional. `index` counts from 0 over all phases, skipped ones included (they have no events). */
+/** Every handler is optional. `index` is zero-based and counts skipped phases, although they emit no events. */
 export interface Observer extends Partial<BuildObserver> {
   onRunStart?(operation: string, phases: readonly PhaseOutline[]): void;
   onPhaseStart?(index: number, total: number, phase: string): void;
@@ -31,7 +31,7 @@ export interface Observer extends Partial<BuildObserver> {
   ): void;
   onTargetEnd?(phase: string, targetId: string, slot: number, error?: Error): void;
   onPhaseEnd?(index: number, total: number, phase: string, error?: Error): void;
-  /** Always the last event, also of a run that failed or was cancelled. */
+  /** This is always the last event, even if the run failed or was cancelled. */
   onRunEnd?(error?: Error): void;
 }
 
@@ -48,21 +48,21 @@ const events = [
   'onRunEnd',
 ] as const satisfies readonly (keyof Observer)[];
 
-/** One observer that tells all of them, each shielded from the others' errors, and the run from theirs. */
+/** Forwards each event to all observers. An error in one affects neither the others nor the run. */
 export function multiplex(...observers: readonly (Observer | undefined)[]): Required<Observer> {
-  const all: Record<string, (...args: unknown[]) => void> = {};
+  const handlers: Record<string, (...args: unknown[]) => void> = {};
   for (const event of events) {
-    const heard = observers.filter((observer) => observer !== undefined && typeof observer[event] === 'function');
-    all[event] = (...args) => {
-      for (const observer of heard as Record<string, (...args: unknown[]) => unknown>[]) {
+    const subscribers = observers.filter((observer) => observer !== undefined && typeof observer[event] === 'function');
+    handlers[event] = (...args) => {
+      for (const observer of subscribers as Record<string, (...args: unknown[]) => unknown>[]) {
         try {
-          const answer = observer[event]?.(...args);
-          if (answer instanceof Promise) answer.catch(() => {});
+          const returned = observer[event]?.(...args);
+          if (returned instanceof Promise) returned.catch(() => {});
         } catch {
-          // a watcher's mistake is never the run's
+          // A faulty observer must not fail the run.
         }
       }
     };
   }
-  return all as unknown as Required<Observer>;
+  return handlers as unknown as Required<Observer>;
 }

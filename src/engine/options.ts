@@ -1,5 +1,4 @@
-// Options of a probe and of a run, and the reading of `run_options` from a document. A name that no phase has is refused:
-// a typing mistake must not run the phase that was to be skipped.
+// Defines the options of a probe and a run, and parses `run_options` from a document.
 import type { PlanCache } from './cache.ts';
 import type { Clock } from './clock.ts';
 import type { Journal } from './journal.ts';
@@ -13,21 +12,21 @@ export interface RunOptions {
 }
 
 export interface ProbeOptions extends Partial<RunOptions> {
-  /** Cancels: nothing new starts, and the cells that run see it on their own signal. */
+  /** Cancels the run: no new work starts, and the signals of running cells are aborted. */
   readonly signal?: AbortSignal;
-  /** Drains: nothing new starts, and the cells that run are not disturbed. */
+  /** Drains the run: no new work starts, and running cells finish. */
   readonly stop?: AbortSignal;
-  /** One per run. A run closes it at its end, given or not; a probe closes only one that it made. */
+  /** Use one cache per run. A run always closes its cache, whereas a probe closes only a cache that it created. */
   readonly cache?: PlanCache;
   readonly clock?: Clock;
-  /** How long work may take to return after its deadline; default 5 s. */
+  /** How long a step may take to return after its deadline. The default is 5 s. */
   readonly graceMs?: number;
 }
 
 export interface ExecuteOptions extends ProbeOptions {
   readonly progress?: Observer;
   readonly journal?: Journal;
-  /** The plan's id in the journal; default: its operation. */
+  /** The plan's ID in the journal. It defaults to the operation name. */
   readonly planId?: string;
 }
 
@@ -35,14 +34,14 @@ export class RunOptionsError extends Error {
   override readonly name = 'RunOptionsError';
 }
 
-/** Reads `{dry_run, skip_phases}`; absent means run everything. Pass the plan's phase names to have them checked here already. */
+/** Parses `{dry_run, skip_phases}`. By default everything runs. Pass `phases` to validate the phase names early. */
 export function runOptionsFrom(value: unknown, phases?: readonly string[]): RunOptions {
   if (value === undefined || value === null) return { dryRun: false, skipPhases: [] };
   if (typeof value !== 'object' || Array.isArray(value)) throw new RunOptionsError('run_options must be a mapping');
   const { dry_run: dryRun = false, skip_phases: skip = [], ...others } = value as Record<string, unknown>;
-  const [other] = Object.keys(others);
-  if (other !== undefined)
-    throw new RunOptionsError(`run_options has no key "${other}"; it has dry_run and skip_phases`);
+  const [unknownKey] = Object.keys(others);
+  if (unknownKey !== undefined)
+    throw new RunOptionsError(`run_options has an unknown key "${unknownKey}"; expected dry_run or skip_phases`);
   if (typeof dryRun !== 'boolean') throw new RunOptionsError('run_options.dry_run must be true or false');
   if (!Array.isArray(skip) || !skip.every((name) => typeof name === 'string'))
     throw new RunOptionsError('run_options.skip_phases must be a list of phase names');
@@ -50,11 +49,12 @@ export function runOptionsFrom(value: unknown, phases?: readonly string[]): RunO
   return { dryRun, skipPhases: skip };
 }
 
+/** Rejects unknown names, because a typo would otherwise run the phase that was meant to be skipped. */
 export function skippedPhases(phases: readonly string[], skip: readonly string[] = []): ReadonlySet<string> {
   const unknown = skip.filter((name) => !phases.includes(name));
   if (unknown.length > 0)
     throw new RunOptionsError(
-      `skip_phases: no phase is called ${unknown.map((name) => `"${name}"`).join(', ')}; there are ${phases.map((name) => `"${name}"`).join(', ')}`,
+      `skip_phases: unknown phase ${unknown.map((name) => `"${name}"`).join(', ')}; expected one of ${phases.map((name) => `"${name}"`).join(', ')}`,
     );
   return new Set(skip);
 }

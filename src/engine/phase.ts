@@ -1,14 +1,14 @@
-// Phase: a matrix of targets and steps under construction, and the frozen form of it that probe and run walk.
+// Defines a phase, a matrix of targets and steps, as a builder and in its frozen, executable form.
 import type { Barrier, Step, Target } from './step.ts';
 
 export const DEFAULT_CONCURRENCY = 4;
 
-/** Mutable until the plan is built. */
+/** A phase can be modified until the plan is built. */
 export class Phase<P = unknown> {
   readonly name: string;
   readonly targets: Target<P>[] = [];
   readonly steps: Step<P>[] = [];
-  /** Targets in flight at most; an integer, at least 1. */
+  /** The maximum number of targets that run at once. It must be a positive integer. */
   concurrency: number = DEFAULT_CONCURRENCY;
   barrier: Barrier | undefined;
 

@@ -1,4 +1,4 @@
-// Pipeline: build → probe → preview → confirm → execute, in one call. A dry run ends after the preview.
+// Builds, probes, previews, confirms and executes a plan in one call. A dry run ends after the preview.
 import { PlanCache } from './cache.ts';
 import type { BuildObserver } from './observer.ts';
 import type { ExecuteOptions } from './options.ts';
@@ -9,7 +9,7 @@ import type { RunOutcome } from './run.ts';
 
 export { CancelledError } from './fan-out.ts';
 
-/** The person said no; nothing was changed. */
+/** The user declined the confirmation. Nothing was changed. */
 export class DeclinedError extends Error {
   override readonly name = 'DeclinedError';
   constructor() {
@@ -19,20 +19,20 @@ export class DeclinedError extends Error {
 
 export interface PipelineOptions extends ExecuteOptions {
   readonly buildProgress?: BuildObserver;
-  /** Default: yes. */
+  /** If omitted, the plan executes without confirmation. */
   readonly confirm?: (preview: Preview) => boolean | Promise<boolean>;
   /** Where the preview is written. */
   readonly out?: { write(text: string): unknown };
-  /** Columns of `out`; default 80. */
+  /** The width of `out` in columns. The default is 80. */
   readonly width?: number;
-  /** A coloured tree instead of plain text. */
+  /** Prints the preview as a coloured tree instead of plain text. */
   readonly pretty?: boolean;
   readonly hints?: Pick<PlanDisplayHints, 'colour'>;
 }
 
-/** Rejects with what stopped it: BuildError, DeclinedError, CancelledError, or the error of the run. */
+/** Rejects with a BuildError, a DeclinedError, a CancelledError or the error that failed the run. */
 export async function execWithConfirm<P>(plan: Plan<P>, options: PipelineOptions = {}): Promise<RunOutcome> {
-  const cache = options.cache ?? new PlanCache(); // one for probe and execute
+  const cache = options.cache ?? new PlanCache(); // The probe and the execution share this cache.
   try {
     const executable = plan.build(options.buildProgress);
     const preview = await executable.probe({ ...options, cache });

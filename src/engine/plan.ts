@@ -1,4 +1,4 @@
-// Plan: built by hand or from plain JSON, validated as a whole, then frozen into an ExecutablePlan that can be shown, probed and run.
+// Builds a plan in code or from JSON, validates it, and freezes it into an ExecutablePlan.
 import { type BuildObserver, multiplex } from './observer.ts';
 import type { ExecuteOptions, ProbeOptions } from './options.ts';
 import { DEFAULT_CONCURRENCY, type ExecutablePhase, Phase } from './phase.ts';
@@ -8,7 +8,7 @@ import { type RunOutcome, runPhases } from './run.ts';
 import { type Barrier, type Step, type Target, TOUCHES } from './step.ts';
 import { asError } from './thrown.ts';
 
-/** A plan as plain JSON: steps and barriers by name, so that it can be stored, shown and run again. */
+/** A plan as JSON. It refers to steps and barriers by name, so it can be stored and run later. */
 export interface PlanData<P = unknown> {
   readonly operation: string;
   readonly phases: readonly PhaseData<P>[];
@@ -22,13 +22,13 @@ export interface PhaseData<P = unknown> {
   readonly barrier?: string;
 }
 
-/** Where the names of a plan's data are looked up. */
+/** The steps and barriers that PlanData can refer to by name. */
 export interface PlanRegistry<P = unknown> {
   readonly steps: Iterable<Step<P>>;
   readonly barriers?: Iterable<Barrier>;
 }
 
-/** Everything that is wrong with a plan, at once. */
+/** Lists all validation errors of a plan. */
 export class BuildError extends Error {
   override readonly name = 'BuildError';
   readonly problems: readonly string[];
@@ -46,25 +46,25 @@ export class Plan<P = unknown> {
     this.operation = operation;
   }
 
-  /** Refuses a shape that is not PlanData and names that the registry does not have; `build` judges the rest. */
+  /** Rejects malformed data and names that are not in the registry. `build` validates the rest. */
   static fromData<P = unknown>(data: PlanData<P>, registry: PlanRegistry<P>): Plan<P> {
     const problems: string[] = [];
-    const steps = byName('step', registry.steps, problems);
-    const barriers = byName('barrier', registry.barriers ?? [], problems);
+    const steps = indexByName('step', registry.steps, problems);
+    const barriers = indexByName('barrier', registry.barriers ?? [], problems);
     if (!isPlanData(data))
-      throw new BuildError([...problems, 'it is not {operation, phases: [{name, steps, targets}]}']);
+      throw new BuildError([...problems, 'expected {operation, phases: [{name, steps, targets}]}']);
     const plan = new Plan<P>(data.operation);
-    for (const written of data.phases) {
-      const phase = plan.addPhase(written.name).addTargets(...written.targets);
-      phase.concurrency = written.concurrency ?? DEFAULT_CONCURRENCY;
-      for (const name of written.steps) {
+    for (const phaseData of data.phases) {
+      const phase = plan.addPhase(phaseData.name).addTargets(...phaseData.targets);
+      phase.concurrency = phaseData.concurrency ?? DEFAULT_CONCURRENCY;
+      for (const name of phaseData.steps) {
         const step = steps.get(name);
         if (step) phase.addStep(step);
-        else problems.push(unknownName('step', name, written.name, steps));
+        else problems.push(describeUnknownName('step', name, phaseData.name, steps));
       }
-      if (written.barrier === undefined) continue;
-      phase.barrier = barriers.get(written.barrier);
-      if (!phase.barrier) problems.push(unknownName('barrier', written.barrier, written.name, barriers));
+      if (phaseData.barrier === undefined) continue;
+      phase.barrier = barriers.get(phaseData.barrier);
+      if (!phase.barrier) problems.push(describeUnknownName('barrier', phaseData.barrier, phaseData.name, barriers));
     }
     if (problems.length > 0) throw new BuildError(problems);
     return plan;
@@ -76,20 +76,20 @@ export class Plan<P = unknown> {
     return phase;
   }
 
-  /** Validates, reports each (phase, step) once, and freezes: later changes of this builder are not seen. */
+  /** Validates the plan, reports each step to the observers, and returns a copy that later edits do not affect. */
   build(...observers: readonly (BuildObserver | undefined)[]): ExecutablePlan<P> {
-    const problems = problemsOf(this);
+    const problems = validatePlan(this);
     if (problems.length > 0) throw new BuildError(problems);
     const phases = this.phases.map(({ name, targets, steps, concurrency, barrier }) =>
       Object.freeze({ name, targets: [...targets], steps: [...steps], concurrency, barrier }),
     );
-    const watching = multiplex(...observers);
-    for (const phase of phases) for (const step of phase.steps) watching.onPlanning(phase.name, step.name);
+    const observer = multiplex(...observers);
+    for (const phase of phases) for (const step of phase.steps) observer.onPlanning(phase.name, step.name);
     return new ExecutablePlan(this.operation, phases);
   }
 }
 
-/** What `build` makes of a plan. */
+/** A validated, immutable plan, as returned by `Plan.build`. */
 export class ExecutablePlan<P = unknown> {
   readonly operation: string;
   readonly phases: readonly ExecutablePhase<P>[];
@@ -116,17 +116,17 @@ export class ExecutablePlan<P = unknown> {
     return probePhases(this.phases, options);
   }
 
-  /** Probes, then plain text. Hints win over the options. */
+  /** Probes the plan and formats the preview as plain text. Hints override options. */
   async describe(hints: PlanDisplayHints = {}, options: ProbeOptions = {}): Promise<string> {
     return formatPreview(this.operation, await this.probe(withHints(options, hints)));
   }
 
-  /** Probes, then a tree of at most `width` columns. */
+  /** Probes the plan and formats the preview as a tree at most `width` columns wide. */
   async describeStyled(width: number, hints: PlanDisplayHints = {}, options: ProbeOptions = {}): Promise<string> {
     return formatStyledPreview(this.operation, await this.probe(withHints(options, hints)), width, hints);
   }
 
-  /** Never rejects: answers every cell that started, and the error if there was one. A dry run only probes. */
+  /** Returns the result of every started cell and any error, and never rejects. A dry run only probes. */
   async run(options: ExecuteOptions = {}): Promise<RunOutcome> {
     if (!options.dryRun) return runPhases(this.operation, this.phases, options);
     try {
@@ -138,7 +138,7 @@ export class ExecutablePlan<P = unknown> {
     }
   }
 
-  /** As `run`, and rejects with the error. */
+  /** Works like `run`, but rejects if the run fails. */
   async execute(options: ExecuteOptions = {}): Promise<RunOutcome> {
     const outcome = await this.run(options);
     if (outcome.error) throw outcome.error;
@@ -150,33 +150,34 @@ function withHints(options: ProbeOptions, { dryRun, skipPhases }: PlanDisplayHin
   return { ...options, ...(dryRun !== undefined && { dryRun }), ...(skipPhases && { skipPhases }) };
 }
 
-function problemsOf<P>(plan: Plan<P>): string[] {
+function validatePlan<P>(plan: Plan<P>): string[] {
   const problems: string[] = [];
-  if (blank(plan.operation)) problems.push('its operation has no name');
+  if (isBlank(plan.operation)) problems.push('its operation has no name');
   if (plan.phases.length === 0) problems.push('it has no phases');
-  for (const name of twice(plan.phases)) problems.push(`two phases are called "${name}"`);
-  for (const [at, phase] of plan.phases.entries()) {
-    const where = blank(phase.name) ? `phase ${at + 1}` : `phase "${phase.name}"`;
-    const say = (problem: string) => problems.push(`${where} ${problem}`);
-    if (blank(phase.name)) say('has no name');
+  for (const name of findDuplicateNames(plan.phases)) problems.push(`two phases are called "${name}"`);
+  for (const [index, phase] of plan.phases.entries()) {
+    const label = isBlank(phase.name) ? `phase ${index + 1}` : `phase "${phase.name}"`;
+    const report = (problem: string) => problems.push(`${label} ${problem}`);
+    if (isBlank(phase.name)) report('has no name');
     if (!Number.isInteger(phase.concurrency) || phase.concurrency < 1)
-      say(`has concurrency ${phase.concurrency}; it must be an integer of at least 1`);
-    if (phase.targets.length === 0) say('has no targets');
-    if (phase.targets.some((target) => blank(target?.id))) say('has a target without an id');
-    for (const id of twice(phase.targets.map((target) => ({ name: target?.id })))) say(`has the target "${id}" twice`);
-    if (phase.steps.length === 0) say('has no steps');
-    for (const name of twice(phase.steps)) say(`has the step "${name}" twice`);
+      report(`has concurrency ${phase.concurrency}; it must be an integer of at least 1`);
+    if (phase.targets.length === 0) report('has no targets');
+    if (phase.targets.some((target) => isBlank(target?.id))) report('has a target without an id');
+    for (const id of findDuplicateNames(phase.targets.map((target) => ({ name: target?.id }))))
+      report(`has the target "${id}" twice`);
+    if (phase.steps.length === 0) report('has no steps');
+    for (const name of findDuplicateNames(phase.steps)) report(`has the step "${name}" twice`);
     for (const step of phase.steps) {
-      if (blank(step?.name)) say(step ? 'has a step without a name' : 'has a step that is nothing');
-      else for (const problem of stepProblems(step)) say(`has the step "${step.name}" ${problem}`);
+      if (isBlank(step?.name)) report(step ? 'has a step without a name' : 'has a null or undefined step');
+      else for (const problem of validateStep(step)) report(`has the step "${step.name}" ${problem}`);
     }
-    if (phase.barrier && (blank(phase.barrier.name) || typeof phase.barrier.evaluate !== 'function'))
-      say('has a barrier without a name or evaluate');
+    if (phase.barrier && (isBlank(phase.barrier.name) || typeof phase.barrier.evaluate !== 'function'))
+      report('has a barrier without a name or evaluate method');
   }
   return problems;
 }
 
-function* stepProblems<P>(step: Step<P>): Iterable<string> {
+function* validateStep<P>(step: Step<P>): Iterable<string> {
   if (!TOUCHES.includes(step.touches)) yield `that touches ${String(step.touches)}; it must be ${TOUCHES.join(', ')}`;
   if (step.deadlineMs !== undefined && !(Number.isFinite(step.deadlineMs) && step.deadlineMs > 0))
     yield `with a deadline of ${step.deadlineMs} ms`;
@@ -184,26 +185,26 @@ function* stepProblems<P>(step: Step<P>): Iterable<string> {
     if (typeof step[method] !== 'function') yield `without ${method}`;
 }
 
-const blank = (name: unknown): boolean => typeof name !== 'string' || name.trim() === '';
+const isBlank = (name: unknown): boolean => typeof name !== 'string' || name.trim() === '';
 
-/** Names that occur more than once, each named once; nameless ones are complained of elsewhere. */
-function twice(named: readonly ({ readonly name: string } | null | undefined)[]): ReadonlySet<string> {
-  const names = named.map((item) => item?.name).filter((name): name is string => !blank(name));
+/** Returns the names that occur more than once. Blank names are reported separately. */
+function findDuplicateNames(named: readonly ({ readonly name: string } | null | undefined)[]): ReadonlySet<string> {
+  const names = named.map((item) => item?.name).filter((name): name is string => !isBlank(name));
   const seen = new Set<string>();
   return new Set(names.filter((name) => seen.size === seen.add(name).size));
 }
 
-function byName<T extends { readonly name: string }>(kind: string, items: Iterable<T>, problems: string[]) {
-  const found = new Map<string, T>();
+function indexByName<T extends { readonly name: string }>(kind: string, items: Iterable<T>, problems: string[]) {
+  const index = new Map<string, T>();
   for (const item of items) {
-    if (found.has(item.name)) problems.push(`the registry has two ${kind}s called "${item.name}"`);
-    found.set(item.name, item);
+    if (index.has(item.name)) problems.push(`the registry has two ${kind}s called "${item.name}"`);
+    index.set(item.name, item);
   }
-  return found;
+  return index;
 }
 
-function unknownName(kind: string, name: string, phase: string, known: ReadonlyMap<string, unknown>): string {
-  return `phase "${phase}" names the ${kind} "${name}", which is unknown; known: ${[...known.keys()].join(', ') || 'none'}`;
+function describeUnknownName(kind: string, name: string, phase: string, known: ReadonlyMap<string, unknown>): string {
+  return `phase "${phase}" refers to unknown ${kind} "${name}"; known: ${[...known.keys()].join(', ') || 'none'}`;
 }
 
 function isPlanData(data: unknown): boolean {

@@ -1,12 +1,12 @@
-// Preview: the contract between the operator and the run, as plain text or as a tree for a terminal. Pure; asks nobody.
+// Formats the result of a probe as plain text or as a tree for a terminal.
 import { type Colour, columnsOf, cut, oneLine, pad, paint } from './display.ts';
 import type { Preview, ProbeCell, ProbeStatus } from './probe.ts';
 
-/** Changes the words of a preview, never what runs. */
+/** Hints affect only the preview, never the execution. */
 export interface PlanDisplayHints {
   readonly dryRun?: boolean;
   readonly skipPhases?: readonly string[];
-  /** Only for the styled form; default true. */
+  /** Applies only to the styled preview. The default is true. */
   readonly colour?: boolean;
 }
 
@@ -20,18 +20,18 @@ export interface PreviewCounts {
 
 export function countPreview(preview: Preview): PreviewCounts {
   const counts = { execute: 0, satisfied: 0, notApplicable: 0, skipped: 0, errors: 0 };
-  for (const { status } of preview) counts[kindOf(status)]++;
+  for (const { status } of preview) counts[classifyStatus(status)]++;
   return counts;
 }
 
-function kindOf(status: ProbeStatus): keyof PreviewCounts {
+function classifyStatus(status: ProbeStatus): keyof PreviewCounts {
   if (status === 'will execute' || status === 'would execute') return 'execute';
   if (status === 'satisfied') return 'satisfied';
   if (status === 'not applicable') return 'notApplicable';
   return status === 'skipped (phase)' ? 'skipped' : 'errors';
 }
 
-const looks: Record<keyof PreviewCounts, Colour> = {
+const STATUS_COLOURS: Record<keyof PreviewCounts, Colour> = {
   execute: 'yellow',
   satisfied: 'green',
   notApplicable: 'dim',
@@ -39,57 +39,63 @@ const looks: Record<keyof PreviewCounts, Colour> = {
   errors: 'red',
 };
 
-interface Look {
+interface PreviewStyle {
   readonly width: number;
-  /** What stands before an entry, and before what hangs below it. */
+  /** Returns the prefix of a tree entry and the prefix of its children. */
   branch(last: boolean): readonly [string, string];
   colour(name: Colour, text: string): string;
 }
 
-const plain: Look = { width: Number.POSITIVE_INFINITY, branch: () => ['  ', '  '], colour: (_name, text) => text };
+const PLAIN_STYLE: PreviewStyle = {
+  width: Number.POSITIVE_INFINITY,
+  branch: () => ['  ', '  '],
+  colour: (_name, text) => text,
+};
 
-/** Phase, target, step and status, indented; further lines of a note follow below their step. */
-export const formatPreview = (operation: string, preview: Preview): string => draw(operation, preview, plain);
+/** Lists phases, targets and steps with their status as indented text. Multi-line notes continue below their step. */
+export const formatPreview = (operation: string, preview: Preview): string =>
+  renderPreview(operation, preview, PLAIN_STYLE);
 
-/** The same as a tree, no line wider than `width` columns. */
+/** Formats the preview as a tree at most `width` columns wide. */
 export const formatStyledPreview = (
   op: string,
   preview: Preview,
   width: number,
   hints: PlanDisplayHints = {},
 ): string =>
-  draw(op, preview, {
+  renderPreview(op, preview, {
     width,
     branch: (last) => (last ? ['└─ ', '   '] : ['├─ ', '│  ']),
-    colour: hints.colour === false ? plain.colour : paint,
+    colour: hints.colour === false ? PLAIN_STYLE.colour : paint,
   });
 
-function draw(operation: string, preview: Preview, { width, branch, colour }: Look): string {
-  const names = nameWidth(preview);
+function renderPreview(operation: string, preview: Preview, { width, branch, colour }: PreviewStyle): string {
+  const stepWidth = measureStepNames(preview);
   const lines = [colour('bold', cut(oneLine(operation), width))];
   const phases = groupBy(preview, (cell) => cell.phase);
-  for (const [at, [phase, rows]] of phases.entries()) {
-    const [twig, bar] = branch(at === phases.length - 1);
-    lines.push(cut(twig + oneLine(phase), width));
+  for (const [phaseIndex, [phase, rows]] of phases.entries()) {
+    const [phasePrefix, phaseIndent] = branch(phaseIndex === phases.length - 1);
+    lines.push(cut(phasePrefix + oneLine(phase), width));
     const targets = groupBy(rows, (cell) => cell.targetId);
-    for (const [below, [target, cells]] of targets.entries()) {
-      const [targetTwig, targetBar] = branch(below === targets.length - 1);
-      lines.push(cut(bar + targetTwig + oneLine(target), width));
-      for (const [under, cell] of cells.entries()) {
-        const [cellTwig, cellBar] = branch(under === cells.length - 1);
-        const stem = cut(`${bar}${targetBar}${cellTwig}${pad(cell.step, names)}  `, width);
-        const status = cut(oneLine(cell.status), width - columnsOf(stem));
+    for (const [targetIndex, [target, cells]] of targets.entries()) {
+      const [targetPrefix, targetIndent] = branch(targetIndex === targets.length - 1);
+      lines.push(cut(phaseIndent + targetPrefix + oneLine(target), width));
+      for (const [cellIndex, cell] of cells.entries()) {
+        const [cellPrefix, cellIndent] = branch(cellIndex === cells.length - 1);
+        const label = cut(`${phaseIndent}${targetIndent}${cellPrefix}${pad(cell.step, stepWidth)}  `, width);
+        const status = cut(oneLine(cell.status), width - columnsOf(label));
         const [first = '', ...more] = noteLines(cell);
-        const note = first && cut(`  ${first}`, width - columnsOf(stem) - columnsOf(status));
-        lines.push(stem + (status && colour(looks[kindOf(cell.status)], status)) + note);
-        for (const line of more) lines.push(cut(`${bar}${targetBar}${cellBar}${' '.repeat(names)}  ${line}`, width));
+        const note = first && cut(`  ${first}`, width - columnsOf(label) - columnsOf(status));
+        lines.push(label + (status && colour(STATUS_COLOURS[classifyStatus(cell.status)], status)) + note);
+        for (const line of more)
+          lines.push(cut(`${phaseIndent}${targetIndent}${cellIndent}${' '.repeat(stepWidth)}  ${line}`, width));
       }
     }
   }
-  return [...lines, colour('dim', cut(summary(preview), width))].join('\n');
+  return [...lines, colour('dim', cut(formatSummary(preview), width))].join('\n');
 }
 
-const nameWidth = (preview: Preview) => preview.reduce((most, cell) => Math.max(most, columnsOf(cell.step)), 0);
+const measureStepNames = (preview: Preview) => preview.reduce((max, cell) => Math.max(max, columnsOf(cell.step)), 0);
 
 const noteLines = (cell: ProbeCell): string[] =>
   (cell.note ?? '')
@@ -97,7 +103,7 @@ const noteLines = (cell: ProbeCell): string[] =>
     .map((line) => oneLine(line))
     .filter((line) => line !== '');
 
-/** Neighbours with the same key, in order. */
+/** Groups consecutive cells that have the same key. */
 function groupBy(cells: Preview, key: (cell: ProbeCell) => string): [string, ProbeCell[]][] {
   const groups: [string, ProbeCell[]][] = [];
   for (const cell of cells) {
@@ -108,7 +114,7 @@ function groupBy(cells: Preview, key: (cell: ProbeCell) => string): [string, Pro
   return groups;
 }
 
-function summary(preview: Preview): string {
+function formatSummary(preview: Preview): string {
   const counts = countPreview(preview);
   const verb = preview.some((cell) => cell.status === 'would execute') ? 'would execute' : 'will execute';
   const parts = [`${counts.execute} ${verb}`, `${counts.satisfied} satisfied`];

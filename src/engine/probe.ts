@@ -1,5 +1,4 @@
-// Probe: asks every cell whether it applies and is satisfied, and names what a run would do. It changes nothing;
-// an error becomes a status, so that the preview shows all of them.
+// Checks what a run would do, without changing anything. Errors become statuses so that the preview shows them all.
 import { contextFor, type Shared, sharedFrom } from './context.ts';
 import { openDeadline } from './deadline.ts';
 import { CancelledError, fanOut } from './fan-out.ts';
@@ -29,7 +28,7 @@ export interface ProbeCell {
   readonly detail?: Json;
 }
 
-/** In the plan's order: phases, then targets, then steps. */
+/** The probed cells, ordered by phase, then target, then step. */
 export type Preview = readonly ProbeCell[];
 
 export async function probePhases<P>(
@@ -49,14 +48,17 @@ export async function probePhases<P>(
       if (halted()) break;
       if (skipped.has(phase.name)) {
         for (const target of phase.targets)
-          for (const step of phase.steps) cells.push(cellOf(phase.name, step, target, { status: 'skipped (phase)' }));
+          for (const step of phase.steps)
+            cells.push(toProbeCell(phase.name, step, target, { status: 'skipped (phase)' }));
         continue;
       }
       const rows = await fanOut(phase.targets, phase.concurrency, halted, async (target, slot) => {
         const row: ProbeCell[] = [];
         for (const step of phase.steps) {
           if (halted()) break;
-          row.push(cellOf(phase.name, step, target, await ask(shared, willRun, phase.name, step, target, slot)));
+          row.push(
+            toProbeCell(phase.name, step, target, await probeCell(shared, willRun, phase.name, step, target, slot)),
+          );
         }
         return row;
       });
@@ -73,27 +75,27 @@ export const cellCount = (
   phases: readonly { readonly targets: readonly unknown[]; readonly steps: readonly unknown[] }[],
 ): number => phases.reduce((sum, phase) => sum + phase.targets.length * phase.steps.length, 0);
 
-type Found = Pick<ProbeCell, 'status' | 'error' | 'note' | 'detail'>;
+type ProbeResult = Pick<ProbeCell, 'status' | 'error' | 'note' | 'detail'>;
 
-function cellOf<P>(phase: string, step: Step<P>, target: Target<P>, found: Found): ProbeCell {
+function toProbeCell<P>(phase: string, step: Step<P>, target: Target<P>, result: ProbeResult): ProbeCell {
   const title = step.title === undefined ? {} : { title: step.title };
-  return { phase, targetId: target.id, step: step.name, ...title, touches: step.touches, ...found };
+  return { phase, targetId: target.id, step: step.name, ...title, touches: step.touches, ...result };
 }
 
-async function ask<P>(
+async function probeCell<P>(
   shared: Shared,
   willRun: ProbeStatus,
   phase: string,
   step: Step<P>,
   target: Target<P>,
   slot: number,
-): Promise<Found> {
+): Promise<ProbeResult> {
   const deadline = openDeadline(step, target.id, shared);
   const ctx = contextFor(shared, { signal: deadline.signal, phase, slot });
-  let asking: 'applicable' | 'check' = 'applicable';
+  let method: 'applicable' | 'check' = 'applicable';
   try {
     if (!(await deadline.call(() => step.applicable(ctx, target)))) return { status: 'not applicable' };
-    asking = 'check';
+    method = 'check';
     const { satisfied, note, detail } = asCheck(await deadline.call(() => step.check(ctx, target)));
     return {
       status: satisfied ? 'satisfied' : willRun,
@@ -102,7 +104,7 @@ async function ask<P>(
     };
   } catch (thrown) {
     const error = asError(thrown);
-    return { status: `${asking}: ${error.message}`, error };
+    return { status: `${method}: ${error.message}`, error };
   } finally {
     deadline.close();
   }

@@ -1,5 +1,4 @@
-// Run: walks the phases in order, fans each out over its targets, asks its barrier, stops hard at the first phase that failed.
-// It holds the rules of order; what happens within a cell is the cell's.
+// Runs phases in order and their targets concurrently, evaluates barriers, and stops at the first failed phase.
 import { type Run, runCell } from './cell.ts';
 import { contextFor, sharedFrom } from './context.ts';
 import { CancelledError, fanOut } from './fan-out.ts';
@@ -22,13 +21,13 @@ export class BarrierError extends Error {
 export interface RunOutcome {
   /** Every cell that started, in the plan's order. */
   readonly cells: readonly CellResult[];
-  /** The first target error by time of completion, as it was thrown; or a BarrierError; or a CancelledError. */
+  /** The unwrapped error of the target that failed first, a BarrierError or a CancelledError. */
   readonly error?: Error;
-  /** What the probe saw, where there was one. */
+  /** The result of the probe, if one ran. */
   readonly preview?: Preview;
 }
 
-/** Never rejects. */
+/** Returns errors in the outcome and never rejects. */
 export async function runPhases<P>(
   operation: string,
   phases: readonly ExecutablePhase<P>[],
@@ -47,7 +46,7 @@ export async function runPhases<P>(
       phases.map((phase) => phase.name),
       options.skipPhases,
     );
-    run.observer.onRunStart(operation, phases.map(outline));
+    run.observer.onRunStart(operation, phases.map(outlinePhase));
     for (const [index, phase] of phases.entries()) {
       if (skipped.has(phase.name)) continue;
       if (run.halted()) break;
@@ -57,19 +56,19 @@ export async function runPhases<P>(
       if (error) break;
     }
     if (run.halted()) {
-      const wanted = phases.filter((phase) => !skipped.has(phase.name));
-      error = new CancelledError(cells, cellCount(wanted), error ?? run.reason());
+      const selected = phases.filter((phase) => !skipped.has(phase.name));
+      error = new CancelledError(cells, cellCount(selected), error ?? run.reason());
     }
   } catch (thrown) {
     error = asError(thrown);
   }
-  const unclosed = await run.cache.close();
-  if (unclosed.length > 0) error ??= new AggregateError(unclosed, 'a resource of the plan could not be closed');
+  const closeErrors = await run.cache.close();
+  if (closeErrors.length > 0) error ??= new AggregateError(closeErrors, 'a resource of the plan could not be closed');
   run.observer.onRunEnd(error);
   return error ? { cells, error } : { cells };
 }
 
-const outline = <P>(phase: ExecutablePhase<P>) => ({
+const outlinePhase = <P>(phase: ExecutablePhase<P>) => ({
   name: phase.name,
   targets: phase.targets.length,
   steps: phase.steps.length,
@@ -77,19 +76,19 @@ const outline = <P>(phase: ExecutablePhase<P>) => ({
 });
 
 async function runPhase<P>(run: Run, phase: ExecutablePhase<P>, cells: CellResult[]): Promise<Error | undefined> {
-  let first: Error | undefined;
+  let firstError: Error | undefined;
   const rows = await fanOut(phase.targets, phase.concurrency, run.halted, async (target, slot) => {
     const row = await runTarget(run, phase, target, slot);
-    first ??= row.at(-1)?.error;
+    firstError ??= row.at(-1)?.error;
     return row;
   });
   const results = rows.flat();
   cells.push(...results);
-  if (first || run.halted() || !phase.barrier) return first;
+  if (firstError || run.halted() || !phase.barrier) return firstError;
   const { barrier } = phase;
   const ctx = contextFor(run, {
     signal: run.signal,
-    fresh: results.some((result) => result.executed), // what the phase changed must not be judged by an old reading
+    fresh: results.some((result) => result.executed), // Cached reads are stale once a step has executed.
     phase: phase.name,
     slot: -1,
     note: (line) => run.observer.onNote(phase.name, '*', barrier.name, -1, line),
@@ -112,12 +111,12 @@ async function runTarget<P>(run: Run, phase: ExecutablePhase<P>, target: Target<
     if (result.outcome === 'failed') break;
   }
   const last = row.at(-1);
-  const cut = row.length < phase.steps.length || last?.outcome === 'cancelled';
+  const isInterrupted = row.length < phase.steps.length || last?.outcome === 'cancelled';
   run.observer.onTargetEnd(
     phase.name,
     target.id,
     slot,
-    last?.error ?? (cut ? new CancelledError(row, phase.steps.length) : undefined),
+    last?.error ?? (isInterrupted ? new CancelledError(row, phase.steps.length) : undefined),
   );
   return row;
 }

@@ -1,4 +1,4 @@
-// The words of a plan as shapes: target, step, barrier, and the result of a cell. Holds no behaviour but NoopStep.
+// Defines the building blocks of a plan: targets, steps, barriers and cell results.
 import type { PlanCache } from './cache.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json | undefined };
@@ -15,23 +15,23 @@ export const TOUCHES: readonly Touches[] = ['nothing', 'runtime', 'data', 'vault
 
 export interface Check {
   readonly satisfied: boolean;
-  /** For people: shown in the preview, may have several lines. */
+  /** Text shown in the preview. It may span several lines. */
   readonly note?: string;
-  /** For machines: goes along untouched. */
+  /** Machine-readable data, passed unchanged to the preview and the result. */
   readonly detail?: Json;
 }
 
-/** What a step is given beside its target. */
+/** The context passed to every method of a step. */
 export interface StepContext {
   /** Aborted when the run is cancelled and when the cell's deadline passes; the work must then end. */
   readonly signal: AbortSignal;
   readonly cache: PlanCache;
-  /** True after an execute: cached readings are stale, look again. */
+  /** True after a step has executed, when cached values are stale and must be reloaded. */
   readonly fresh: boolean;
   readonly phase: string;
-  /** The worker's row, in [0, concurrency); -1 for a barrier. */
+  /** The worker's index in [0, concurrency), or -1 for a barrier. */
   readonly slot: number;
-  /** One line of progress for whoever watches. */
+  /** Sends one line of progress to the observers. */
   note(line: string): void;
   /** Milliseconds since the epoch. */
   now(): number;
@@ -39,20 +39,22 @@ export interface StepContext {
 
 type Awaitable<T> = T | Promise<T>;
 
-/** One thing that shall be true, for every target of its phase. Steps hold no order, retry or skipping. */
+/** Establishes one condition on every target of its phase. A step contains no ordering, retry or skip logic. */
 export interface Step<P = unknown> {
   readonly name: string;
   readonly title?: string;
   readonly touches: Touches;
-  /** For the whole cell, from applicable to verify. */
+  /** The time limit for the whole cell, from `applicable` to `verify`. */
   readonly deadlineMs?: number;
-  /** Does it make sense for this target at all? No side effects. */
+  /** Returns whether the step applies to the target. It must have no side effects. */
   applicable(ctx: StepContext, target: Target<P>): Awaitable<boolean>;
-  /** Is the desired state in place? Reads only: it runs before anybody said yes. */
+  /** Returns whether the target is in the desired state. It must be read-only, because it runs before confirmation. */
   check(ctx: StepContext, target: Target<P>): Awaitable<boolean | Check>;
   /** The only method that changes anything. */
   execute(ctx: StepContext, target: Target<P>): Awaitable<void>;
-  /** Throws, or answers unsatisfied, when execute did not reach its end. Default: check again with `fresh`. */
+  /**
+   * Throws or returns unsatisfied if `execute` missed the desired state. By default, `check` runs again with `fresh`.
+   */
   // biome-ignore lint/suspicious/noConfusingVoidType: a verify that only throws returns nothing
   verify?(ctx: StepContext, target: Target<P>): Awaitable<void | boolean | Check>;
 }
@@ -63,7 +65,7 @@ export interface Barrier {
   evaluate(ctx: StepContext, phaseName: string, results: readonly CellResult[]): Awaitable<void>;
 }
 
-/** How a cell ended: not applicable, already so, executed and verified, an error, or stopped before it changed anything. */
+/** `skipped` means not applicable, `done` executed and verified, and `cancelled` stopped before any change. */
 export type CellOutcome = 'skipped' | 'satisfied' | 'done' | 'failed' | 'cancelled';
 
 export interface CellResult {
@@ -73,7 +75,7 @@ export interface CellResult {
   readonly outcome: CellOutcome;
   readonly skipped: boolean;
   readonly satisfied: boolean;
-  /** Execute was called, whatever came of it. */
+  /** True if `execute` was called, even if it failed. */
   readonly executed: boolean;
   readonly error?: Error;
   readonly note?: string;
@@ -81,7 +83,7 @@ export interface CellResult {
   readonly elapsedMs: number;
 }
 
-/** A step that is always satisfied: keeps a place in a phase that has no real step yet. */
+/** A placeholder step that is always satisfied. */
 export class NoopStep implements Step {
   readonly name: string;
   readonly touches = 'nothing';
@@ -97,5 +99,5 @@ export class NoopStep implements Step {
   execute() {}
 }
 
-export const asCheck = (answer: boolean | Check): Check =>
-  typeof answer === 'object' ? answer : { satisfied: answer === true };
+export const asCheck = (result: boolean | Check): Check =>
+  typeof result === 'object' ? result : { satisfied: result === true };

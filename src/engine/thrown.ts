@@ -1,4 +1,4 @@
-// Thrown: whatever was thrown, as an Error; the original stays its cause.
+// Converts any thrown value to an Error, keeping the original value as its cause.
 import { inspect } from 'node:util';
 
 export const asError = (thrown: unknown): Error =>

@@ -1,13 +1,13 @@
-// Deadline: work that is ended, not only no longer waited for, when its time is over; and calls that outlast an engine that is away.
+// Runs hook work under a deadline. On timeout the work is aborted and awaited, so it is not left running unnoticed.
 import { Fault } from '../core/fault.ts';
 import type { Clock } from '../ports/clock.ts';
 
-/** The reason of a signal whose time is over. */
+/** The abort reason when a deadline expires. */
 export class TimeOver extends Error {
   override readonly name = 'TimeoutError';
 }
 
-/** Work was told to end and is not known to have ended: nothing may be started beside it. */
+/** The work was asked to stop but may still be running, so no other action may start. */
 export class NotEnded extends Fault {
   constructor(summary: string, cause?: unknown) {
     super('HOOK_FAILED', summary, cause === undefined ? {} : { cause });
@@ -17,80 +17,84 @@ export class NotEnded extends Fault {
 export interface DeadlineInput<T> {
   readonly clock: Clock;
   readonly ms: number;
-  /** Ends the work early. */
+  /** Cancels the work before its deadline. */
   readonly signal: AbortSignal;
-  /** How long the work may take to end once it is told to. */
+  /** How long the work may take to stop after it is aborted. */
   readonly graceMs: number;
   readonly work: (signal: AbortSignal) => Promise<T>;
 }
 
-/** Throws the signal's reason (TimeOver when the time was over) after the work has ended, or a Fault when it does not end. */
+/**
+ * Throws the abort reason (HookTimeoutError on timeout) once the work has stopped, or StillRunningError if it does not
+ * stop within the grace period.
+ */
 export async function withDeadline<T>(input: DeadlineInput<T>): Promise<T> {
   const { clock, signal, graceMs } = input;
   signal.throwIfAborted();
-  const ends = new AbortController();
-  const done = new AbortController();
-  const onAbort = () => ends.abort(signal.reason);
+  const workController = new AbortController();
+  const timerController = new AbortController();
+  const onAbort = () => workController.abort(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
-  clock.sleep(input.ms, done.signal).then(
-    () => ends.abort(new TimeOver(`it took longer than ${formatMs(input.ms)}`)),
+  clock.sleep(input.ms, timerController.signal).then(
+    () => workController.abort(new TimeOver(`timed out after ${formatMs(input.ms)}`)),
     () => {},
   );
   const stuck = new Promise<never>((_resolve, reject) => {
-    ends.signal.addEventListener('abort', () => {
-      clock.sleep(graceMs, done.signal).then(
-        () => reject(new NotEnded(`it was told to end and did not within ${formatMs(graceMs)}`)),
+    workController.signal.addEventListener('abort', () => {
+      clock.sleep(graceMs, timerController.signal).then(
+        () => reject(new NotEnded(`the action did not stop within ${formatMs(graceMs)} of being aborted`)),
         () => {},
       );
     });
   });
   stuck.catch(() => {});
   try {
-    return await Promise.race([input.work(ends.signal), stuck]);
+    return await Promise.race([input.work(workController.signal), stuck]);
   } catch (error) {
-    // Work that was told to end says so in many ways; what could not be ended is told as it is.
-    if (!ends.signal.aborted || error instanceof NotEnded) throw error;
-    const reason: unknown = ends.signal.reason;
+    // Aborted work throws all kinds of errors, so report the abort reason instead, unless the work failed to stop.
+    if (!workController.signal.aborted || error instanceof NotEnded) throw error;
+    const reason: unknown = workController.signal.reason;
     if (!(reason instanceof TimeOver)) throw reason;
     throw isOutage(error) && error.code === 'ENGINE_UNREACHABLE'
       ? new TimeOver(`${reason.message}: ${error.message}`)
       : reason;
   } finally {
     signal.removeEventListener('abort', onAbort);
-    done.abort();
+    timerController.abort();
   }
 }
 
-const FIRST_PAUSE_MS = 500;
-const LONGEST_PAUSE_MS = 10_000;
+const INITIAL_RETRY_DELAY_MS = 500;
+const MAX_RETRY_DELAY_MS = 10_000;
 
-/** Doubling pauses between tries. */
-export const pauseMs = (tries: number): number => Math.min(FIRST_PAUSE_MS * 2 ** Math.min(tries, 10), LONGEST_PAUSE_MS);
+/** Returns the exponential backoff delay before the next attempt. */
+export const pauseMs = (tries: number): number =>
+  Math.min(INITIAL_RETRY_DELAY_MS * 2 ** Math.min(tries, 10), MAX_RETRY_DELAY_MS);
 
 export const isOutage = (error: unknown): error is Fault =>
   error instanceof Fault && (error.code === 'ENGINE_UNREACHABLE' || error.code === 'ENGINE_TIMEOUT');
 
-/** Says once that the engine is away, and once that it is back, however many calls meet it. */
+/** Logs the start and the end of an engine outage once each, however many calls fail during it. */
 export class Outages {
   readonly #note: (line: string) => void;
-  #isAway = false;
+  #isUnreachable = false;
 
   constructor(note: (line: string) => void) {
     this.#note = note;
   }
 
   get isAway(): boolean {
-    return this.#isAway;
+    return this.#isUnreachable;
   }
 
   away(error: Fault): void {
-    if (!this.#isAway) this.#note(`the engine is away, it is waited for: ${error.message}`);
-    this.#isAway = true;
+    if (!this.#isUnreachable) this.#note(`the engine is unreachable, waiting for it: ${error.message}`);
+    this.#isUnreachable = true;
   }
 
   back(): void {
-    if (this.#isAway) this.#note('the engine is back');
-    this.#isAway = false;
+    if (this.#isUnreachable) this.#note('the engine is reachable again');
+    this.#isUnreachable = false;
   }
 }
 
@@ -99,7 +103,7 @@ export interface Patience {
   readonly outages: Outages;
 }
 
-/** Repeats an idempotent call while the engine is away, until the signal ends it; then the last outage is thrown. */
+/** Retries an idempotent call during an engine outage. If the signal aborts, it throws the last outage error. */
 export async function outlast<T>(
   { clock, outages }: Patience,
   signal: AbortSignal,

@@ -1,4 +1,4 @@
-// Job: runs one try of a job in its context. Whatever goes wrong, nothing of it runs any more when this returns or throws.
+// Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
 import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/token.ts';
@@ -22,71 +22,71 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Outc
   const name = jobContainerName(run, ctx.action, ctx.attempt);
   const owner = jobOwner(run.stack, run.phase, job.name);
   const environment = await resolveAll(ctx, job.environment, job.service);
-  const reading = new AbortController();
+  const logStream = new AbortController();
   let watched: Promise<number> | null = null;
-  let isAgain = false;
-  const take = (line: LogLine): void => {
-    if (isAgain) log.note('(the engine was away: the output is read again from its beginning)');
-    isAgain = false;
+  let isRereading = false;
+  const onLine = (line: LogLine): void => {
+    if (isRereading) log.note('(reconnected to the engine: reading the output again from the start)');
+    isRereading = false;
     log.take(line);
   };
   try {
     const request = { name, owner, job: { ...job, environment } };
     await outlast(ctx, signal, () => ports.startJob(request, signal));
-    let isBegun = false;
+    let hasWatched = false;
     watched = outlast(ctx, signal, async () => {
-      if (isBegun) {
-        // The output may take long to go on: that the engine is back is known before.
+      if (hasWatched) {
+        // The next log line may take a long time, so use a quick call to detect that the outage is over.
         await ports.findJob(name, signal);
         ctx.outages.back();
-        isAgain = true;
+        isRereading = true;
       }
-      isBegun = true;
+      hasWatched = true;
       log.forgetSignals();
-      return ports.watchJob(name, take, reading.signal);
+      return ports.watchJob(name, onLine, logStream.signal);
     });
-    return ofCommand(await unlessAborted(watched, signal), log);
+    return ofCommand(await raceAbort(watched, signal), log);
   } catch (error) {
-    let lost: unknown = null;
+    let watchError: unknown = null;
     watched?.catch((reason: unknown) => {
-      if (!reading.signal.aborted) lost = reason;
+      if (!logStream.signal.aborted) watchError = reason;
     });
-    // Nobody saw it while the engine was away: it may have ended in its time, and then how it ended counts.
-    let isUnseen = watched !== null && ctx.outages.isAway;
+    // The job may have finished in time during the outage. In that case its exit code decides the result.
+    let mayHaveExited = watched !== null && ctx.outages.isAway;
     let hasEnded = false;
     try {
-      await end(ctx, async (ending) => {
-        hasEnded ||= isUnseen && (await ports.findJob(name, ending)).kind === 'ended';
+      await stopJob(ctx, async (stopSignal) => {
+        hasEnded ||= mayHaveExited && (await ports.findJob(name, stopSignal)).kind === 'ended';
         if (hasEnded) return;
-        isUnseen = false;
-        await ports.killJob(name, ending);
+        mayHaveExited = false;
+        await ports.killJob(name, stopSignal);
       });
-      // What it says while it ends is read until it is gone.
-      if (watched) await settled(clock, LAST_WORDS_MS, watched);
+      // Keep reading so that the log includes what the job prints while it shuts down.
+      if (watched) await waitAtMost(clock, LOG_DRAIN_MS, watched);
     } finally {
-      reading.abort(error);
-      // It was told to stop reading; why the job is over is known already.
+      logStream.abort(error);
+      // Ignore the error from aborting the log stream, because the job's own error is already known.
       await watched?.catch(() => {});
     }
-    if (!hasEnded) throw isOutage(lost) ? lost : error;
-    isAgain = true;
+    if (!hasEnded) throw isOutage(watchError) ? watchError : error;
+    isRereading = true;
     log.forgetSignals();
     const exitCode = await withDeadline({
       clock,
-      ms: LAST_WORDS_MS,
-      graceMs: LAST_WORDS_MS,
+      ms: LOG_DRAIN_MS,
+      graceMs: LOG_DRAIN_MS,
       signal: new AbortController().signal,
-      work: (rest) => outlast(ctx, rest, () => ports.watchJob(name, take, rest)),
+      work: (drainSignal) => outlast(ctx, drainSignal, () => ports.watchJob(name, onLine, drainSignal)),
     });
     return ofCommand(exitCode, log);
   }
 }
 
-/** For the rest of the output, once nothing runs any more. */
-const LAST_WORDS_MS = 5_000;
+/** How long to wait for the remaining output of a stopped job. */
+const LOG_DRAIN_MS = 5_000;
 
-/** Leaves the work running; whoever asks ends it. */
-async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+/** Stops waiting when the signal aborts. The caller must stop the work itself. */
+async function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   const { promise, reject } = Promise.withResolvers<never>();
   const onAbort = (): void => reject(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
@@ -98,18 +98,18 @@ async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<
   }
 }
 
-/** Returns when the work has ended, however, or after that time. */
-async function settled(clock: ActionContext['clock'], ms: number, work: Promise<unknown>): Promise<void> {
+/** Waits up to `ms` for the promise to resolve or reject. */
+async function waitAtMost(clock: ActionContext['clock'], ms: number, work: Promise<unknown>): Promise<void> {
   const done = new AbortController();
-  const isOver = clock.sleep(ms, done.signal).catch(() => {});
-  await Promise.race([work.catch(() => {}), isOver]);
+  const timeout = clock.sleep(ms, done.signal).catch(() => {});
+  await Promise.race([work.catch(() => {}), timeout]);
   done.abort();
 }
 
 export const jobOwner = (stack: string, phase: string, job: string): string => `${stack}/${phase}/${job}`;
 
-/** On a deadline of its own, since the one of the job may be over. */
-async function end(ctx: ActionContext, kill: (signal: AbortSignal) => Promise<void>): Promise<void> {
+/** Stops a job under a separate deadline, because the job's own deadline may have expired. */
+async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const { clock, killMs } = ctx;
   try {
     await withDeadline({
@@ -120,8 +120,8 @@ async function end(ctx: ActionContext, kill: (signal: AbortSignal) => Promise<vo
       work: (signal) => outlast(ctx, signal, () => kill(signal)),
     });
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new NotEnded(`it could not be ended and may still run: ${why}`, error);
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new NotEnded(`the job could not be stopped and may still be running: ${reason}`, error);
   }
 }
 
@@ -132,18 +132,18 @@ interface Command {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Not repeated by itself when the engine goes away: nobody knows whether it ran. */
+/** An engine outage does not trigger an automatic retry, because the command may already have run. */
 export async function runExec(ctx: ActionContext, { service, command, user, environment }: Command): Promise<Outcome> {
   const { ports, signal, log } = ctx;
   const mark = jobContainerName(ctx.run, ctx.action, ctx.attempt);
-  const opened = await resolveAll(ctx, environment, service);
+  const resolved = await resolveAll(ctx, environment, service);
   log.forgetSignals();
   try {
-    const exitCode = await ports.exec({ service, command, user, environment: opened, mark }, log.take, signal);
+    const exitCode = await ports.exec({ service, command, user, environment: resolved, mark }, log.take, signal);
     return ofCommand(exitCode, log);
   } catch (error) {
-    // The port ends what it is told to end; a lost connection ends nothing.
-    if (isOutage(error)) await end(ctx, (ending) => ports.endExec({ service, mark }, ending));
+    // The adapter kills the command on abort, but a lost connection leaves it running.
+    if (isOutage(error)) await stopJob(ctx, (stopSignal) => ports.endExec({ service, mark }, stopSignal));
     throw error;
   }
 }
@@ -152,8 +152,8 @@ export async function runHttp(ctx: ActionContext, call: HttpCall): Promise<Outco
   const { status, body } = await ctx.ports.http(call, ctx.signal);
   ctx.log.note(`${call.method} ${replaceTokens(call.url, (ref) => ref)}: status ${status}`);
   for (const line of body.split('\n')) if (line !== '') ctx.log.note(line);
-  const isGood = call.statuses === null ? status >= 200 && status < 300 : call.statuses.includes(status);
-  return isGood ? done(`status ${status}`) : failed(`status ${status}`);
+  const isSuccess = call.statuses === null ? status >= 200 && status < 300 : call.statuses.includes(status);
+  return isSuccess ? done(`status ${status}`) : failed(`status ${status}`);
 }
 
 async function resolveAll(

@@ -1,4 +1,4 @@
-// Log: what an action printed: redacted, bounded at its head and its tail, however much comes. Signals are read from the same lines.
+// Collects an action's redacted output, keeping only the head and tail of a long log, and parses its signals.
 import { MAX_OUTPUTS, readSignal } from '../core/hook/signal.ts';
 import type { LogLine } from '../ports/runtime.ts';
 
@@ -7,7 +7,7 @@ const MAX_BYTES = 256 * 1024;
 const MAX_LINE_LENGTH = 4 * 1024;
 const TAIL_LINES = 20;
 const TAIL_LINE_LENGTH = 300;
-/** Lines on either side of a cut over which a secret may go on. */
+/** A multi-line secret may span a truncation point, so this many lines on each side are redacted together. */
 const OVERLAP = 50;
 
 export class ActionLog {
@@ -20,39 +20,39 @@ export class ActionLog {
   #headIsFull = false;
   readonly #outputs = new Map<string, string>();
   #halted = false;
-  #refusal: string | null = null;
+  #outputError: string | null = null;
 
   constructor(redact: (text: string) => string) {
     this.#redact = redact;
   }
 
-  /** A line of the work itself: it may be a signal. */
+  /** Appends a line of the job's output and handles any signal on it. */
   readonly take = (line: LogLine): void => {
     const signal = readSignal(line.text);
     this.note(line.text);
     if (signal?.kind === 'halt') this.#halted = true;
-    if (signal?.kind === 'unknown') this.note(`(not a signal that Windlass knows: ${signal.summary})`);
+    if (signal?.kind === 'unknown') this.note(`(ignoring invalid signal: ${signal.summary})`);
     if (signal?.kind !== 'set') return;
-    // Outputs rest in the state in clear.
+    // Outputs are stored unencrypted, so they must not contain secrets.
     if (this.#redact(signal.value) !== signal.value)
-      this.#refusal = `the output ${signal.name} holds a secret: keep secrets in the vault`;
+      this.#outputError = `output ${signal.name} contains a secret: store secrets in the vault instead`;
     else if (!this.#outputs.has(signal.name) && this.#outputs.size >= MAX_OUTPUTS)
-      this.#refusal = `more than ${MAX_OUTPUTS} outputs`;
+      this.#outputError = `the job set more than ${MAX_OUTPUTS} outputs`;
     else this.#outputs.set(signal.name, signal.value);
   };
 
-  /** A line of ours. */
+  /** Appends text without parsing it for signals. */
   note(text: string): void {
-    const clean = this.#redact(text);
-    for (const line of clean.split('\n'))
-      this.#keep(line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)} … [line cut]` : line);
+    const redacted = this.#redact(text);
+    for (const line of redacted.split('\n'))
+      this.#append(line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)} … [line truncated]` : line);
   }
 
-  /** The work begins anew, or is read anew from its beginning: what it signalled before does not count. */
+  /** Discards the signals seen so far, before a retry or before the output is read again from the start. */
   forgetSignals(): void {
     this.#outputs.clear();
     this.#halted = false;
-    this.#refusal = null;
+    this.#outputError = null;
   }
 
   get outputs(): Readonly<Record<string, string>> {
@@ -63,15 +63,15 @@ export class ActionLog {
     return this.#halted;
   }
 
-  /** Why its outputs cannot be taken; null when they can. */
+  /** The reason why the job's outputs were rejected, or null if they are valid. */
   get refusal(): string | null {
-    return this.#refusal;
+    return this.#outputError;
   }
 
   text(): string {
     this.#compact();
-    const middle = this.#dropped > 0 ? [`… [${this.#dropped} lines left out]`] : [];
-    // As a whole once more: what is secret may go on in the next line, or have become known after it was printed.
+    const middle = this.#dropped > 0 ? [`… [${this.#dropped} lines omitted]`] : [];
+    // Redact the whole text again: a secret may span lines, or may have been registered after it was printed.
     return this.#redact([...this.#head, ...middle, ...this.#tail].join('\n'));
   }
 
@@ -82,7 +82,7 @@ export class ActionLog {
     return lines.map((line) => line.slice(0, TAIL_LINE_LENGTH));
   }
 
-  #keep(line: string): void {
+  #append(line: string): void {
     const bytes = Buffer.byteLength(line) + 1;
     if (!this.#headIsFull) {
       if (this.#head.length < MAX_LINES / 2 && this.#headBytes + bytes <= MAX_BYTES / 2) {
@@ -94,7 +94,7 @@ export class ActionLog {
     }
     this.#tail.push(line);
     this.#tailBytes += bytes;
-    // Rarely: shifting a long list at every line would cost more than the lines.
+    // Compact in batches, because shifting a long array for every line is expensive.
     if (this.#tail.length > MAX_LINES || this.#tailBytes > MAX_BYTES) this.#compact();
   }
 
@@ -105,20 +105,20 @@ export class ActionLog {
       from++;
     }
     if (from === 0) return;
-    // While both of its parts are there: half of a secret is not known for one.
-    if (this.#dropped === 0) [this.#head, this.#tail] = this.#hidden(this.#head, this.#tail);
-    [, this.#tail] = this.#hidden(this.#tail.slice(0, from), this.#tail.slice(from));
+    // Redact before dropping lines, because the redactor cannot recognize half of a secret.
+    if (this.#dropped === 0) [this.#head, this.#tail] = this.#redactBoundary(this.#head, this.#tail);
+    [, this.#tail] = this.#redactBoundary(this.#tail.slice(0, from), this.#tail.slice(from));
     this.#tailBytes = this.#tail.reduce((sum, line) => sum + Buffer.byteLength(line) + 1, 0);
     this.#dropped += from;
   }
 
-  /** What goes on from one part into the next is hidden in both. */
-  #hidden(before: readonly string[], after: readonly string[]): [string[], string[]] {
-    const near = before.slice(-OVERLAP);
-    const clean = this.#redact([...near, ...after.slice(0, OVERLAP)].join('\n')).split('\n');
+  /** Redacts secrets that start in `before` and end in `after`. */
+  #redactBoundary(before: readonly string[], after: readonly string[]): [string[], string[]] {
+    const overlap = before.slice(-OVERLAP);
+    const redacted = this.#redact([...overlap, ...after.slice(0, OVERLAP)].join('\n')).split('\n');
     return [
-      [...before.slice(0, before.length - near.length), ...clean.slice(0, near.length)],
-      [...clean.slice(near.length), ...after.slice(OVERLAP)],
+      [...before.slice(0, before.length - overlap.length), ...redacted.slice(0, overlap.length)],
+      [...redacted.slice(overlap.length), ...after.slice(OVERLAP)],
     ];
   }
 }

@@ -1,5 +1,4 @@
-// On runtime: what a hook needs of the world, for one stack on one engine. Services are scaled by stopping and starting their
-// containers, so that nothing of them is lost; only what does not exist is made, by Compose.
+// Implements the hook ports (scaling, health, jobs, exec and HTTP) for one stack on a container engine.
 import { Fault } from '../core/fault.ts';
 import type { HttpCall } from '../core/hook/job.ts';
 import { fieldOf, type RawEntry, type RawValue, readRaw, writeRaw } from '../core/render/config-hash.ts';
@@ -18,121 +17,136 @@ export interface HookWorld {
 }
 
 export interface HookStack {
-  /** The folder that holds the project folders of this controller. */
+  /** The parent of this controller's project directories. */
   readonly home: string;
-  /** Of what runs while the hook does: for a pre phase of a change, what is deployed. */
+  /** The state of the services that run during the hook. In a pre phase, this is the previously deployed state. */
   readonly desired: Desired;
-  /** Asked only when a container of a service must be made. */
+  /** Loads the Compose model. It is called only when a service container must be created. */
   model(signal: AbortSignal): Promise<Model>;
-  /** What jobs are made from: always what is being deployed, so that a migration brings its own version. */
+  /** Jobs always use the revision being deployed, so that a migration runs with the new version. */
   readonly jobs: { readonly desired: Desired; model(signal: AbortSignal): Promise<Model> };
-  /** Does a service run to its end once? Null = it is not known. */
+  /** Returns whether the service runs once and exits, or null if that is unknown. */
   isOneShot?(service: string): boolean | null;
-  /** Services that are known by their names only. */
+  /** Further valid service names, whose definitions are unavailable. */
   readonly others?: readonly string[];
-  /** Opens the closed secrets of values. */
+  /** Replaces the secret placeholders in the values with the secrets. */
   open(values: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>>>;
   backup?(reason: string, signal: AbortSignal): Promise<void>;
 }
 
-const MARK = 'WINDLASS_HOOK';
+const EXEC_MARKER_VARIABLE = 'WINDLASS_HOOK';
 const ALIVE = new Set(['running', 'restarting', 'paused']);
 
-export function hookPortsOn(world: HookWorld, stack: HookStack): HookPorts {
-  const { runtime, oneShots } = world;
+export function hookPortsOn(adapters: HookWorld, stack: HookStack): HookPorts {
+  const { runtime, oneShots } = adapters;
   const { desired } = stack;
 
-  async function containersOf(service: string | null, signal: AbortSignal): Promise<readonly ObservedContainer[]> {
+  async function listContainers(service: string | null, signal: AbortSignal): Promise<readonly ObservedContainer[]> {
     const { containers } = await runtime.observe({ inspect: 'known', signal });
     return containers
-      .filter((one) => one.project === desired.project && !one.oneOff && one.state !== 'removing')
-      .filter((one) => service === null || one.service === service)
+      .filter(
+        (container) => container.project === desired.project && !container.oneOff && container.state !== 'removing',
+      )
+      .filter((container) => service === null || container.service === service)
       .sort((left, right) => left.number - right.number);
   }
 
-  const alive = (containers: readonly ObservedContainer[]) => containers.filter((one) => ALIVE.has(one.state));
+  const filterAlive = (containers: readonly ObservedContainer[]) =>
+    containers.filter((container) => ALIVE.has(container.state));
 
-  async function runningOf(service: string, signal: AbortSignal): Promise<ObservedContainer> {
-    const found = (await containersOf(service, signal)).find((one) => one.state === 'running');
-    if (!found) throw new Fault('HOOK_FAILED', `no container of ${service} runs`, { data: { service } });
+  async function findRunningContainer(service: string, signal: AbortSignal): Promise<ObservedContainer> {
+    const found = (await listContainers(service, signal)).find((container) => container.state === 'running');
+    if (!found) throw new Fault('HOOK_FAILED', `service ${service} has no running container`, { data: { service } });
     return found;
   }
 
   async function stopSurplus(service: string, count: number, signal: AbortSignal): Promise<void> {
-    for (const one of alive(await containersOf(service, signal)).slice(count)) {
+    for (const container of filterAlive(await listContainers(service, signal)).slice(count)) {
       signal.throwIfAborted();
-      if (one.state === 'paused') await runtime.unpause(one.id, signal);
-      // Waited for to its end: the engine goes on with a stop whose caller has left, and would end what was brought back meanwhile.
-      await runtime.stop(one.id, new AbortController().signal);
+      if (container.state === 'paused') await runtime.unpause(container.id, signal);
+      // Do not abort this call. The engine would continue the stop and could kill a container that has since been
+      // restored.
+      await runtime.stop(container.id, new AbortController().signal);
     }
   }
 
-  /** A misspelled service would be taken for one that is down. */
-  function mustKnow(service: string): void {
-    if ([desired, stack.jobs.desired].some(({ services }) => services.some((one) => one.name === service))) return;
+  /** Without this check, a misspelled service would look like one with no replicas. */
+  function assertServiceExists(service: string): void {
+    if ([desired, stack.jobs.desired].some(({ services }) => services.some((candidate) => candidate.name === service)))
+      return;
     if (stack.others?.includes(service)) return;
     throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
   }
 
+  /** Stops and starts existing containers to preserve their data. Compose creates only those that are missing. */
   async function scale(service: string, count: number, signal: AbortSignal): Promise<void> {
-    mustKnow(service);
-    const there = await containersOf(service, signal);
-    const missing = count - alive(there).length;
+    assertServiceExists(service);
+    const existing = await listContainers(service, signal);
+    const missing = count - filterAlive(existing).length;
     if (missing < 0) return stopSurplus(service, count, signal);
-    const idle = there.filter((one) => one.state === 'exited' || one.state === 'created');
-    for (const one of idle.slice(0, Math.max(0, missing))) await runtime.start(one.id, signal);
+    const idle = existing.filter((container) => container.state === 'exited' || container.state === 'created');
+    for (const container of idle.slice(0, Math.max(0, missing))) await runtime.start(container.id, signal);
     if (missing <= idle.length) return;
-    const known = desired.services.find((one) => one.name === service);
-    if (!known) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
+    const definition = desired.services.find((candidate) => candidate.name === service);
+    if (!definition) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
     const model = await stack.model(signal);
     await runtime.up({
       project: desired.project,
       projectDir: desired.projectDir,
-      model: count > known.replicas ? withReplicas(model, service, count) : model,
+      model: count > definition.replicas ? withReplicas(model, service, count) : model,
       services: [service],
       forceRecreate: false,
       signal,
     });
-    // Compose makes as many as the project asks for, which may be more than the hook does.
+    // Compose creates the project's full replica count, which may exceed the count that the hook asked for.
     await stopSurplus(service, count, signal);
   }
 
   return {
     async replicas(service, signal) {
-      mustKnow(service);
-      return alive(await containersOf(service, signal)).length;
+      assertServiceExists(service);
+      return filterAlive(await listContainers(service, signal)).length;
     },
     scale,
     async numbers(service, signal) {
-      return (await containersOf(service, signal)).map((one) => one.number);
+      return (await listContainers(service, signal)).map((container) => container.number);
     },
     async removeOthers(service, numbers, signal) {
-      for (const one of await containersOf(service, signal))
-        if (!ALIVE.has(one.state) && !numbers.includes(one.number)) await runtime.remove(one.id, signal);
+      for (const container of await listContainers(service, signal))
+        if (!ALIVE.has(container.state) && !numbers.includes(container.number))
+          await runtime.remove(container.id, signal);
     },
     async hasFinished(service, signal) {
-      const containers = await containersOf(service, signal);
-      const ended = containers.length > 0 && containers.every((one) => one.state === 'exited');
+      const containers = await listContainers(service, signal);
+      const ended = containers.length > 0 && containers.every((container) => container.state === 'exited');
       const isOneShot = stack.isOneShot?.(service) ?? null;
       if (isOneShot !== null) return isOneShot && ended;
-      const known = desired.services.find((one) => one.name === service);
-      return known !== undefined && hasCompleted(known, containers);
+      const definition = desired.services.find((candidate) => candidate.name === service);
+      return definition !== undefined && hasCompleted(definition, containers);
     },
     async unhealthy(services, signal) {
-      services?.forEach(mustKnow);
-      const containers = await containersOf(null, signal);
-      const of = (name: string) => containers.filter((one) => one.service === name);
-      const isWell = (name: string) => {
-        const running = alive(of(name));
+      services?.forEach(assertServiceExists);
+      const containers = await listContainers(null, signal);
+      const filterByService = (name: string) => containers.filter((container) => container.service === name);
+      const isHealthy = (name: string) => {
+        const running = filterAlive(filterByService(name));
         return (
           running.length > 0 &&
-          running.every((one) => one.state === 'running' && (one.health === 'healthy' || one.health === 'none'))
+          running.every(
+            (container) =>
+              container.state === 'running' && (container.health === 'healthy' || container.health === 'none'),
+          )
         );
       };
-      if (services !== null) return services.filter((name) => !isWell(name));
+      if (services !== null) return services.filter((name) => !isHealthy(name));
       return desired.services
-        .filter((one) => one.replicas > 0 && !isWell(one.name) && !hasCompleted(one, of(one.name)))
-        .map((one) => one.name);
+        .filter(
+          (candidate) =>
+            candidate.replicas > 0 &&
+            !isHealthy(candidate.name) &&
+            !hasCompleted(candidate, filterByService(candidate.name)),
+        )
+        .map((candidate) => candidate.name);
     },
 
     async startJob({ name, owner, job }, signal) {
@@ -168,11 +182,11 @@ export function hookPortsOn(world: HookWorld, stack: HookStack): HookPorts {
     removeJob: (name, signal) => oneShots.remove(name, signal),
 
     async exec({ service, command, user, environment, mark }, onLine, signal) {
-      const { id } = await runningOf(service, signal);
+      const { id } = await findRunningContainer(service, signal);
       const { exitCode, timedOut } = await runtime.exec(id, {
         command,
         ...(user === null ? {} : { user }),
-        environment: { ...(await stack.open(environment)), [MARK]: mark },
+        environment: { ...(await stack.open(environment)), [EXEC_MARKER_VARIABLE]: mark },
         signal,
         onLine,
       });
@@ -180,51 +194,54 @@ export function hookPortsOn(world: HookWorld, stack: HookStack): HookPorts {
       return exitCode;
     },
     async endExec({ service, mark }, signal) {
-      for (const { id } of alive(await containersOf(service, signal)))
-        await runtime.endMarked(id, `${MARK}=${mark}`, signal);
+      for (const { id } of filterAlive(await listContainers(service, signal)))
+        await runtime.endMarked(id, `${EXEC_MARKER_VARIABLE}=${mark}`, signal);
     },
 
     async http(call, signal) {
       const { url = call.url, body = '' } = await stack.open({ url: call.url, body: call.body ?? '' });
       const headers = await stack.open(call.headers);
-      return world.http({ ...call, url, headers, body: call.body === null ? null : body }, signal);
+      return adapters.http({ ...call, url, headers, body: call.body === null ? null : body }, signal);
     },
     backup(reason, signal) {
-      if (!stack.backup) throw new Fault('HOOK_FAILED', 'backups are not set up here');
+      if (!stack.backup) throw new Fault('HOOK_FAILED', 'cannot run the backup action: backups are not configured');
       return stack.backup(reason, signal);
     },
   };
 }
 
-/** A one-shot that has done its work needs no health. */
+/** A one-shot service that exited successfully counts as healthy. */
 function hasCompleted(service: DesiredService, containers: readonly ObservedContainer[]): boolean {
   if (service.oneShot === false || service.hasHealthcheck) return false;
-  return containers.length > 0 && containers.every((one) => one.state === 'exited' && one.exitCode === 0);
+  return (
+    containers.length > 0 && containers.every((container) => container.state === 'exited' && container.exitCode === 0)
+  );
 }
 
-/** On the raw text: Compose hashes how values are spelled. Counts themselves are not hashed. */
+/** Edits the raw text, because Compose's config hash depends on how values are written. It excludes replica counts. */
 function withReplicas(model: Model, service: string, count: number): Model {
   const raw: RawValue = { kind: 'scalar', raw: String(count) };
   const root = readRaw(model.text);
   const definition = fieldOf(fieldOf(root, 'services'), service);
   if (definition === undefined) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`);
-  const counted =
+  const scaled =
     fieldOf(definition, 'deploy') === undefined
       ? withField(definition, 'scale', raw)
       : withField(definition, 'deploy', withField(fieldOf(definition, 'deploy')!, 'replicas', raw));
-  const services = withField(fieldOf(root, 'services')!, service, counted);
+  const services = withField(fieldOf(root, 'services')!, service, scaled);
   return { ...model, text: writeRaw(withField(root, 'services', services)) };
 }
 
 function withField(value: RawValue, key: string, field: RawValue): RawValue {
-  if (value.kind !== 'object') throw new Error(`${key} belongs to an object`);
+  if (value.kind !== 'object') throw new Error(`cannot set ${key}: its parent is not an object`);
   const entry: RawEntry = { key, rawKey: JSON.stringify(key), value: field };
-  const at = value.entries.findIndex((one) => one.key === key);
-  const entries = at < 0 ? [...value.entries, entry] : value.entries.with(at, { ...value.entries[at]!, value: field });
+  const index = value.entries.findIndex((candidate) => candidate.key === key);
+  const entries =
+    index < 0 ? [...value.entries, entry] : value.entries.with(index, { ...value.entries[index]!, value: field });
   return { ...value, entries };
 }
 
-/** Removes job containers of projects below `home` whose time after their end is over. For whoever looks at the engine now and then. */
+/** Removes the finished job containers whose TTL has expired, for projects under `home`. Call it periodically. */
 export async function sweepJobs(
   { oneShots, clock }: Pick<HookWorld, 'oneShots'> & { readonly clock: Pick<Clock, 'nowMs'> },
   home: string,
@@ -232,7 +249,7 @@ export async function sweepJobs(
 ): Promise<readonly string[]> {
   const removed: string[] = [];
   const failures: unknown[] = [];
-  // One that cannot be removed keeps none of the others.
+  // One failed removal must not prevent the others.
   for (const name of await oneShots.expired(home, clock.nowMs(), signal))
     await oneShots.remove(name, signal).then(
       () => removed.push(name),

@@ -1,4 +1,4 @@
-// Outcome: how one action ended, and what an action is given to do its work.
+// Defines the context that a hook action receives and the outcome that it returns.
 import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
 import type { ActionResult, HookRun } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -13,36 +13,41 @@ export interface Outcome {
   readonly branch: 'yes' | 'no' | null;
 }
 
-const plain = (result: ActionResult, message = ''): Outcome => ({ result, message, exitCode: null, branch: null });
+const createOutcome = (result: ActionResult, message = ''): Outcome => ({
+  result,
+  message,
+  exitCode: null,
+  branch: null,
+});
 
-export const done = (message = ''): Outcome => plain('done', message);
-export const halted = (message = ''): Outcome => plain('halted', message);
-export const failed = (message: string): Outcome => plain('failed', message);
-export const skipped = (): Outcome => plain('skipped');
-export const cancelled = (message = 'cancelled'): Outcome => plain('cancelled', message);
+export const done = (message = ''): Outcome => createOutcome('done', message);
+export const halted = (message = ''): Outcome => createOutcome('halted', message);
+export const failed = (message: string): Outcome => createOutcome('failed', message);
+export const skipped = (): Outcome => createOutcome('skipped');
+export const cancelled = (message = 'cancelled'): Outcome => createOutcome('cancelled', message);
 
-/** Of a command: what its exit code and its signals say together. */
+/** Derives a command's outcome from its exit code and the signals that it printed. */
 export function ofCommand(exitCode: number, log: ActionLog): Outcome {
   if (exitCode !== 0) return { ...failed(`exit code ${exitCode}`), exitCode };
   if (log.refusal !== null) return { ...failed(log.refusal), exitCode };
-  return { ...(log.isHalted ? halted('it said so') : done()), exitCode };
+  return { ...(log.isHalted ? halted('requested by the job') : done()), exitCode };
 }
 
 export interface ActionContext {
   readonly run: HookRun;
   readonly action: HookAction;
-  /** 1 for the first try. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
   readonly ports: HookPorts;
   readonly clock: Clock;
   readonly outages: Outages;
-  /** Aborted when the time is over or the run is cancelled; the action returns or throws when its work has ended. */
+  /** Aborts on timeout or cancellation. The action must stop its work before it returns or throws. */
   readonly signal: AbortSignal;
   readonly log: ActionLog;
-  /** How long ending the work may take. */
+  /** The time limit for stopping the work. */
   readonly killMs: number;
-  /** A whole runtime ref as its value, other text as it is. */
+  /** Resolves the text if it consists of a runtime ref, and otherwise returns it unchanged. */
   resolve(text: string, service: string | null): Promise<string>;
-  /** Captures the service at its first touch. */
+  /** Scales a service. The first call records its original replica count for the restore. */
   scale(service: string, target: ScaleTarget, signal: AbortSignal): Promise<void>;
 }

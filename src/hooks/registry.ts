@@ -1,4 +1,4 @@
-// Registry of the actions: what runs for each kind, and what is left of a try that a dead controller had begun.
+// Maps each kind of hook action to its implementation and to the work that it can leave behind after a crash.
 import { ACTION_KINDS, type ActionKind, type ActionOf, type HookAction } from '../core/hook/action.ts';
 import { backup } from './actions/backup.ts';
 import { exec } from './actions/exec.ts';
@@ -11,9 +11,9 @@ import { sleep } from './actions/sleep.ts';
 import { waitHealthy } from './actions/wait-healthy.ts';
 import type { ActionContext, Outcome } from './outcome.ts';
 
-type Run<Kind extends ActionKind> = (ctx: ActionContext, action: ActionOf<Kind>) => Promise<Outcome>;
+type ActionHandler<Kind extends ActionKind> = (ctx: ActionContext, action: ActionOf<Kind>) => Promise<Outcome>;
 
-const RUNS: { readonly [Kind in ActionKind]: Run<Kind> } = {
+const HANDLERS: { readonly [Kind in ActionKind]: ActionHandler<Kind> } = {
   job,
   scale,
   halt,
@@ -25,14 +25,14 @@ const RUNS: { readonly [Kind in ActionKind]: Run<Kind> } = {
   sleep,
 };
 
-/** What the compiler checks a sequence against. */
+/** The actor names that a compiled sequence may use. */
 export const ACTORS: readonly string[] = ACTION_KINDS;
 
 export function runAction(ctx: ActionContext, action: HookAction): Promise<Outcome> {
-  return (RUNS[action.kind] as Run<ActionKind>)(ctx, action as ActionOf<ActionKind>);
+  return (HANDLERS[action.kind] as ActionHandler<ActionKind>)(ctx, action as ActionOf<ActionKind>);
 }
 
-/** What a try may have left running in the world, and whether doing it again from its beginning is harmless. */
+/** The work that an interrupted attempt may have left running, which determines whether it is safe to repeat. */
 export type LeftoverKind = 'nothing' | 'container' | 'exec' | 'unknown';
 
 export function leftoverOf(action: HookAction): LeftoverKind {
@@ -44,7 +44,7 @@ export function leftoverOf(action: HookAction): LeftoverKind {
       return 'exec';
     case 'http':
     case 'backup':
-      // Whether the request was carried out nobody can tell.
+      // There is no way to find out whether the request or backup took effect.
       return 'unknown';
     default:
       return 'nothing';

@@ -1,32 +1,34 @@
-// Restore: every service that a run captured goes back to its count, each on a deadline of its own, with tries. A count that somebody
-// else chose meanwhile is said and left alone.
+// Restores the replica counts that a hook run changed. Counts that were changed externally are reported and kept.
 import { Fault } from '../core/fault.ts';
 import type { Unrestored } from '../core/hook/run-state.ts';
 import { isOutage, pauseMs, withDeadline } from './deadline.ts';
 import { isWithin, messageOf, type Session } from './session.ts';
 
-/** False when some service could not be brought back, or work could not be ended; which ones is in the state. Never throws. */
+/**
+ * Returns false if a service could not be restored or a job could not be stopped. The session state has the details.
+ * Each service is retried under its own deadline. Never throws.
+ */
 export async function restoreServices(session: Session, afterCrash: boolean): Promise<boolean> {
   const names = Object.keys(session.state.captured);
   session.update({ unrestored: [] });
   session.trySave();
-  // First what may still work on a service that is down for it.
-  const isQuiet = await session.endLeftovers();
-  const results = await Promise.all(names.map((service) => restoreOne(session, service, afterCrash)));
-  const unrestored = results.filter((one): one is Unrestored => one !== null);
+  // Stop leftover jobs first, because they may rely on a service being down.
+  const areJobsStopped = await session.endLeftovers();
+  const results = await Promise.all(names.map((service) => restoreService(session, service, afterCrash)));
+  const unrestored = results.filter((result): result is Unrestored => result !== null);
   session.update({ unrestored });
-  for (const one of unrestored)
+  for (const failure of unrestored)
     session.note(
-      `RESTORE FAILED: ${one.service} had ${one.captured} containers and has ${one.found ?? 'an unknown number'}: ${one.message}`,
+      `RESTORE FAILED: cannot scale ${failure.service} back to ${failure.captured} (current count: ${failure.found ?? 'unknown'}): ${failure.message}`,
     );
   session.trySave();
-  return isQuiet && unrestored.length === 0;
+  return areJobsStopped && unrestored.length === 0;
 }
 
-const REMOVE_TRIES = 3;
+const MAX_REMOVE_ATTEMPTS = 3;
 
-/** What the sequence had made beyond what was there is stopped by now. Where it cannot be removed the count is right all the same. */
-async function removeMade(
+/** Removes the stopped containers that the hook added. A refused removal is only logged, as the count is correct. */
+async function removeAddedContainers(
   session: Session,
   service: string,
   kept: readonly number[],
@@ -38,13 +40,13 @@ async function removeMade(
       return await ports.removeOthers(service, kept, signal);
     } catch (error) {
       if (!(error instanceof Fault) || isOutage(error) || signal.aborted) throw error;
-      if (tries === REMOVE_TRIES)
-        return session.note(`what this hook made of ${service} could not be removed: ${messageOf(error)}`);
+      if (tries === MAX_REMOVE_ATTEMPTS)
+        return session.note(`cannot remove the containers that the hook added to ${service}: ${messageOf(error)}`);
       await clock.sleep(pauseMs(tries), signal);
     }
 }
 
-async function restoreOne(session: Session, service: string, afterCrash: boolean): Promise<Unrestored | null> {
+async function restoreService(session: Session, service: string, afterCrash: boolean): Promise<Unrestored | null> {
   const { clock, ports } = session.deps;
   const captured = session.state.captured[service];
   if (!captured || captured.isReleased) return null;
@@ -52,18 +54,19 @@ async function restoreOne(session: Session, service: string, afterCrash: boolean
   let found: number | null = null;
   let failure: unknown = null;
 
-  /** True when there is nothing (more) to do. */
-  const once = async (signal: AbortSignal): Promise<boolean> => {
+  /** Returns true if the service needs no further scaling. */
+  const reconcileCount = async (signal: AbortSignal): Promise<boolean> => {
     found = await ports.replicas(service, signal);
     session.outages.back();
     const before = session.state.captured[service] ?? captured;
     if (found === count) {
-      if (before.kept) await removeMade(session, service, before.kept, signal);
+      if (before.kept) await removeAddedContainers(session, service, before.kept, signal);
       session.capture(service, { ...before, ours: [count, count] });
       return true;
     }
     if (!isWithin(found, before.ours)) {
-      // After a crash, fewer than we left is most likely what the crash of the whole host left: no stack may stay scaled down by a hook.
+      // After a crash, missing replicas most likely mean that the host went down. Restore them so that the stack does
+      // not stay scaled down.
       const isOverwritten = afterCrash && found < before.ours[0];
       session.report(service, found, isOverwritten);
       if (!isOverwritten) {
@@ -85,12 +88,12 @@ async function restoreOne(session: Session, service: string, afterCrash: boolean
       graceMs: session.limits.killMs,
       signal: new AbortController().signal,
       work: async (signal) => {
-        // A scale is believed only after another look.
+        // The second call reads the count again to confirm that the scaling took effect.
         for (let tries = 0; ; tries++) {
           try {
-            if (await once(signal)) return;
-            if (await once(signal)) return;
-            failure = new Error(`it does not stay at ${count}`);
+            if (await reconcileCount(signal)) return;
+            if (await reconcileCount(signal)) return;
+            failure = new Error(`the replica count does not stay at ${count}`);
           } catch (error) {
             if (isOutage(error)) session.outages.away(error);
             if (signal.aborted) throw error;

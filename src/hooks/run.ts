@@ -1,4 +1,4 @@
-// Run: drives the compiled machine of a hook phase, and takes up again what a dead controller left. The only file that knows xstate.
+// Runs the statechart of a hook phase on XState, and resumes runs that a crash interrupted.
 import { type AnyActorLogic, assign, createActor, createMachine, fromPromise } from 'xstate';
 import { Fault } from '../core/fault.ts';
 import type { HookAction } from '../core/hook/action.ts';
@@ -20,36 +20,39 @@ export type { HookDeps, HookLimits } from './session.ts';
 export interface HookInput {
   readonly run: HookRun;
   readonly revision: string;
-  /** From `planActions`. */
+  /** The sequence returned by `planActions`. */
   readonly actions: readonly HookAction[];
-  /** Ends the current action's work; then everything is restored and the run is `cancelled`. */
+  /** Aborts the current action. The run then restores replica counts and ends as `cancelled`. */
   readonly signal?: AbortSignal;
 }
 
 export interface HookResult {
   readonly outcome: HookOutcome;
-  /** Succeeded or halted: the operation goes on. */
+  /** True if the phase succeeded or halted, so that the operation can continue. */
   readonly isGood: boolean;
-  /** The whole record of the run. */
   readonly state: HookState;
-  /** What to throw when it is not good. */
+  /** The error to throw if the phase was not successful. */
   readonly fault: Fault | null;
 }
 
 export interface HookHandle {
   readonly result: Promise<HookResult>;
-  /** A newer revision is there, or nothing is to be done any more. In a pre phase the current action ends, the rest is not run, everything is restored: true.
-   * Any other phase runs to its end first: false, and nothing is done. */
-  supersede(why?: string): boolean;
-  /** A person wants it to stop: the current action ends, the rest is not run, everything is restored. */
+  /**
+   * Stops a pre phase after its current action, restores replica counts and returns true. Used when a newer revision
+   * arrives or the stack is suspended. Any other phase runs to completion, and the call returns false.
+   */
+  supersede(reason?: string): boolean;
+  /** Stops any phase after its current action and restores replica counts. */
   cancel(): void;
 }
 
-/** Runs a phase. The same run again gives what is on record, or takes it up where it was left. The result is rejected only when the
- * journal cannot be written. The caller clears the run from the journal once it has told the outcome to its own records. */
+/**
+ * Runs a phase. If the run is already in the journal, it returns the stored result or resumes it. The result rejects
+ * only if the journal cannot be written. The caller clears the run from the journal after recording the outcome.
+ */
 export function startHook(deps: HookDeps, input: HookInput): HookHandle {
-  const known = deps.journal.load(runKey(input.run));
-  if (known) return resumeHook(deps, known, input.signal ? { signal: input.signal } : {});
+  const stored = deps.journal.load(runKey(input.run));
+  if (stored) return resumeHook(deps, stored, input.signal ? { signal: input.signal } : {});
   const { run, actions } = input;
   const state: HookState = {
     version: 1,
@@ -72,8 +75,8 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
     ended: null,
   };
   const session = new Session(deps, state, input.signal ?? new AbortController().signal);
-  return handleOf(session, async (machine) => {
-    // First: what is on record from here on is of this run.
+  return createHandle(session, async (machine) => {
+    // Clear the old logs before saving, so that a stored run never shows the logs of an earlier one.
     deps.journal.clearLogs(run);
     session.save();
     return machine();
@@ -82,46 +85,53 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
 
 export interface ResumeOptions {
   readonly signal?: AbortSignal;
-  /** Asked once everything is restored, of a sequence that has not come to an end: null = it goes on. Default: it goes on. */
+  /**
+   * Called for an unfinished sequence after replica counts are restored. The sequence continues if this is omitted or
+   * returns null.
+   */
   readonly decide?: (state: HookState) => Verdict | null | Promise<Verdict | null>;
 }
 
-/** Why a sequence that was interrupted does not go on. */
+/** The reason for not continuing an interrupted sequence. */
 export interface Verdict {
   readonly ending: 'failed' | 'superseded';
   readonly why: string;
 }
 
-/** Takes up a run of a dead controller: ends what it left running, restores, then goes on after the last action whose end is on
- * record. A run that ended gives its record; one whose restore failed is restored again. */
+/**
+ * Resumes an interrupted run: stops leftover work, restores replica counts, then continues after the last recorded
+ * action. A finished run returns its stored result, except that a failed restore is retried.
+ */
 export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {}): HookHandle {
   const session = new Session(deps, state, options.signal ?? new AbortController().signal);
   if (state.ended && state.ended.outcome !== 'restoreFailed')
     return { result: Promise.resolve(resultOf(state)), supersede: () => false, cancel() {} };
-  return handleOf(session, async (machine) => {
+  return createHandle(session, async (machine) => {
     session.update({ resumes: state.resumes + 1, ended: null });
     session.save();
     await session.endInterrupted();
     const isRestored = await restoreServices(session, true);
-    // Whoever brings it back later does not go on with the sequence then.
+    // Mark the sequence as failed so that it does not continue when a later restore succeeds.
     if (!isRestored && session.state.ending === null) session.update({ ending: 'failed' });
     if (!isRestored) return session.end('restoreFailed');
     const { ending } = session.state;
     if (ending) return session.end(ending);
-    const verdict = (await options.decide?.(session.state)) ?? null;
-    if (verdict) {
-      session.update({ ending: verdict.ending });
-      return session.end(verdict.ending, verdict.why);
+    const decision = (await options.decide?.(session.state)) ?? null;
+    if (decision) {
+      session.update({ ending: decision.ending });
+      return session.end(decision.ending, decision.why);
     }
     return machine();
   });
 }
 
-/** Takes up every run that the journal holds, stacks beside each other; what has ended well gives its record. `depsOf` null = not now.
- * For the start of a controller, before anything else touches the stacks. What could not be taken up at all is thrown when the rest is done. */
+/**
+ * Resumes every run in the journal, with stacks in parallel. Call it before anything else changes those stacks. A run
+ * is skipped if `loadDeps` returns null. The first error is thrown after the other stacks have finished.
+ */
 export async function resumeHooks(
   journal: HookJournal,
-  depsOf: (state: HookState) => HookDeps | null | Promise<HookDeps | null>,
+  loadDeps: (state: HookState) => HookDeps | null | Promise<HookDeps | null>,
   options: ResumeOptions = {},
 ): Promise<readonly HookResult[]> {
   const byStack = new Map<string, HookState[]>();
@@ -130,77 +140,82 @@ export async function resumeHooks(
   const stacks = await Promise.allSettled(
     [...byStack.values()].map(async (states) => {
       for (const state of states) {
-        const deps = await depsOf(state);
+        const deps = await loadDeps(state);
         if (deps) results.push(await resumeHook(deps, state, options).result);
       }
     }),
   );
-  for (const one of stacks) if (one.status === 'rejected') throw one.reason;
+  for (const result of stacks) if (result.status === 'rejected') throw result.reason;
   return results;
 }
 
 export function resultOf(state: HookState): HookResult {
-  if (!state.ended) throw new Error(`${runKey(state.run)} has not ended`);
+  if (!state.ended) throw new Error(`hook run ${runKey(state.run)} has not finished`);
   const { outcome } = state.ended;
-  return { outcome, isGood: outcome === 'succeeded' || outcome === 'halted', state, fault: faultOf(state) };
+  return { outcome, isGood: outcome === 'succeeded' || outcome === 'halted', state, fault: toFault(state) };
 }
 
-/** Lines of what failed that are told at once; there is more in the log that is kept. */
-const TOLD_LINES = 10;
+/** How many log lines of the failed action the error includes. The stored log has the rest. */
+const ERROR_LOG_LINES = 10;
 
-function faultOf({ ended, run, unrestored, records }: HookState): Fault | null {
+function toFault({ ended, run, unrestored, records }: HookState): Fault | null {
   if (!ended) return null;
   const { outcome, message } = ended;
   const data = { stack: run.stack, phase: run.phase, outcome };
-  const what = `${run.phase} of ${run.stack}`;
+  const label = `${run.phase} of ${run.stack}`;
   switch (outcome) {
     case 'succeeded':
     case 'halted':
       return null;
     case 'failed': {
       const last = records.at(-1);
-      const log = last?.result === 'failed' ? last.tail.slice(-TOLD_LINES) : [];
+      const log = last?.result === 'failed' ? last.tail.slice(-ERROR_LOG_LINES) : [];
       const read = last ? { read: `windlass hooks log ${run.stack} ${run.phase} ${last.id}` } : {};
-      return new Fault('HOOK_FAILED', `${what} failed: ${message}`, { data: { ...data, ...read, log } });
+      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, { data: { ...data, ...read, log } });
     }
     case 'cancelled':
     case 'superseded':
-      return new Fault('CANCELLED', `${what} was ${outcome}`, {
+      return new Fault('CANCELLED', `${label} was ${outcome}`, {
         data: message === '' ? data : { ...data, why: message },
       });
     case 'restoreFailed':
-      return new Fault('RESTORE_FAILED', `${what}: ${message}`, {
-        data: { ...data, services: unrestored.map((one) => `${one.service}=${one.captured}`) },
+      return new Fault('RESTORE_FAILED', `${label}: ${message}`, {
+        data: { ...data, services: unrestored.map((failure) => `${failure.service}=${failure.captured}`) },
       });
   }
 }
 
-function handleOf(session: Session, work: (machine: () => Promise<HookState>) => Promise<HookState>): HookHandle {
-  let tell: ((event: 'CANCEL' | 'SUPERSEDE') => void) | null = null;
-  const stop = (as: 'cancelled' | 'superseded', why?: string) => {
+function createHandle(session: Session, work: (machine: () => Promise<HookState>) => Promise<HookState>): HookHandle {
+  let sendEvent: ((event: 'CANCEL' | 'SUPERSEDE') => void) | null = null;
+  const stop = (as: 'cancelled' | 'superseded', reason?: string) => {
     if (session.state.ended || session.state.stop !== '') return;
-    session.update({ stop: as, ...(why === undefined ? {} : { stopWhy: why }) });
+    session.update({ stop: as, ...(reason === undefined ? {} : { stopWhy: reason }) });
     session.trySave();
-    tell?.(as === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
+    sendEvent?.(as === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
   };
   const result = work(() =>
-    drive(session, (send) => {
-      tell = send;
+    runMachine(session, (send) => {
+      sendEvent = send;
     }),
   );
   return {
     result: result.then(resultOf),
-    supersede(why) {
+    supersede(reason) {
       if (!isPre(session.state.run.phase)) return false;
-      stop('superseded', why);
+      stop('superseded', reason);
       return true;
     },
     cancel: () => stop('cancelled'),
   };
 }
 
-/** From the persisted snapshot, or from the start. What is on record answers at once, so that nothing runs twice. */
-function drive(session: Session, onReady: (send: (event: 'CANCEL' | 'SUPERSEDE') => void) => void): Promise<HookState> {
+/**
+ * Runs the machine from its stored snapshot, if any. Finished actions return their stored result and do not run again.
+ */
+function runMachine(
+  session: Session,
+  onReady: (send: (event: 'CANCEL' | 'SUPERSEDE') => void) => void,
+): Promise<HookState> {
   const { chart, snapshot } = session.state;
   const perform = fromPromise<Outcome, { readonly id: string }>(({ input }) =>
     session.perform(input.id).catch((error: unknown) => {
@@ -214,11 +229,11 @@ function drive(session: Session, onReady: (send: (event: 'CANCEL' | 'SUPERSEDE')
   const machine = createMachine(chart as unknown as Parameters<typeof createMachine>[0]).provide({
     actors: actors as never,
     guards: {
-      outcome: ({ event }, params) => outputOf(event).result === is(params),
-      branch: ({ event }, params) => outputOf(event).branch === is(params),
+      outcome: ({ event }, params) => getOutput(event).result === getExpected(params),
+      branch: ({ event }, params) => getOutput(event).branch === getExpected(params),
       restoreFailed: ({ event }) => (event as unknown as { readonly output: boolean }).output === false,
       stopped: ({ context }, params) => (context as Context).stop === (params as unknown as { as: string }).as,
-      ending: ({ context }, params) => (context as Context).ending === is(params),
+      ending: ({ context }, params) => (context as Context).ending === getExpected(params),
     },
     actions: {
       setStop: assign((_, params) => ({ stop: (params as unknown as { as: string }).as })),
@@ -231,17 +246,17 @@ function drive(session: Session, onReady: (send: (event: 'CANCEL' | 'SUPERSEDE')
   });
   const actor = createActor(machine, snapshot === null ? {} : { snapshot: snapshot as never });
   return new Promise((resolve, reject) => {
-    const settle = (name: string): void => {
+    const finish = (name: string): void => {
       try {
-        const outcome = OUTCOMES.find((one) => one === name);
-        if (!outcome) throw new Error(`the machine of ${chart.id} ended in ${name}`);
+        const outcome = OUTCOMES.find((candidate) => candidate === name);
+        if (!outcome) throw new Error(`state machine ${chart.id} ended in unexpected state ${name}`);
         resolve(session.end(outcome));
       } catch (error) {
         reject(error);
       }
     };
     actor.subscribe({
-      complete: () => settle(String(actor.getSnapshot().value)),
+      complete: () => finish(String(actor.getSnapshot().value)),
       error: reject,
     });
     session.watch(() => actor.getPersistedSnapshot());
@@ -257,5 +272,5 @@ interface Context {
   readonly ending: string;
 }
 
-const outputOf = (event: unknown): Outcome => (event as { readonly output: Outcome }).output;
-const is = (params: unknown): string => (params as { readonly is: string }).is;
+const getOutput = (event: unknown): Outcome => (event as { readonly output: Outcome }).output;
+const getExpected = (params: unknown): string => (params as { readonly is: string }).is;

@@ -1,5 +1,4 @@
-// Session: one run of a hook phase as it is remembered: performs single actions, captures counts, writes everything down before and
-// after. It knows no order: which action comes next is the machine's.
+// Executes and journals the individual actions of one hook run. The state machine decides their order.
 
 import { Fault } from '../core/fault.ts';
 import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
@@ -16,27 +15,28 @@ import { type ActionContext, cancelled, failed, halted, type Outcome, skipped } 
 import { leftoverOf, runAction } from './registry.ts';
 
 export interface HookLimits {
-  /** For bringing one service back to its count, tries included. */
+  /** The time limit for restoring the replica count of one service, including retries. */
   readonly restoreMs: number;
-  /** For ending a work whose time is over. */
+  /** The time limit for stopping work that has timed out. */
   readonly killMs: number;
 }
 
 const DEFAULT_LIMITS: HookLimits = { restoreMs: 5 * 60_000, killMs: 60_000 };
 const MAX_REPLICAS = 10_000;
 const PREVIOUS = 'ref+hook://previous';
+const INTERRUPTED = 'interrupted by a controller crash';
 
 export interface HookDeps {
-  /** About the stack of the run. */
+  /** The ports, bound to the run's stack. */
   readonly ports: HookPorts;
   readonly journal: HookJournal;
   readonly clock: Clock;
   readonly refs: Refs;
-  /** Removes secrets by value from whatever is kept or told. */
+  /** Masks secret values in all text that is stored or logged. */
   readonly redact: (text: string) => string;
-  /** One line of progress. */
+  /** Reports one line of progress. */
   readonly note?: (line: string) => void;
-  /** An action has ended, and it is on record: the moment in which a sequence may be told to stop. */
+  /** Called after an action's result is stored, so that the caller can stop the sequence before the next action. */
   readonly afterAction?: () => void;
   readonly limits?: Partial<HookLimits>;
 }
@@ -50,19 +50,19 @@ export class Session {
   readonly #actions: ReadonlyMap<string, HookAction>;
   readonly #signal: AbortSignal;
   #state: HookState;
-  /** Asks the machine for its snapshot; null before it runs. */
-  #snapshotOf: (() => unknown) | null = null;
-  /** What a dead controller left: which try, and whether that try may be made again, is used up, or may still run. */
+  /** Reads the machine's snapshot. It is null until the machine starts. */
+  #readSnapshot: (() => unknown) | null = null;
+  /** The attempt that a crash interrupted. It can be repeated, counts as a failed attempt, or may still be running. */
   #interrupted: {
     readonly id: string;
     readonly attempt: number;
-    readonly verdict: 'again' | 'used' | 'lost';
-    readonly why: string;
+    readonly status: 'repeatable' | 'consumed' | 'maybe-running';
+    readonly message: string;
   } | null = null;
-  /** Counts that the sequence had set before the controller died have been set again. */
+  /** False after a crash, until the replica counts that the sequence had set are applied again. */
   #isReapplied = true;
-  /** Why the machine left the sequence without a record that tells it. */
-  #broken: string | null = null;
+  /** The error that aborted the sequence, if no action record explains the failure. */
+  #fatalError: string | null = null;
 
   constructor(deps: HookDeps, state: HookState, signal: AbortSignal) {
     this.deps = deps;
@@ -78,26 +78,26 @@ export class Session {
     return this.#state;
   }
 
-  watch(snapshotOf: () => unknown): void {
-    this.#snapshotOf = snapshotOf;
+  watch(readSnapshot: () => unknown): void {
+    this.#readSnapshot = readSnapshot;
   }
 
   update(patch: Partial<HookState>): void {
     this.#state = { ...this.#state, ...patch };
   }
 
-  /** On disk when it returns. Throws when it could not be written: then nothing may be begun. */
+  /** Stores the state durably. If this throws, the caller must not start new work. */
   save(): void {
-    if (this.#snapshotOf) this.update({ snapshot: this.#snapshotOf() });
+    if (this.#readSnapshot) this.update({ snapshot: this.#readSnapshot() });
     this.deps.journal.save(this.key, this.#state);
   }
 
-  /** For what must go on although nothing can be written. */
+  /** Logs a write failure instead of throwing, for cleanup that must continue regardless. */
   trySave(): void {
     try {
       this.save();
     } catch (error) {
-      this.note(`the journal cannot be written: ${messageOf(error)}`);
+      this.note(`cannot write the hook journal: ${messageOf(error)}`);
     }
   }
 
@@ -106,62 +106,65 @@ export class Session {
   }
 
   break(error: unknown): void {
-    this.#broken ??= this.deps.redact(messageOf(error));
+    this.#fatalError ??= this.deps.redact(messageOf(error));
   }
 
-  end(outcome: HookOutcome, message = this.#messageOf(outcome)): HookState {
+  end(outcome: HookOutcome, message = this.#describeOutcome(outcome)): HookState {
     this.update({ ended: { outcome, message, atMs: this.deps.clock.nowMs() } });
     this.save();
     return this.#state;
   }
 
-  // --- one action ---
+  // --- Running an action ---
 
-  /** Never runs again what has ended, whoever asks. */
+  /** Runs an action with its retries. A finished action returns its stored result and never runs again. */
   async perform(id: string): Promise<Outcome> {
     const action = this.#actions.get(id);
-    if (!action) throw new Error(`there is no action ${id}`);
-    const known = this.#state.records.find((record) => record.id === id);
-    if (known) {
-      await this.#tidy(action, known);
-      return known;
+    if (!action) throw new Error(`hook action ${id} not found`);
+    const stored = this.#state.records.find((record) => record.id === id);
+    if (stored) {
+      await this.#applyDeletePolicy(action, stored);
+      return stored;
     }
     if (this.#signal.aborted) return cancelled();
     const startedAtMs = this.deps.clock.nowMs();
     const log = new ActionLog(this.deps.redact);
-    const ran = action.once === 'revision' ? this.deps.journal.ranOnce(actionKey(this.#state.run, action)) : null;
-    if (ran?.digest === this.#state.run.digest) {
-      const message = 'it ran before for this desired state';
-      const outcome: Outcome = { ...halted(message), result: ran.halted ? 'halted' : 'skipped' };
-      return this.#finish(action, outcome, log, { attempt: 0, startedAtMs, outputs: ran.outputs });
+    const onceMarker =
+      action.once === 'revision' ? this.deps.journal.ranOnce(actionKey(this.#state.run, action)) : null;
+    if (onceMarker?.digest === this.#state.run.digest) {
+      const message = 'already ran for this desired state';
+      const outcome: Outcome = { ...halted(message), result: onceMarker.halted ? 'halted' : 'skipped' };
+      return this.#finish(action, outcome, log, { attempt: 0, startedAtMs, outputs: onceMarker.outputs });
     }
-    const left = this.#interrupted?.id === id ? this.#interrupted : null;
-    let attempt = left?.attempt ?? 1;
-    // It was told to stop and died before it could: nothing more is begun, and the machine leaves by itself.
+    const interrupted = this.#interrupted?.id === id ? this.#interrupted : null;
+    let attempt = interrupted?.attempt ?? 1;
+    // A stop was requested before the crash. Start nothing; the machine exits at its next transition.
     if (this.#state.stop !== '')
-      return left ? this.#finish(action, cancelled(left.why), log, { attempt, startedAtMs }) : skipped();
-    if (left) log.note('(the controller died while this ran)');
-    if (left && left.verdict !== 'again') {
-      log.note(left.why);
-      // No further try beside one that may still run.
-      if (left.verdict === 'lost' || attempt > action.retries)
-        return this.#finish(action, failed(left.why), log, { attempt, startedAtMs });
+      return interrupted
+        ? this.#finish(action, cancelled(interrupted.message), log, { attempt, startedAtMs })
+        : skipped();
+    if (interrupted) log.note('(resuming after a controller crash)');
+    if (interrupted && interrupted.status !== 'repeatable') {
+      log.note(interrupted.message);
+      // Never retry while the previous attempt may still be running.
+      if (interrupted.status === 'maybe-running' || attempt > action.retries)
+        return this.#finish(action, failed(interrupted.message), log, { attempt, startedAtMs });
       attempt++;
     }
     for (;;) {
       this.update({ current: { id, attempt, startedAtMs } });
       this.save();
-      this.note(`${action.id} ${action.name}${attempt > 1 ? ` (try ${attempt})` : ''}`);
-      const outcome = await this.#try(action, attempt, log);
-      const isOver =
+      this.note(`${action.id} ${action.name}${attempt > 1 ? ` (attempt ${attempt})` : ''}`);
+      const outcome = await this.#runAttempt(action, attempt, log);
+      const isLastAttempt =
         outcome.result !== 'failed' ||
         attempt > action.retries ||
         this.#signal.aborted ||
         this.#state.stop !== '' ||
-        // No further try beside one that may still run.
-        this.#mayRun(action);
-      if (isOver) return this.#finish(action, outcome, log, { attempt, startedAtMs });
-      log.note(`(try ${attempt} failed: ${outcome.message})`);
+        // Never retry while the previous attempt may still be running.
+        this.#mayStillBeRunning(action);
+      if (isLastAttempt) return this.#finish(action, outcome, log, { attempt, startedAtMs });
+      log.note(`(attempt ${attempt} failed: ${outcome.message})`);
       const isCancelled = await this.deps.clock.sleep(pauseMs(attempt), this.#signal).then(
         () => false,
         () => true,
@@ -172,17 +175,17 @@ export class Session {
     }
   }
 
-  async #try(action: HookAction, attempt: number, log: ActionLog): Promise<Outcome> {
+  async #runAttempt(action: HookAction, attempt: number, log: ActionLog): Promise<Outcome> {
     const { ports, clock } = this.deps;
     try {
       return await withDeadline({
         clock,
         ms: action.timeoutMs,
-        // Ending a work has its own deadlines, one after the other; this one is only for what forgets them.
+        // Each stage of stopping a job has its own deadline. This longer one is a backstop for code that ignores them.
         graceMs: 3 * this.limits.killMs,
         signal: this.#signal,
         work: async (signal) => {
-          await this.#reapply(action, signal);
+          await this.#reapplyCounts(action, signal);
           const ctx: ActionContext = {
             run: this.#state.run,
             action,
@@ -194,24 +197,26 @@ export class Session {
             log,
             killMs: this.limits.killMs,
             resolve: (text, service) => this.#resolve(text, service),
-            scale: (service, target, ending) => this.#scale(service, target, ending),
+            scale: (service, target, scaleSignal) => this.#scale(service, target, scaleSignal),
           };
           return runAction(ctx, action);
         },
       });
     } catch (error) {
-      if (error instanceof NotEnded) this.#leave(action, attempt);
+      if (error instanceof NotEnded) this.#recordLeftover(action, attempt);
       const message = this.deps.redact(messageOf(error));
       return this.#signal.aborted ? cancelled(message) : failed(message);
     }
   }
 
-  /** Writes the end of an action down, then tidies up: a crash in between leaves a container, never a second run. */
+  /**
+   * Stores the result before cleaning up, so that a crash in between leaves a container but never repeats the action.
+   */
   async #finish(
     action: HookAction,
     outcome: Outcome,
     log: ActionLog,
-    about: {
+    details: {
       readonly attempt: number;
       readonly startedAtMs: number;
       readonly outputs?: Readonly<Record<string, string>>;
@@ -219,7 +224,7 @@ export class Session {
   ): Promise<Outcome> {
     const { journal, clock } = this.deps;
     const { run } = this.#state;
-    const outputs = isGood(outcome.result) ? (about.outputs ?? log.outputs) : {};
+    const outputs = isSuccessful(outcome.result) ? (details.outputs ?? log.outputs) : {};
     const record: ActionRecord = {
       id: action.id,
       name: action.name,
@@ -228,14 +233,14 @@ export class Session {
       branch: outcome.branch,
       message: outcome.message,
       exitCode: outcome.exitCode,
-      tries: about.attempt,
-      startedAtMs: about.startedAtMs,
+      tries: details.attempt,
+      startedAtMs: details.startedAtMs,
       endedAtMs: clock.nowMs(),
       tail: log.tail(),
     };
     journal.saveLog(run, { id: action.id, name: action.name, text: log.text() });
-    // Before the record: a crash in between finds that it ran.
-    if (action.once === 'revision' && isGood(outcome.result) && about.attempt > 0)
+    // Store the `once` marker before the result, so that a crash between the two writes cannot repeat the action.
+    if (action.once === 'revision' && isSuccessful(outcome.result) && details.attempt > 0)
       journal.saveRanOnce(actionKey(run, action), {
         digest: run.digest,
         halted: outcome.result === 'halted',
@@ -249,18 +254,22 @@ export class Session {
     });
     this.save();
     this.note(`${action.id} ${action.name}: ${outcome.result}${outcome.message === '' ? '' : ` (${outcome.message})`}`);
-    await this.#tidy(action, record);
+    await this.#applyDeletePolicy(action, record);
     this.deps.afterAction?.();
-    // Not even `on_failure: continue` begins anything beside it.
-    if (outcome.result === 'failed' && this.#mayRun(action)) throw new NotEnded(`${action.name}: ${outcome.message}`);
+    // Even with `on_failure: continue`, the next action must not start while this one may still be running.
+    if (outcome.result === 'failed' && this.#mayStillBeRunning(action))
+      throw new NotEnded(`${action.name}: ${outcome.message}`);
     return outcome;
   }
 
-  /** The container of a job that ended goes as its delete_policy says. What is cancelled did not succeed. */
-  async #tidy(action: HookAction, { result, tries }: Pick<ActionRecord, 'result' | 'tries'>): Promise<void> {
+  /** Applies a finished job's `delete_policy` to its container. A cancelled job counts as failed. */
+  async #applyDeletePolicy(
+    action: HookAction,
+    { result, tries }: Pick<ActionRecord, 'result' | 'tries'>,
+  ): Promise<void> {
     if (action.kind !== 'job' || action.job.context !== 'container' || tries === 0) return;
     const { success, failure } = action.job.deleteAfter;
-    if (!(isGood(result) ? success : failure) || this.#mayRun(action)) return;
+    if (!(isSuccessful(result) ? success : failure) || this.#mayStillBeRunning(action)) return;
     const { clock, ports } = this.deps;
     const { killMs } = this.limits;
     const name = jobContainerName(this.#state.run, action, tries);
@@ -270,22 +279,22 @@ export class Session {
       graceMs: killMs,
       signal: new AbortController().signal,
       work: (signal) => ports.removeJob(name, signal),
-    }).catch((error: unknown) => this.note(`a job's container could not be removed: ${messageOf(error)}`));
+    }).catch((error: unknown) => this.note(`cannot remove job container ${name}: ${messageOf(error)}`));
   }
 
-  #mayRun(action: HookAction): boolean {
-    return this.#state.leftovers.some((one) => one.actionId === action.id);
+  #mayStillBeRunning(action: HookAction): boolean {
+    return this.#state.leftovers.some((leftover) => leftover.actionId === action.id);
   }
 
-  // --- counts ---
+  // --- Replica counts ---
 
   #resolve(text: string, service: string | null): Promise<string> {
     const context: RefContext = {
       stack: this.#state.run.stack,
       service,
       hook: {
-        previous: (name) => own(this.#state.captured, name)?.count ?? null,
-        output: (name) => own(this.#state.outputs, name) ?? null,
+        previous: (name) => getOwn(this.#state.captured, name)?.count ?? null,
+        output: (name) => getOwn(this.#state.outputs, name) ?? null,
       },
     };
     return this.deps.refs.resolve(text, context);
@@ -294,22 +303,22 @@ export class Session {
   async #scale(service: string, target: ScaleTarget, signal: AbortSignal): Promise<void> {
     const { ports } = this.deps;
     const found = await outlast(this, signal, () => ports.replicas(service, signal));
-    if (!own(this.#state.captured, service)) {
+    if (!getOwn(this.#state.captured, service)) {
       this.capture(service, { count: found, aim: found, ours: [found, found], isReleased: false });
       this.save();
     }
     const text = await this.#resolve(String(target), service);
     const count = /^[0-9]{1,6}$/.test(text) ? Number(text) : Number.NaN;
     if (!(count <= MAX_REPLICAS)) {
-      const value = text === '' ? `${target} has no value now` : `${JSON.stringify(text)} is no replica count`;
-      throw new Fault('HOOK_FAILED', `${service} cannot be scaled: ${value}`, { data: { service } });
+      const reason = text === '' ? `${target} has no value` : `${JSON.stringify(text)} is not a valid replica count`;
+      throw new Fault('HOOK_FAILED', `cannot scale ${service}: ${reason}`, { data: { service } });
     }
-    // What the sequence itself has stopped may start again.
-    const isUntouched = found === 0 && this.#capturedOf(service).count === 0;
-    if (count > 0 && isUntouched && (await outlast(this, signal, () => ports.hasFinished(service, signal))))
+    // A one-shot service may be restarted if this sequence stopped it.
+    const wasAlreadyStopped = found === 0 && this.#getCaptured(service).count === 0;
+    if (count > 0 && wasAlreadyStopped && (await outlast(this, signal, () => ports.hasFinished(service, signal))))
       throw new Fault(
         'HOOK_FAILED',
-        `${service} runs to its end once, and has: scaled to ${count} it would run again`,
+        `cannot scale ${service} to ${count}: it is a completed one-shot service and would run again`,
         {
           data: { service },
         },
@@ -317,21 +326,21 @@ export class Session {
     await this.#setCount(service, count, found, target === PREVIOUS, signal);
   }
 
-  /** `isReturn`: back to the count at hook entry, which never overwrites what somebody else chose meanwhile. */
+  /** `isRevert` means that the target is `ref+hook://previous`, which never overwrites an external change. */
   async #setCount(
     service: string,
     count: number,
     found: number,
-    isReturn: boolean,
+    isRevert: boolean,
     signal: AbortSignal,
   ): Promise<void> {
     const { ports } = this.deps;
-    const before = this.#capturedOf(service);
-    if (isReturn && before.isReleased) return;
-    // Also one that was left alone so far, and is now set to what the sequence needs.
-    const isForeign = before.isReleased ? found !== count : !isWithin(found, before.ours);
-    if (isForeign) this.report(service, found, !isReturn && found !== count);
-    if (isForeign && isReturn && found !== count) {
+    const before = this.#getCaptured(service);
+    if (isRevert && before.isReleased) return;
+    // An external change that was kept earlier is reported again if the sequence now overwrites it.
+    const isExternalChange = before.isReleased ? found !== count : !isWithin(found, before.ours);
+    if (isExternalChange) this.report(service, found, !isRevert && found !== count);
+    if (isExternalChange && isRevert && found !== count) {
       this.capture(service, { ...before, isReleased: true });
       return;
     }
@@ -345,26 +354,28 @@ export class Session {
     });
     this.save();
     await outlast(this, signal, () => ports.scale(service, count, signal));
-    this.capture(service, { ...this.#capturedOf(service), aim: count, ours: [count, count] });
+    this.capture(service, { ...this.#getCaptured(service), aim: count, ours: [count, count] });
   }
 
-  /** After a crash everything was brought back first: what the sequence had set is set again before it goes on. */
-  async #reapply(action: HookAction, signal: AbortSignal): Promise<void> {
+  /**
+   * Crash recovery restores the original counts, so the sequence's own counts are applied again before it continues.
+   */
+  async #reapplyCounts(action: HookAction, signal: AbortSignal): Promise<void> {
     if (this.#isReapplied || action.kind === 'halt' || action.kind === 'sleep' || action.kind === 'if') return;
     const { ports } = this.deps;
     for (const [service, { aim, ours, isReleased }] of Object.entries(this.#state.captured)) {
       if (isReleased || (ours[0] === aim && ours[1] === aim)) continue;
       if (action.kind === 'scale' && Object.hasOwn(action.targets, service)) continue;
       const found = await outlast(this, signal, () => ports.replicas(service, signal));
-      this.note(`${service} is scaled to ${aim} again, as it was before the interruption`);
+      this.note(`scaling ${service} back to ${aim}, as it was before the interruption`);
       await this.#setCount(service, aim, found, false, signal);
     }
     this.#isReapplied = true;
   }
 
-  #capturedOf(service: string): Captured {
-    const captured = own(this.#state.captured, service);
-    if (!captured) throw new Error(`${service} was not captured`);
+  #getCaptured(service: string): Captured {
+    const captured = getOwn(this.#state.captured, service);
+    if (!captured) throw new Error(`the original replica count of ${service} was not recorded`);
     return captured;
   }
 
@@ -372,17 +383,17 @@ export class Session {
     this.update({ captured: { ...this.#state.captured, [service]: captured } });
   }
 
-  /** A count that is not ours: said, whatever is done about it. */
+  /** Records and logs an external change to a replica count, whether or not the run overwrites it. */
   report(service: string, found: number, isOverwritten: boolean): void {
-    const { count, ours } = this.#capturedOf(service);
+    const { count, ours } = this.#getCaptured(service);
     const changed: ChangedCount = { service, captured: count, expected: ours[1], found, isOverwritten };
     this.update({ changed: [...this.#state.changed, changed] });
     this.note(describeChanged(changed));
   }
 
-  // --- after a crash ---
+  // --- Crash recovery ---
 
-  /** Ends what the dead controller's action left running, before anything else is touched. */
+  /** Stops any work that the interrupted action left running. Call it before changing anything else. */
   async endInterrupted(): Promise<void> {
     this.#isReapplied = false;
     const { current } = this.#state;
@@ -390,28 +401,28 @@ export class Session {
     if (!current || !action) return;
     const { clock } = this.deps;
     const { killMs } = this.limits;
-    const left = { id: current.id, attempt: current.attempt };
+    const interrupted = { id: current.id, attempt: current.attempt };
     try {
-      const isUsed = await withDeadline({
+      const isConsumed = await withDeadline({
         clock,
         ms: killMs,
         graceMs: killMs,
         signal: new AbortController().signal,
-        work: (signal) => outlast(this, signal, () => this.#endLeftover(action, current.attempt, signal)),
+        work: (signal) => outlast(this, signal, () => this.#stopLeftover(action, current.attempt, signal)),
       });
-      this.#interrupted = { ...left, verdict: isUsed ? 'used' : 'again', why: 'the controller died while it ran' };
+      this.#interrupted = { ...interrupted, status: isConsumed ? 'consumed' : 'repeatable', message: INTERRUPTED };
     } catch (error) {
-      const why = `the controller died while it ran, and it could not be ended: ${this.deps.redact(messageOf(error))}`;
-      this.#interrupted = { ...left, verdict: 'lost', why };
-      this.#leave(action, current.attempt);
+      const message = `${INTERRUPTED} and could not be stopped: ${this.deps.redact(messageOf(error))}`;
+      this.#interrupted = { ...interrupted, status: 'maybe-running', message };
+      this.#recordLeftover(action, current.attempt);
     }
   }
 
-  #leave(action: HookAction, attempt: number): void {
+  #recordLeftover(action: HookAction, attempt: number): void {
     this.update({ leftovers: [...this.#state.leftovers, { actionId: action.id, attempt }] });
   }
 
-  /** Ends what could not be ended in its own time. False when it still cannot; never throws. */
+  /** Tries again to stop work that did not stop earlier. Returns false if any may still be running. Never throws. */
   async endLeftovers(): Promise<boolean> {
     const { clock } = this.deps;
     for (const leftover of this.#state.leftovers) {
@@ -426,7 +437,7 @@ export class Session {
           work: async (signal) => {
             for (let tries = 0; ; tries++)
               try {
-                return await this.#endLeftover(action, leftover.attempt, signal);
+                return await this.#stopLeftover(action, leftover.attempt, signal);
               } catch (error) {
                 await clock.sleep(pauseMs(tries), signal).catch(() => {
                   throw error;
@@ -434,17 +445,17 @@ export class Session {
               }
           },
         });
-        this.update({ leftovers: this.#state.leftovers.filter((one) => one !== leftover) });
+        this.update({ leftovers: this.#state.leftovers.filter((other) => other !== leftover) });
         this.trySave();
       } catch (error) {
-        this.note(`${action.id} ${action.name} may still run and cannot be ended: ${messageOf(error)}`);
+        this.note(`${action.id} ${action.name} could not be stopped and may still be running: ${messageOf(error)}`);
       }
     }
     return this.#state.leftovers.length === 0;
   }
 
-  /** True when that try is used up; false when it may be made (or taken up) again as if nothing had happened. */
-  async #endLeftover(action: HookAction, attempt: number, signal: AbortSignal): Promise<boolean> {
+  /** Returns true if the attempt counts against `retries`, or false if it can safely be repeated or resumed. */
+  async #stopLeftover(action: HookAction, attempt: number, signal: AbortSignal): Promise<boolean> {
     const { ports } = this.deps;
     const name = jobContainerName(this.#state.run, action, attempt);
     switch (leftoverOf(action)) {
@@ -453,9 +464,10 @@ export class Session {
       case 'unknown':
         return true;
       case 'exec': {
-        const where = action.kind === 'job' ? action.job : action;
-        if (!('service' in where) || where.service === null) throw new Error(`${action.id} has no service`);
-        await ports.endExec({ service: where.service, mark: name }, signal);
+        const command = action.kind === 'job' ? action.job : action;
+        if (!('service' in command) || command.service === null)
+          throw new Error(`hook action ${action.id} has no service`);
+        await ports.endExec({ service: command.service, mark: name }, signal);
         return true;
       }
       case 'container': {
@@ -467,36 +479,39 @@ export class Session {
     }
   }
 
-  #messageOf(outcome: HookOutcome): string {
+  #describeOutcome(outcome: HookOutcome): string {
     if (outcome === 'restoreFailed')
       return [
         ...this.#state.unrestored.map(
-          (one) => `${one.service} had ${one.captured} and has ${one.found ?? 'an unknown number'} now: ${one.message}`,
+          (failure) =>
+            `cannot scale ${failure.service} back to ${failure.captured} (current count: ${failure.found ?? 'unknown'}): ${failure.message}`,
         ),
         ...this.#state.leftovers.map(
-          ({ actionId }) => `${this.#actions.get(actionId)?.name ?? actionId} may still run and cannot be ended`,
+          ({ actionId }) =>
+            `${this.#actions.get(actionId)?.name ?? actionId} could not be stopped and may still be running`,
         ),
       ].join('; ');
     if (outcome === 'succeeded')
       return this.#state.records
-        .filter((one) => one.result === 'failed')
-        .map((one) => `${one.name} failed and was passed over: ${one.message}`)
+        .filter((record) => record.result === 'failed')
+        .map((record) => `${record.name} failed and was ignored: ${record.message}`)
         .join('; ');
     if (outcome === this.#state.stop && this.#state.stopWhy !== undefined) return this.#state.stopWhy;
-    // What failed before and was to go on is not why it ended.
-    if (outcome === 'failed' && this.#broken !== null) return this.#broken;
+    // Prefer this error to the last record, which may be a failure that `on_failure: continue` ignored.
+    if (outcome === 'failed' && this.#fatalError !== null) return this.#fatalError;
     const last = this.#state.records.at(-1);
     if (last?.result === outcome) return last.message === '' ? last.name : `${last.name}: ${last.message}`;
-    return this.#state.resumes > 0 ? 'the controller died in the middle of it' : '';
+    return this.#state.resumes > 0 ? INTERRUPTED : '';
   }
 }
 
-/** Names come from people and jobs: `constructor` is one like any other. */
-function own<T>(of: Readonly<Record<string, T>>, name: string): T | undefined {
-  return Object.hasOwn(of, name) ? of[name] : undefined;
+/** Ignores inherited properties, because users can choose names such as `constructor`. */
+function getOwn<T>(record: Readonly<Record<string, T>>, name: string): T | undefined {
+  return Object.hasOwn(record, name) ? record[name] : undefined;
 }
 
-const isGood = (result: ActionResult): boolean => result === 'done' || result === 'halted' || result === 'skipped';
+const isSuccessful = (result: ActionResult): boolean =>
+  result === 'done' || result === 'halted' || result === 'skipped';
 
 export function isWithin(count: number, [low, high]: readonly [number, number]): boolean {
   return count >= low && count <= high;

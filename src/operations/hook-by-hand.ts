@@ -1,4 +1,4 @@
-// Hook by hand: a person runs one phase of a stack, for a test or after a repair. It changes nothing that a deploy remembers.
+// Runs one hook phase on the operator's request, without affecting the stored progress of any deploy.
 import { asFault, Fault } from '../core/fault.ts';
 import type { HookPhase } from '../core/hook/phase.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
@@ -15,33 +15,35 @@ import { InvalidStack } from './resolve.ts';
 import { forget, type PhaseOptions, recordOf, runPhase, takeUpHooks } from './steps/run-hook.ts';
 import type { Workbench } from './workbench.ts';
 
-/** As the stack is deployed; one whose first deploy did not end well, as `at` declares it. Null when the phase has no actions. Throws
- * NOT_FOUND for a stack of which nothing was ever begun: there is nothing that its actions could work on. */
+/**
+ * Uses the deployed revision, or `snapshot` if the first deploy failed. Returns null if the phase has no actions.
+ * Throws NOT_FOUND if no deploy was ever started, because the actions would have nothing to work on.
+ */
 export async function runByHand(
-  bench: Workbench,
-  at: FleetAt,
+  ctx: Workbench,
+  snapshot: FleetAt,
   name: string,
   phase: HookPhase,
   options: PhaseOptions,
 ): Promise<HookRecord | null> {
-  const { house } = bench;
-  const { store, clock } = house;
+  const { house: deps } = ctx;
+  const { store, clock } = deps;
   const applied = store.applied(name);
-  const declared = at.fleet.stacks.get(name);
+  const declared = snapshot.fleet.stacks.get(name);
   if (!applied && !declared) {
-    const broken = at.fleet.broken.get(name);
-    throw broken ? new InvalidStack(broken) : unknownStack(name, at.fleet, at.revision);
+    const broken = snapshot.fleet.broken.get(name);
+    throw broken ? new InvalidStack(broken) : unknownStack(name, snapshot.fleet, snapshot.revision);
   }
   if (!isOnRecord(store, name)) throw neverDeployed(name);
-  const restoring = unfinishedRestores(house).find(({ plan }) => plan.target === name);
-  if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${name} is not finished`);
-  const leases = holdLeases(house, [name]);
+  const restoring = unfinishedRestores(deps).find(({ plan }) => plan.target === name);
+  if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
+  const leases = holdLeases(deps, [name]);
   try {
-    await takeUpHooks(bench, [name], options);
+    await takeUpHooks(ctx, [name], options);
     const subject = applied
-      ? await subjectOf(bench, applied, at, options.signal)
-      : await declaredSubject(bench, declared!, at, options.signal, true);
-    const begun: RunRecord = {
+      ? await loadSubject(ctx, applied, snapshot, options.signal)
+      : await resolveDeclaredSubject(ctx, declared!, snapshot, options.signal, true);
+    const run: RunRecord = {
       id: clock.id(),
       stack: name,
       operation: phase === 'test' ? 'test' : 'hook',
@@ -54,25 +56,25 @@ export async function runByHand(
       message: '',
       changes: [],
     };
-    store.putRun(begun);
-    const end = (outcome: RunRecord['outcome'], message: string, hooks: readonly HookRecord[]): void =>
-      store.putRun({ ...begun, endedAtMs: clock.nowMs(), outcome, message: house.redact(message), hooks });
+    store.putRun(run);
+    const finishRun = (outcome: RunRecord['outcome'], message: string, hooks: readonly HookRecord[]): void =>
+      store.putRun({ ...run, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message), hooks });
     let result: Awaited<ReturnType<typeof runPhase>>;
     try {
-      const which = { operation: 'by-hand', phase, attempt: begun.startedAtMs };
-      result = await runPhase(bench, { ...subject, runs: 'this' }, which, options);
+      const identity = { operation: 'by-hand', phase, attempt: run.startedAtMs };
+      result = await runPhase(ctx, { ...subject, runs: 'this' }, identity, options);
     } catch (error) {
-      end('failed', asFault(error, 'HOOK_FAILED').message, []);
+      finishRun('failed', asFault(error, 'HOOK_FAILED').message, []);
       throw error;
     }
     if (!result) {
-      end('succeeded', 'the phase has no actions', []);
+      finishRun('succeeded', 'the phase has no actions', []);
       return null;
     }
     const record = recordOf(result.state);
     const outcome = result.fault ? (result.fault.code === 'CANCELLED' ? 'cancelled' : 'failed') : 'succeeded';
-    end(outcome, result.fault?.message ?? '', [record]);
-    forget(bench, result);
+    finishRun(outcome, result.fault?.message ?? '', [record]);
+    forget(ctx, result);
     if (result.fault) throw result.fault;
     return record;
   } finally {
@@ -80,30 +82,39 @@ export async function runByHand(
   }
 }
 
-/** As it was deployed. Where that commit is lost, what is declared now may be the very same. */
-async function subjectOf(bench: Workbench, applied: Applied, at: FleetAt, signal: AbortSignal): Promise<HookSubject> {
-  const subject = await deployedOrLost(bench, applied, signal);
+/**
+ * Loads the deployed revision. If its commit is lost, the current declaration is used, provided that it is identical.
+ */
+async function loadSubject(
+  ctx: Workbench,
+  applied: Applied,
+  snapshot: FleetAt,
+  signal: AbortSignal,
+): Promise<HookSubject> {
+  const subject = await deployedOrLost(ctx, applied, signal);
   if (!('lost' in subject)) return subject;
-  const stack = at.fleet.stacks.get(applied.stack);
+  const stack = snapshot.fleet.stacks.get(applied.stack);
   if (stack) {
-    const declared = await declaredSubject(bench, stack, at, signal, false);
+    const declared = await resolveDeclaredSubject(ctx, stack, snapshot, signal, false);
     const isSame =
       declared.resolved.desired.digest === applied.desired.digest && hooksDigestOf(stack) === applied.hooks;
     if (isSame) return declared;
   }
-  const cure =
-    stack || at.fleet.broken.has(applied.stack)
-      ? `\`windlass apply --stack ${applied.stack}\` deploys what is declared now, whose hooks can be run`
-      : 'it left the fleet: `windlass prune` takes it away without its hooks';
-  throw new Fault('GIT_OBJECT_MISSING', `no hook of ${applied.stack} can be run: ${subject.lost}`, { data: { cure } });
+  const help =
+    stack || snapshot.fleet.broken.has(applied.stack)
+      ? `run \`windlass apply --stack ${applied.stack}\` to deploy the current revision, then run its hooks`
+      : 'git no longer declares the stack: run `windlass prune` to remove it without running its hooks';
+  throw new Fault('GIT_OBJECT_MISSING', `cannot run hooks of ${applied.stack}: ${subject.lost}`, {
+    data: { cure: help },
+  });
 }
 
-async function declaredSubject(
-  bench: Workbench,
+async function resolveDeclaredSubject(
+  ctx: Workbench,
   stack: LoadedStack,
-  at: FleetAt,
+  snapshot: FleetAt,
   signal: AbortSignal,
   mint: boolean,
 ): Promise<HookSubject> {
-  return { stack, at, resolved: await bench.resolver.resolve(stack, at, signal, { mint }), runs: 'this' };
+  return { stack, at: snapshot, resolved: await ctx.resolver.resolve(stack, snapshot, signal, { mint }), runs: 'this' };
 }

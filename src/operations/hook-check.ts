@@ -1,4 +1,4 @@
-// Hook check: what hooks and jobs name, held against what the stack turned out to be once Compose resolved it. Before anything is changed.
+// Validates the services, networks and volumes that hooks and jobs refer to against the resolved Compose project.
 import { flattened, type HookAction } from '../core/hook/action.ts';
 import type { ContainerJob } from '../core/hook/job.ts';
 import { mountOf } from '../core/hook/mount.ts';
@@ -15,150 +15,163 @@ import type { FleetAt } from './fleet-at.ts';
 import { placeOf, type Spot } from './hook-place.ts';
 import type { House } from './house.ts';
 
-const known = new WeakMap<
+const cache = new WeakMap<
   Desired,
-  { readonly stack: LoadedStack; readonly atMs: number; readonly found: readonly Diagnostic[] }
+  { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
 >();
 
-/** What is wrong, and what to look up for its place. */
-type Wrong = Omit<Diagnostic, 'place' | 'stack'> & { readonly spot: Spot };
+/** A diagnostic whose file position has not been looked up yet. */
+type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly spot: Spot };
 
-/** Every phase, whichever is due: a rollback or an uninstall is no time to find it out. */
+/** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
 export async function hookDiagnostics(
-  house: House,
+  deps: House,
   stack: LoadedStack,
-  at: FleetAt,
+  snapshot: FleetAt,
   desired: Desired,
 ): Promise<readonly Diagnostic[]> {
   if (Object.keys(stack.hooks).length === 0) return [];
-  const applied = house.store.applied(stack.name);
-  const before = known.get(desired);
+  const applied = deps.store.applied(stack.name);
+  const cached = cache.get(desired);
   const atMs = applied?.atMs ?? 0;
-  if (before?.stack === stack && before.atMs === atMs) return before.found;
-  const found = [
-    ...renderMistakes(stack, at.fleet.stacks),
-    ...(await unfitNames(house, stack, at, desired, { applied })),
+  if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
+  const diagnostics = [
+    ...renderMistakes(stack, snapshot.fleet.stacks),
+    ...(await unfitNames(deps, stack, snapshot, desired, { applied })),
   ];
-  known.set(desired, { stack, atMs, found });
-  return found;
+  cache.set(desired, { stack, atMs, diagnostics });
+  return diagnostics;
 }
 
-/** The same for who knows the declaration only (`applied` null = what is deployed is not known), without what rendering the hooks says.
- * What runs before a change may then name what only the deployed stack has: a warning. */
+/**
+ * Reports invalid references, but not template errors. If `deployed` is null, the deployed state is unknown. An unknown
+ * service in a pre phase is then only a warning, because the deployed revision may still have it.
+ */
 export async function unfitNames(
-  house: Pick<House, 'source' | 'settings'>,
+  deps: Pick<House, 'source' | 'settings'>,
   stack: LoadedStack,
-  at: FleetAt,
+  snapshot: FleetAt,
   desired: Desired,
   deployed: { readonly applied: Applied | null } | null,
 ): Promise<readonly Diagnostic[]> {
   const applied = deployed?.applied ?? null;
-  const found = (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) =>
-    flattened(renderHooks(stack, at.fleet.stacks, phase).actions).flatMap((action) =>
-      mistakesOf(phase, action, desired, applied, deployed === null && isPre(phase) ? 'warning' : 'error').map(
-        (one) => ({ ...one, where: `${phase}, action ${action.id} (${action.name})` }),
+  const diagnostics = (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) =>
+    flattened(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
+      validateAction(phase, action, desired, applied, deployed === null && isPre(phase) ? 'warning' : 'error').map(
+        (diagnostic) => ({ ...diagnostic, where: `${phase}, action ${action.id} (${action.name})` }),
       ),
     ),
   );
-  const placed = found.map(async ({ spot, where, ...one }): Promise<Diagnostic> => {
-    const place = await placeOf(house, stack, at, spot);
+  const located = diagnostics.map(async ({ spot, where, ...diagnostic }): Promise<Diagnostic> => {
+    const place = await placeOf(deps, stack, snapshot, spot);
     return place === null
-      ? { ...one, summary: `${where}: ${one.summary}`, place: stack.place, stack: stack.name }
-      : { ...one, place, stack: stack.name };
+      ? { ...diagnostic, summary: `${where}: ${diagnostic.summary}`, place: stack.place, stack: stack.name }
+      : { ...diagnostic, place, stack: stack.name };
   });
-  // A job of several phases is wrong once.
-  return sorted(await Promise.all(placed));
+  // Sorting also removes duplicates, so a job used in several phases is reported once.
+  return sorted(await Promise.all(located));
 }
 
-function mistakesOf(
+function validateAction(
   phase: HookPhase,
   action: HookAction,
   desired: Desired,
   applied: Applied | null,
   severity: Diagnostic['severity'],
-): readonly Wrong[] {
-  const found: Wrong[] = [];
-  const services = desired.services.map((one) => one.name);
-  const mustKnow = (service: string, alive: readonly string[], spot: Spot, as: Diagnostic['severity']): void => {
-    if (!alive.includes(service)) found.push({ ...unknownService(service, alive, undefined, as), spot });
+): readonly UnlocatedDiagnostic[] {
+  const diagnostics: UnlocatedDiagnostic[] = [];
+  const services = desired.services.map((service) => service.name);
+  const checkService = (
+    service: string,
+    validNames: readonly string[],
+    spot: Spot,
+    level: Diagnostic['severity'],
+  ): void => {
+    if (!validNames.includes(service))
+      diagnostics.push({ ...unknownService(service, validNames, undefined, level), spot });
   };
-  const here = (path: Spot['path'], of: Spot['of'] = 'value'): Spot => ({
+  const locateInAction = (path: Spot['path'], of: Spot['of'] = 'value'): Spot => ({
     in: 'action',
     phase,
     id: action.id,
     path,
     of,
   });
-  // What runs before a change finds what is deployed.
-  const deployed = isPre(phase) ? (applied?.desired.services.map((one) => one.name) ?? []) : [];
-  const either = [...new Set([...services, ...deployed])];
+  // A pre phase runs while the previously deployed services still exist.
+  const deployed = isPre(phase) ? (applied?.desired.services.map((service) => service.name) ?? []) : [];
+  const allServices = [...new Set([...services, ...deployed])];
   switch (action.kind) {
     case 'scale':
       for (const [service, target] of Object.entries(action.targets)) {
-        const spot = here(['scale', service], 'key');
-        mustKnow(service, either, spot, severity);
+        const spot = locateInAction(['scale', service], 'key');
+        checkService(service, allServices, spot, severity);
         if (typeof target === 'number' && target > 0 && isOneShot(service, desired, applied) === true)
-          found.push({
+          diagnostics.push({
             severity: 'error',
             code: 'ONE_SHOT_SCALED',
-            summary: `\`${service}\` runs to its end once: scaled to ${target} it would run again`,
+            summary: `\`${service}\` is a one-shot service: scaling it to ${target} would run it again`,
             detail: 'expected 0, "ref+hook://previous" or a service that keeps running',
-            help: 'write what is to run again as a job',
+            help: 'use a job for work that must run again',
             spot,
           });
       }
       break;
     case 'wait-healthy':
-      // One service may stand there without a list: then its place is that of the whole.
-      for (const [at, service] of (action.services ?? []).entries())
-        mustKnow(service, either, here(['wait-healthy', at]), severity);
+      // If a single service is written without a list, the position falls back to the whole value.
+      for (const [index, service] of (action.services ?? []).entries())
+        checkService(service, allServices, locateInAction(['wait-healthy', index]), severity);
       break;
     case 'exec':
-      mustKnow(action.service, either, here(['exec', 'service']), severity);
+      checkService(action.service, allServices, locateInAction(['exec', 'service']), severity);
       break;
     case 'job': {
       const { job } = action;
       const spot: Spot = { in: 'job', job: job.name, path: ['service'], of: 'value' };
-      if (job.context === 'exec') mustKnow(job.service, either, spot, severity);
-      // Made from what is deployed next, whatever runs now.
+      if (job.context === 'exec') checkService(job.service, allServices, spot, severity);
+      // A job container is created from the new revision, so its service must exist there.
       if (job.context === 'container') {
-        if (job.service !== null) mustKnow(job.service, services, spot, 'error');
-        found.push(...unknownParts(job, desired));
+        if (job.service !== null) checkService(job.service, services, spot, 'error');
+        diagnostics.push(...validateJobResources(job, desired));
       }
       break;
     }
     default:
   }
-  return found;
+  return diagnostics;
 }
 
-/** Said so, or seen to have ended well when it was deployed; null = neither is known. */
+/** A service is one-shot if it is declared so, or if it exited successfully when deployed. Returns null if unknown. */
 export function isOneShot(service: string, desired: Desired, applied: Applied | null): boolean | null {
-  const said = desired.services.find((one) => one.name === service)?.oneShot ?? null;
+  const declared = desired.services.find((candidate) => candidate.name === service)?.oneShot ?? null;
   const role = applied && Object.hasOwn(applied.roles, service) ? applied.roles[service] : undefined;
-  return said ?? (role === undefined ? null : role === 'completed');
+  return declared ?? (role === undefined ? null : role === 'completed');
 }
 
-/** Networks and volumes of the project that a job asks for and that there are not. */
-function unknownParts(job: ContainerJob, desired: Desired): readonly Wrong[] {
-  const found: Wrong[] = [];
-  const mustKnow = (what: 'network' | 'volume', name: string, there: readonly string[], at: number): void => {
-    if (there.includes(name)) return;
-    found.push({
+/** Reports the networks and volumes that a job uses but the project does not declare. */
+function validateJobResources(job: ContainerJob, desired: Desired): readonly UnlocatedDiagnostic[] {
+  const diagnostics: UnlocatedDiagnostic[] = [];
+  const checkResource = (
+    kind: 'network' | 'volume',
+    name: string,
+    declared: readonly string[],
+    index: number,
+  ): void => {
+    if (declared.includes(name)) return;
+    diagnostics.push({
       severity: 'error',
-      code: what === 'network' ? 'NETWORK_UNKNOWN' : 'VOLUME_UNKNOWN',
-      summary: `unknown ${what} \`${name}\``,
-      detail: there.length > 0 ? `expected one of ${listed(there)}` : `the project declares no ${what}s`,
-      ...didYouMean(name, there),
-      spot: { in: 'job', job: job.name, path: [`${what}s`, at], of: 'value' },
+      code: kind === 'network' ? 'NETWORK_UNKNOWN' : 'VOLUME_UNKNOWN',
+      summary: `unknown ${kind} \`${name}\``,
+      detail: declared.length > 0 ? `expected one of ${listed(declared)}` : `the project declares no ${kind}s`,
+      ...didYouMean(name, declared),
+      spot: { in: 'job', job: job.name, path: [`${kind}s`, index], of: 'value' },
     });
   };
-  const networks = desired.networks.map((one) => one.key);
-  for (const [at, network] of (job.networks ?? []).entries()) mustKnow('network', network, networks, at);
-  const volumes = desired.volumes.map((one) => one.key);
-  for (const [at, text] of (job.volumes ?? []).entries()) {
+  const networks = desired.networks.map((network) => network.key);
+  for (const [index, network] of (job.networks ?? []).entries()) checkResource('network', network, networks, index);
+  const volumes = desired.volumes.map((volume) => volume.key);
+  for (const [index, text] of (job.volumes ?? []).entries()) {
     const mount = mountOf(text);
-    if (mount?.kind === 'volume' && mount.source !== '') mustKnow('volume', mount.source, volumes, at);
+    if (mount?.kind === 'volume' && mount.source !== '') checkResource('volume', mount.source, volumes, index);
   }
-  return found;
+  return diagnostics;
 }

@@ -1,5 +1,4 @@
-// Hook place: where in the declaration something that a hook or a job names is written. Looked up only for what is wrong there, since a
-// loaded stack keeps no lines.
+// Finds the file position of a hook or job field for an error. It parses the file again, as stacks keep no positions.
 import { Fault } from '../core/fault.ts';
 import { declaredPath } from '../core/hook/plan-actions.ts';
 import { declaredActions } from '../core/render/hooks.ts';
@@ -16,32 +15,32 @@ export type Spot = { readonly path: Path; readonly of: 'key' | 'value' } & (
   | { readonly in: 'job'; readonly job: string }
 );
 
-/** Null when the document cannot be read now: what is wrong in it is told all the same. */
+/** Returns null if the document cannot be read. The caller then reports the error without an exact position. */
 export async function placeOf(
-  house: Pick<House, 'source' | 'settings'>,
+  deps: Pick<House, 'source' | 'settings'>,
   stack: LoadedStack,
-  at: FleetAt,
-  spot: Spot,
+  snapshot: FleetAt,
+  field: Spot,
 ): Promise<Place | null> {
-  const { file, path } = documentOf(stack, spot);
-  const text = await textOf(house, stack, at, file);
-  return (text === null ? null : parseDocument(file, text).parsed?.place(path, spot.of)) ?? null;
+  const { file, path } = findDocument(stack, field);
+  const text = await readDocument(deps, stack, snapshot, file);
+  return (text === null ? null : parseDocument(file, text).parsed?.place(path, field.of)) ?? null;
 }
 
-function documentOf(stack: LoadedStack, spot: Spot): { readonly file: string; readonly path: Path } {
+function findDocument(stack: LoadedStack, field: Spot): { readonly file: string; readonly path: Path } {
   const { layout, place } = stack;
   const directory = layout.kind === 'app' ? layout.app.directory : layout.directory;
-  if (spot.in === 'job') return { file: join(directory, `${spot.job}.job.yaml`), path: spot.path };
-  const { phase } = spot;
-  const [index = 0, ...inside] = declaredPath(declaredActions(stack, phase).listed, spot.id);
-  // The actions of the app stand before those of the stack.
+  if (field.in === 'job') return { file: join(directory, `${field.job}.job.yaml`), path: field.path };
+  const { phase } = field;
+  const [index = 0, ...nestedPath] = declaredPath(declaredActions(stack, phase).listed, field.id);
+  // The app's actions precede the stack's in the merged list.
   const spec = layout.kind === 'app' ? (layout.app.spec as { hooks?: Partial<Record<HookPhase, unknown[]>> }) : {};
-  const ofApp = spec.hooks?.[phase]?.length ?? 0;
-  const path = ['hooks', phase, index < ofApp ? index : index - ofApp, ...inside, ...spot.path];
-  return { file: index < ofApp ? join(directory, 'app.yaml') : place.file, path };
+  const appActionCount = spec.hooks?.[phase]?.length ?? 0;
+  const path = ['hooks', phase, index < appActionCount ? index : index - appActionCount, ...nestedPath, ...field.path];
+  return { file: index < appActionCount ? join(directory, 'app.yaml') : place.file, path };
 }
 
-async function textOf(
+async function readDocument(
   { source, settings }: Pick<House, 'source' | 'settings'>,
   { layout }: LoadedStack,
   { listing }: FleetAt,
@@ -49,7 +48,7 @@ async function textOf(
 ): Promise<string | null> {
   if (layout.kind === 'app' && layout.app.origin === 'bundled' && file.startsWith(`${layout.app.directory}/`))
     return settings.bundled[`${layout.app.name}${file.slice(layout.app.directory.length)}`] ?? null;
-  const entry = listing.entries.find((one) => one.path === file);
+  const entry = listing.entries.find((candidate) => candidate.path === file);
   if (!entry) return null;
   try {
     return Buffer.from(await source.blob(entry.oid, SPEC_BYTES)).toString('utf8');

@@ -1,4 +1,4 @@
-// Hooks of a stack: which phases a deploy of it has still to run, and with which actions. Decides and tells; runs nothing.
+// Works out which hook phases a deploy still has to run, and previews their actions.
 import { createHash } from 'node:crypto';
 import { describe, type HookAction } from '../core/hook/action.ts';
 import type { HookPhase } from '../core/hook/phase.ts';
@@ -13,47 +13,48 @@ import type { FleetAt } from './fleet-at.ts';
 import { InvalidStack } from './resolve.ts';
 import type { Judged } from './survey.ts';
 
-/** `attempt`: the one on record; that of another desired state is none. */
-function factsOf(judged: Judged, attempt: Attempt | null) {
-  const { digest } = judged.resolved.desired;
-  const same = attempt?.digest === digest ? attempt : null;
-  // A first deploy that never ended well is still the first, whatever it asks for now.
-  const isFirst = judged.applied === null && attempt?.operation === 'install';
-  // In place once it is recorded: then what differs is drift.
-  const isInPlace = attempt === null && judged.applied?.desired.digest === digest;
+/** The stored attempt's progress counts only if it was for the same desired state. */
+function collectDeployFacts(evaluated: Judged, attempt: Attempt | null) {
+  const { digest } = evaluated.resolved.desired;
+  const matchingAttempt = attempt?.digest === digest ? attempt : null;
+  // A first deploy that never succeeded is still an install, even if the desired state has changed since.
+  const isFirst = evaluated.applied === null && attempt?.operation === 'install';
+  // Once a rollback is recorded as applied, any further difference is drift.
+  const isInPlace = attempt === null && evaluated.applied?.desired.digest === digest;
   return {
-    situation: judged.diff.situation,
-    isRollback: judged.insteadOf !== null && !isInPlace,
-    begun: same?.operation ?? (isFirst ? 'install' : null),
-    completedPhases: (same?.completedPhases ?? []) as readonly HookPhase[],
+    situation: evaluated.diff.situation,
+    isRollback: evaluated.insteadOf !== null && !isInPlace,
+    begun: matchingAttempt?.operation ?? (isFirst ? 'install' : null),
+    completedPhases: (matchingAttempt?.completedPhases ?? []) as readonly HookPhase[],
   };
 }
 
-export const operationOf = (judged: Judged, attempt: Attempt | null): NonNullable<Attempt['operation']> =>
-  deployOperation(factsOf(judged, attempt));
+export const operationOf = (evaluated: Judged, attempt: Attempt | null): NonNullable<Attempt['operation']> =>
+  deployOperation(collectDeployFacts(evaluated, attempt));
 
-export const dueOf = (judged: Judged, attempt: Attempt | null): DuePhases => deployPhases(factsOf(judged, attempt));
+export const dueOf = (evaluated: Judged, attempt: Attempt | null): DuePhases =>
+  deployPhases(collectDeployFacts(evaluated, attempt));
 
-/** Throws InvalidStack for a mistake in a job or a template of it. */
+/** Throws InvalidStack if a job or one of its templates is invalid. */
 export function actionsOf(
   stack: LoadedStack,
-  at: FleetAt,
+  snapshot: FleetAt,
   phase: HookPhase,
 ): { readonly actions: readonly HookAction[]; readonly secrets: readonly SecretRef[] } {
-  const { diagnostics, ...rendered } = renderHooks(stack, at.fleet.stacks, phase);
+  const { diagnostics, ...rendered } = renderHooks(stack, snapshot.fleet.stacks, phase);
   if (diagnostics.length > 0) throw new InvalidStack(diagnostics);
   return rendered;
 }
 
 const digests = new WeakMap<LoadedStack, string>();
 
-/** Of all that runs around operations, backup.yaml with it; '' = it has none. */
+/** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has no hooks and no backup.yaml. */
 export function hooksDigestOf(stack: LoadedStack): string {
-  const known = digests.get(stack);
-  if (known !== undefined) return known;
+  const cached = digests.get(stack);
+  if (cached !== undefined) return cached;
   const backup = stack.layout.kind === 'app' ? stack.layout.app.texts['backup.yaml'] : undefined;
-  const none = Object.keys(stack.hooks).length === 0 && backup === undefined;
-  const digest = none
+  const isEmpty = Object.keys(stack.hooks).length === 0 && backup === undefined;
+  const digest = isEmpty
     ? ''
     : createHash('sha256')
         .update(JSON.stringify([stack.hooks, stack.jobs, ...(backup === undefined ? [] : [backup])]))
@@ -62,11 +63,11 @@ export function hooksDigestOf(stack: LoadedStack): string {
   return digest;
 }
 
-/** What the app says of its own backup; null when it says nothing. Throws InvalidStack. */
+/** Returns the app's backup.yaml, or null if there is none. Throws InvalidStack if the file is invalid. */
 export function backupOf(stack: LoadedStack): Backup | null {
-  const said = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
-  if (said?.value === null) throw new InvalidStack(said.diagnostics);
-  return said?.value ?? null;
+  const parsed = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
+  if (parsed?.value === null) throw new InvalidStack(parsed.diagnostics);
+  return parsed?.value ?? null;
 }
 
 export interface HookPreview {
@@ -75,19 +76,19 @@ export interface HookPreview {
   readonly actions: readonly string[];
 }
 
-/** What a deploy would run, in its order; phases without actions are left out. */
-export function previewHooks(judged: Judged): readonly HookPreview[] {
-  return previewPhases(judged.stack, judged.at, dueOf(judged, judged.attempt));
+/** Lists the phases that a deploy would run, in order, omitting those without actions. */
+export function previewHooks(evaluated: Judged): readonly HookPreview[] {
+  return previewPhases(evaluated.stack, evaluated.at, dueOf(evaluated, evaluated.attempt));
 }
 
-/** Throws InvalidStack. */
-export function previewPhases(stack: LoadedStack, at: FleetAt, due: DuePhases): readonly HookPreview[] {
+/** Throws InvalidStack if the actions of a phase cannot be rendered. */
+export function previewPhases(stack: LoadedStack, snapshot: FleetAt, due: DuePhases): readonly HookPreview[] {
   const preview = (when: 'before' | 'after') => (phase: HookPhase) => ({
     phase,
     when,
-    actions: actionsOf(stack, at, phase).actions.map(describe),
+    actions: actionsOf(stack, snapshot, phase).actions.map(describe),
   });
   return [...due.before.map(preview('before')), ...due.after.map(preview('after'))].filter(
-    (one) => one.actions.length > 0,
+    (entry) => entry.actions.length > 0,
   );
 }

@@ -1,11 +1,11 @@
-// ref+hook://previous and ref+hook://outputs/NAME: what the run of a hook remembers.
+// Resolves ref+hook://previous and ref+hook://outputs/NAME from the state of the current hook run.
 
 import { Fault } from '../core/fault.ts';
 import { RUNTIME_PATHS } from '../core/spec/ref.ts';
 import { type Resolver, unknownKey } from './registry.ts';
 
 export const hook: Resolver = (path, { hook: facts, service }) => {
-  if (!facts) throw new Fault('USAGE', `ref+hook://${path} has a meaning only inside of a hook`);
+  if (!facts) throw new Fault('USAGE', `ref+hook://${path} can only be used in a hook`);
   if (path === 'previous') {
     const count = service === null ? null : facts.previous(service);
     return count === null ? '' : String(count);

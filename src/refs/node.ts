@@ -1,8 +1,8 @@
-// ref+node://KEY: the node that the stack of the context is deployed on.
+// Resolves ref+node://KEY to a fact about the node that the stack is deployed on.
 import { NODE_KEYS } from '../core/spec/ref.ts';
 import { type FactsOf, factsResolver } from './facts.ts';
 import type { Resolver } from './registry.ts';
 
 export type NodeKey = (typeof NODE_KEYS)[number];
 
-export const node = (factsOf: FactsOf<NodeKey>): Resolver => factsResolver('node', NODE_KEYS, factsOf);
+export const node = (loadFacts: FactsOf<NodeKey>): Resolver => factsResolver('node', NODE_KEYS, loadFacts);

@@ -1,20 +1,19 @@
-// Registry of the runtime refs: scheme → resolver. Resolves whole values only; a known key without a live value is "", an unknown
-// scheme or key is a Fault. Secret refs and plain text pass untouched.
+// Dispatches each runtime ref to the resolver for its scheme.
 import { Fault } from '../core/fault.ts';
 import { isRuntimeScheme, isSecretScheme, parseRef, RUNTIME_SCHEMES, type RuntimeScheme } from '../core/spec/ref.ts';
 import { didYouMean } from '../core/spec/suggest.ts';
 
-/** What surrounds a value: which stack and service it is for, and what the run of a hook knows. */
+/** The stack, service and hook run for which a ref is resolved. */
 export interface RefContext {
   readonly stack: string;
   /** The service that is scaled, or that a job belongs to; null when there is none. */
   readonly service: string | null;
-  /** Null outside of a hook. */
+  /** The state of the current hook run, or null outside a hook. */
   readonly hook: HookFacts | null;
 }
 
 export interface HookFacts {
-  /** Count of a service at hook entry; null when the run did not touch it. */
+  /** Returns the service's original replica count, or null if the run has not scaled it. */
   previous(service: string): number | null;
   output(name: string): string | null;
 }
@@ -23,7 +22,10 @@ export type Resolver = (path: string, context: RefContext) => string | Promise<s
 export type Resolvers = Readonly<Record<RuntimeScheme, Resolver>>;
 
 export interface Refs {
-  /** `text` itself unless it is a runtime ref as a whole. */
+  /**
+   * Resolves `text` if all of it is a runtime ref. Plain text and secret refs are returned unchanged. A valid key
+   * without a value resolves to an empty string, and an unknown scheme or key throws a Fault.
+   */
   resolve(text: string, context: RefContext): Promise<string>;
 }
 
@@ -38,16 +40,16 @@ export function createRefs(resolvers: Resolvers): Refs {
   };
 }
 
-/** For resolvers: the Fault of a key that their scheme does not have. */
+/** Creates the error for a key that the scheme does not support. */
 export function unknownKey(scheme: RuntimeScheme, path: string, known: readonly string[]): Fault {
   return unknownRef(`ref+${scheme}://${path}`, 'key', path, known);
 }
 
-function unknownRef(text: string, what: string, word: string, known: readonly string[]): Fault {
-  const help = didYouMean(word, known).help;
+function unknownRef(text: string, part: string, value: string, known: readonly string[]): Fault {
+  const help = didYouMean(value, known).help;
   return new Fault(
     'USAGE',
-    `unknown ${what} in the ref ${text}: expected one of ${known.join(', ')}${help === undefined ? '' : `; ${help}`}`,
+    `unknown ${part} in the ref ${text}: expected one of ${known.join(', ')}${help === undefined ? '' : `; ${help}`}`,
     { data: { ref: text } },
   );
 }

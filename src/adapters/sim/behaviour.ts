@@ -1,11 +1,10 @@
-// Behaviour: what the program in a simulated container does once it is started: serve, end, get healthy or never. Told by the
-// test, or read from the few shell words that tests use in commands.
+// Defines how a simulated container behaves once started. Tests set this, or it is derived from the command.
 import type { LogLine } from '../../ports/runtime.ts';
 
 export type Behaviour =
   /** Runs until it is stopped; with a healthcheck it is healthy after `readyMs` (default 500). */
   | { readonly kind: 'serve'; readonly readyMs?: number }
-  /** Ends by itself; what comes then is up to its restart policy. */
+  /** Exits on its own, after which its restart policy applies. */
   | { readonly kind: 'exit'; readonly code: number; readonly afterMs?: number }
   /** Runs; with a healthcheck it is unhealthy after `afterMs` (default 500). */
   | { readonly kind: 'unhealthy'; readonly afterMs?: number }
@@ -16,7 +15,7 @@ export const behaviours = {
   serve: { kind: 'serve' },
   exit0: { kind: 'exit', code: 0, afterMs: 100 },
   exit1: { kind: 'exit', code: 1, afterMs: 100 },
-  /** With a restart policy it loops, without one it is down after the first try. */
+  /** The container keeps restarting if it has a restart policy, and otherwise stays down. */
   crashLoop: { kind: 'exit', code: 1, afterMs: 100 },
   unhealthy: { kind: 'unhealthy' },
   slowStart: (readyMs: number): Behaviour => ({ kind: 'serve', readyMs }),
@@ -24,18 +23,18 @@ export const behaviours = {
 
 export interface Script {
   readonly lines: readonly { readonly atMs: number; readonly line: LogLine }[];
-  /** Null: it goes on for ever. */
+  /** When and how the script exits, or null if it runs forever. */
   readonly end: { readonly atMs: number; readonly code: number } | null;
 }
 
 const forever: Script = { lines: [], end: null };
 
-/** `sh -c` (and `sh -e -c`) with echo, sleep, exit, true and false; `sleep N`; anything else serves. */
+/** Interprets echo, sleep, exit, true and false, directly or through `sh -c`. Any other command runs forever. */
 export function readScript(command: readonly string[]): Script {
   const [program = '', ...rest] = command;
   const name = program.split('/').at(-1) ?? '';
-  const told = rest.indexOf('-c');
-  if (name === 'sh' && told >= 0) return readShell(rest[told + 1] ?? '');
+  const flagIndex = rest.indexOf('-c');
+  if (name === 'sh' && flagIndex >= 0) return readShell(rest[flagIndex + 1] ?? '');
   if (name === 'sleep' || name === 'echo' || name === 'true' || name === 'false')
     return readShell([name, ...rest].join(' '));
   return forever;
@@ -53,8 +52,8 @@ function readShell(text: string): Script {
         break;
       case 'echo': {
         const isError = rest.at(-1) === '>&2';
-        const said = (isError ? rest.slice(0, -1) : rest).join(' ').replace(/^(["'])(.*)\1$/, '$2');
-        lines.push({ atMs, line: { stream: isError ? 'stderr' : 'stdout', text: said } });
+        const output = (isError ? rest.slice(0, -1) : rest).join(' ').replace(/^(["'])(.*)\1$/, '$2');
+        lines.push({ atMs, line: { stream: isError ? 'stderr' : 'stdout', text: output } });
         code = 0;
         break;
       }

@@ -1,5 +1,4 @@
-// Converge: what `docker compose up` and `down` do to a simulated engine, with the same order, the same half-done states after a
-// failure and the same blind spots. Rules measured on the real one.
+// Simulates `docker compose up` and `down` with the ordering, partial failures and quirks measured on real Compose.
 import { Fault } from '../../core/fault.ts';
 import { type Hashes, hashesOf, hashWithIds, readRaw, toJs } from '../../core/render/config-hash.ts';
 import type { Resources } from '../../core/state/desired.ts';
@@ -20,13 +19,13 @@ interface Project {
   readonly input: UpInput;
   readonly model: Loose;
   readonly hashes: Hashes;
-  /** The chosen ones, dependencies first. */
+  /** The selected services, with dependencies first. */
   readonly order: readonly string[];
 }
 
-/** `half`: only the creating part, as a process that dies in between leaves it. */
-export async function simulateUp(engine: SimEngine, clock: Clock, input: UpInput, half: boolean): Promise<void> {
-  // What is printed doubles every dollar, what is read back halves it again.
+/** With `createOnly`, containers are created but not started, as if the process had crashed midway. */
+export async function simulateUp(engine: SimEngine, clock: Clock, input: UpInput, createOnly: boolean): Promise<void> {
+  // Compose escapes `$` as `$$` when it prints a model and unescapes it when it reads one.
   const text = input.model.text;
   const model: Loose = toJs(readRaw(text.replace(/\$\$/g, () => '$')));
   for (const name of input.services) {
@@ -36,11 +35,11 @@ export async function simulateUp(engine: SimEngine, clock: Clock, input: UpInput
   const networks = ensureNetworks(engine, project);
   const changed = ensureVolumes(engine, project);
   for (const name of project.order) ensureService(engine, project, name, networks);
-  if (half) return;
+  if (createOnly) return;
   if (!input.noStart) for (const name of project.order) await startService(engine, clock, project, name);
-  // Compose leaves such a volume as it is and goes on; only then we say so.
+  // Compose keeps a volume whose definition changed and continues, so the error is reported only at the end.
   if (changed !== null) {
-    throw new Fault('VOLUME_CHANGED', `the definition of volume ${changed} changed; it is left as it is`, {
+    throw new Fault('VOLUME_CHANGED', `the definition of volume ${changed} changed; the existing volume was kept`, {
       data: { volume: changed },
     });
   }
@@ -60,10 +59,10 @@ export function simulateDown(engine: SimEngine, project: string): void {
 
 export function simulateStop(engine: SimEngine, project: string, services: readonly string[]): void {
   for (const service of services)
-    for (const container of containersOf(engine, project, service)) engine.stop(container);
+    for (const container of listContainers(engine, project, service)) engine.stop(container);
 }
 
-function dependencyOrder(model: Loose, chosen: readonly string[]): string[] {
+function dependencyOrder(model: Loose, selected: readonly string[]): string[] {
   const order: string[] = [];
   const visit = (name: string, path: readonly string[]) => {
     if (path.includes(name))
@@ -71,8 +70,8 @@ function dependencyOrder(model: Loose, chosen: readonly string[]): string[] {
     for (const other of Object.keys(model.services[name]?.depends_on ?? {}).sort()) visit(other, [...path, name]);
     if (!order.includes(name)) order.push(name);
   };
-  for (const name of [...chosen].sort()) visit(name, []);
-  return order.filter((name) => chosen.includes(name));
+  for (const name of [...selected].sort()) visit(name, []);
+  return order.filter((name) => selected.includes(name));
 }
 
 function ensureNetworks(engine: SimEngine, project: Project): Map<string, SimNetwork> {
@@ -100,7 +99,7 @@ function ensureNetworks(engine: SimEngine, project: Project): Map<string, SimNet
       );
     }
     const hash = hashes.networks.get(key) ?? '';
-    const make = () =>
+    const createNetwork = () =>
       engine.addNetwork({
         name,
         internal: Boolean(definition.internal),
@@ -112,10 +111,10 @@ function ensureNetworks(engine: SimEngine, project: Project): Map<string, SimNet
         },
       });
     if (found === undefined) {
-      networks.set(key, make());
+      networks.set(key, createNetwork());
       input.note?.(`Network ${name} Created`);
     } else if (found.labels[composeLabel.configHash] !== hash) {
-      networks.set(key, replaceNetwork(engine, found, make));
+      networks.set(key, replaceNetwork(engine, found, createNetwork));
       input.note?.(`Network ${name} Recreated`);
     } else {
       networks.set(key, found);
@@ -124,18 +123,18 @@ function ensureNetworks(engine: SimEngine, project: Project): Map<string, SimNet
   return networks;
 }
 
-// Users are reconnected without their aliases and started again, not recreated: their service names no longer resolve.
-function replaceNetwork(engine: SimEngine, old: SimNetwork, make: () => SimNetwork): SimNetwork {
+// Compose reconnects and restarts the containers without their aliases, so their service names no longer resolve.
+function replaceNetwork(engine: SimEngine, old: SimNetwork, createNetwork: () => SimNetwork): SimNetwork {
   const users = [...engine.containers.values()].filter((container) =>
     container.networks.some((attached) => attached.id === old.id),
   );
-  const ran = users.filter(isAlive);
-  for (const container of ran) engine.stop(container);
+  const running = users.filter(isAlive);
+  for (const container of running) engine.stop(container);
   for (const container of users) engine.disconnect(container, old.id);
   engine.removeNetwork(old.id);
-  const network = make();
+  const network = createNetwork();
   for (const container of users) engine.connect(container, network, []);
-  for (const container of ran) engine.start(container);
+  for (const container of running) engine.start(container);
   return network;
 }
 
@@ -171,12 +170,12 @@ function ensureVolumes(engine: SimEngine, { model, input, hashes, order }: Proje
   return changed;
 }
 
-function containersOf(engine: SimEngine, project: string, service: string): SimContainer[] {
+function listContainers(engine: SimEngine, project: string, service: string): SimContainer[] {
   return [...engine.containers.values()].filter(
     ({ spec: { labels } }) =>
       labels[composeLabel.project] === project &&
       labels[composeLabel.service] === service &&
-      // Compose does not see a container without it.
+      // Compose ignores containers that lack the config hash label.
       labels[composeLabel.configHash] !== undefined &&
       labels[composeLabel.oneOff] !== 'True',
   );
@@ -200,7 +199,7 @@ function ensureService(
   const hashed = project.hashes.services.get(name)!;
   const ids = new Map<string, string>();
   for (const parent of hashed.parents) {
-    const first = firstByName(containersOf(engine, input.project, parent));
+    const first = firstByName(listContainers(engine, input.project, parent));
     if (first === undefined)
       throw new Fault('COMPOSE_FAILED', `cannot share namespace with service ${parent}: container missing`);
     ids.set(parent, first.id);
@@ -225,11 +224,11 @@ function ensureService(
         ),
     );
   };
-  const numberOf = (container: SimContainer) => Number(container.spec.labels[composeLabel.number]) || 0;
-  const present = containersOf(engine, input.project, name);
-  // The obsolete ones and then the highest numbers go first when there are too many.
+  const getNumber = (container: SimContainer) => Number(container.spec.labels[composeLabel.number]) || 0;
+  const present = listContainers(engine, input.project, name);
+  // Scaling down removes outdated containers first, then those with the highest numbers.
   const kept = [...present].sort(
-    (left, right) => Number(isObsolete(left)) - Number(isObsolete(right)) || numberOf(left) - numberOf(right),
+    (left, right) => Number(isObsolete(left)) - Number(isObsolete(right)) || getNumber(left) - getNumber(right),
   );
   for (const container of kept.splice(expected)) {
     engine.remove(container);
@@ -253,7 +252,7 @@ function ensureService(
         [composeLabel.workingDir]: input.projectDir,
         [imageLabel]: imageId,
       },
-      command: commandOf(service),
+      command: buildCommand(service),
       networks: Object.entries<Loose>(service.networks ?? {}).map(([key, use]) => {
         const network = networks.get(key)!;
         return { name: network.name, id: network.id, aliases: [containerName, name, ...(use?.aliases ?? [])] };
@@ -270,23 +269,24 @@ function ensureService(
         target: Number(port.target),
         protocol: port.protocol ?? 'tcp',
       })),
-      resources: resourcesOf(service),
+      resources: readResources(service),
       hasHealthcheck: Boolean(service.healthcheck && !service.healthcheck.disable),
-      shares: sharesOf(service, ids, engine),
+      shares: resolveShares(service, ids, engine),
     });
   };
   for (const container of kept) {
     if (!isObsolete(container)) continue;
-    // Before anything is removed: without an image the old one stays.
+    // Check the image first, so that the old container survives if it is missing.
     if (imageId === null) throw new Fault('IMAGE_MISSING', `No such image: ${image}`, { data: { image } });
-    for (const dependent of restartedWith(model, project.order, name)) {
-      for (const theirs of containersOf(engine, input.project, dependent)) engine.stop(theirs);
+    for (const dependent of listRestartedDependents(model, project.order, name)) {
+      for (const dependentContainer of listContainers(engine, input.project, dependent))
+        engine.stop(dependentContainer);
     }
     engine.remove(container);
-    create(numberOf(container));
+    create(getNumber(container));
     input.note?.(`Container ${container.name} Recreated`);
   }
-  let next = Math.max(0, ...present.map(numberOf));
+  let next = Math.max(0, ...present.map(getNumber));
   for (let missing = expected - kept.length; missing > 0; missing -= 1) {
     next += 1;
     const container = create(next);
@@ -294,16 +294,16 @@ function ensureService(
   }
 }
 
-function sharesOf(service: Loose, ids: ReadonlyMap<string, string>, engine: SimEngine): ContainerDetail['shares'] {
-  const named = (name: string): string => {
-    const found = [...engine.containers.values()].find((one) => one.name === name);
+function resolveShares(service: Loose, ids: ReadonlyMap<string, string>, engine: SimEngine): ContainerDetail['shares'] {
+  const findIdByName = (name: string): string => {
+    const found = [...engine.containers.values()].find((container) => container.name === name);
     if (!found) throw new Fault('ENGINE_REFUSED', `No such container: ${name}`, { data: { status: 404 } });
     return found.id;
   };
   const shares: { what: 'network' | 'pid' | 'ipc' | 'volumes'; id: string }[] = [];
   for (const [key, what] of [['network_mode', 'network'] as const, ['pid', 'pid'] as const, ['ipc', 'ipc'] as const]) {
     const [, kind, name = ''] = /^(service|container):(.+)$/.exec(service[key] ?? '') ?? [];
-    const id = kind === 'container' ? named(name) : ids.get(name);
+    const id = kind === 'container' ? findIdByName(name) : ids.get(name);
     if (id !== undefined) shares.push({ what, id });
   }
   for (const from of service.volumes_from ?? []) {
@@ -313,18 +313,18 @@ function sharesOf(service: Loose, ids: ReadonlyMap<string, string>, engine: SimE
   return shares;
 }
 
-/** The chosen ones that ask to be started anew when `name` is made anew; of others Compose is told nothing. */
-function restartedWith(model: Loose, order: readonly string[], name: string): readonly string[] {
+/** Lists the selected services that restart when `name` is recreated. Compose does not see unselected services. */
+function listRestartedDependents(model: Loose, order: readonly string[], name: string): readonly string[] {
   return order.filter((other) => model.services[other].depends_on?.[name]?.restart === true);
 }
 
 async function startService(engine: SimEngine, clock: Clock, project: Project, name: string): Promise<void> {
   const { input, model, order } = project;
   for (const [other, rule] of Object.entries<Loose>(model.services[name].depends_on ?? {})) {
-    // Only among the chosen ones; of the others Compose is told nothing.
+    // Compose waits only for selected dependencies, because it does not see the others.
     if (order.includes(other)) await waitFor(engine, clock, input, other, rule.condition);
   }
-  for (const container of containersOf(engine, input.project, name)) {
+  for (const container of listContainers(engine, input.project, name)) {
     if (container.state === 'running') continue;
     engine.start(container);
     input.note?.(`Container ${container.name} Started`);
@@ -342,7 +342,7 @@ async function waitFor(
   for (;;) {
     engine.settle();
     input.signal.throwIfAborted();
-    const containers = containersOf(engine, input.project, service);
+    const containers = listContainers(engine, input.project, service);
     if (condition === 'service_healthy') {
       for (const container of containers) {
         if (container.health === 'unhealthy') {
@@ -379,7 +379,7 @@ async function waitFor(
   }
 }
 
-function commandOf(service: Loose): readonly string[] | null {
+function buildCommand(service: Loose): readonly string[] | null {
   if (service.entrypoint) return [...service.entrypoint, ...(service.command ?? [])];
   return service.command;
 }
@@ -388,7 +388,7 @@ function volumeName(model: Loose, project: string, key: string): string {
   return model.volumes?.[key]?.name ?? `${project}_${key}`;
 }
 
-function resourcesOf(service: Loose): Resources {
+function readResources(service: Loose): Resources {
   const limits = service.deploy?.resources?.limits ?? {};
   const reservations = service.deploy?.resources?.reservations ?? {};
   const policy = service.deploy?.restart_policy;

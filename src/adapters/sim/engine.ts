@@ -1,5 +1,4 @@
-// Engine: the state of a simulated container engine and what its primitives do to it. Time passes by the injected clock only;
-// ids come from a seed. It knows containers and nothing of Compose.
+// Simulates a container engine without Compose. It is deterministic: the clock is injected and IDs come from a seed.
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { Resources } from '../../core/state/desired.ts';
@@ -11,7 +10,7 @@ import { type Behaviour, readScript } from './behaviour.ts';
 
 export interface SimPort {
   readonly hostIp: string;
-  /** 0 = chosen at start. */
+  /** The host port. If it is 0, the engine assigns one when the container starts. */
   readonly published: number;
   readonly target: number;
   readonly protocol: string;
@@ -31,7 +30,7 @@ export interface ContainerSpec {
   readonly shares?: ContainerDetail['shares'];
 }
 
-interface Due {
+interface ScheduledChange {
   readonly atMs: number;
   readonly apply: () => void;
 }
@@ -45,7 +44,7 @@ export interface SimContainer {
   exitCode: number | null;
   readonly createdAtMs: number;
   startedAtMs: number;
-  /** Grows with every start on this engine: what started later than what. */
+  /** An engine-wide sequence number that orders starts within the same millisecond. */
   startOrder: number;
   finishedAtMs: number;
   restartCount: number;
@@ -53,7 +52,7 @@ export interface SimContainer {
   resources: Resources;
   networks: { name: string; id: string; aliases: readonly string[] }[];
   ports: readonly SimPort[];
-  due: Due[];
+  due: ScheduledChange[];
   readonly logs: { readonly atMs: number; readonly line: LogLine }[];
 }
 
@@ -91,10 +90,10 @@ export interface SimEvent {
 }
 
 const zeroTime = '0001-01-01T00:00:00Z';
-const keptLogLines = 10_000;
-const firstRestartMs = 100;
-const longestRestartMs = 60_000;
-const calmMs = 10_000;
+const MAX_LOG_LINES = 10_000;
+const INITIAL_RESTART_DELAY_MS = 100;
+const MAX_RESTART_DELAY_MS = 60_000;
+const RESTART_RESET_MS = 10_000;
 
 export class SimEngine {
   readonly id: string;
@@ -103,9 +102,9 @@ export class SimEngine {
   readonly volumes = new Map<string, SimVolume>();
   readonly images = new Map<string, SimImage>();
   readonly tags = new Map<string, string>();
-  /** Ports that some program outside of the engine listens on. */
+  /** The host ports that processes outside the engine listen on. */
   readonly foreignPorts = new Set<number>();
-  /** By `project/service` or image name. */
+  /** Behaviour overrides, keyed by `project/service` or image name. */
   readonly behaviours = new Map<string, Behaviour>();
   readonly listeners = new Set<(event: SimEvent) => void>();
   readonly #clock: Clock;
@@ -127,11 +126,11 @@ export class SimEngine {
     return createHash('sha256').update(`${this.#seed}/${this.#counter}`).digest('hex');
   }
 
-  /** Lets everything happen that is due by now, in order of time. */
+  /** Applies all scheduled changes that are due, in time order. */
   settle(): void {
     const nowMs = this.#clock.nowMs();
     for (;;) {
-      let next: { container: SimContainer; due: Due } | null = null;
+      let next: { container: SimContainer; due: ScheduledChange } | null = null;
       for (const container of this.#waiting) {
         for (const due of container.due) {
           if (due.atMs <= nowMs && (next === null || due.atMs < next.due.atMs)) next = { container, due };
@@ -273,7 +272,7 @@ export class SimEngine {
     return container;
   }
 
-  /** Nothing when it runs already. */
+  /** Does nothing if the container is already running. */
   start(container: SimContainer): void {
     if (container.state === 'running') return;
     if (container.state === 'paused') {
@@ -281,7 +280,7 @@ export class SimEngine {
         data: { status: 409, reason: 'paused' },
       });
     }
-    const behaviour = this.#behaviourOf(container);
+    const behaviour = this.#getBehaviour(container);
     const refuse = (fault: Fault): never => {
       container.error = fault.message;
       throw fault;
@@ -293,10 +292,10 @@ export class SimEngine {
     for (const { what, id } of container.spec.shares ?? []) {
       const other = this.containers.get(id);
       if (what === 'volumes' || (other && isAlive(other))) continue;
-      const why = other
+      const message = other
         ? `cannot join ${what} namespace of a non running container: ${id}`
         : `No such container: ${id}`;
-      refuse(new Fault('ENGINE_REFUSED', why, { data: { status: 409 } }));
+      refuse(new Fault('ENGINE_REFUSED', message, { data: { status: 409 } }));
     }
     const ports = container.ports.map((port) => this.#bind(container, port, refuse));
     if (behaviour.kind === 'refuse') refuse(new Fault('ENGINE_REFUSED', behaviour.message, { data: { status: 400 } }));
@@ -309,7 +308,7 @@ export class SimEngine {
     this.settle();
     if (container.state !== 'running' && container.state !== 'paused' && container.state !== 'restarting') return;
     this.emitOf(container, 'kill', { signal: '15' });
-    this.#end(container, 143, false);
+    this.#exit(container, 143, false);
     this.emitOf(container, 'stop');
   }
 
@@ -325,12 +324,12 @@ export class SimEngine {
     if (number === undefined)
       throw new Fault('ENGINE_REFUSED', `Invalid signal: ${signalName}`, { data: { status: 400 } });
     this.emitOf(container, 'kill', { signal: String(number) });
-    if ([2, 3, 9, 15].includes(number)) this.#end(container, 128 + number, false);
+    if ([2, 3, 9, 15].includes(number)) this.#exit(container, 128 + number, false);
   }
 
-  /** Ends by itself, as a crash does: its restart policy applies. */
+  /** Makes the container exit on its own, so that its restart policy applies. */
   crash(container: SimContainer, code: number): void {
-    if (container.state === 'running') this.#end(container, code, true);
+    if (container.state === 'running') this.#exit(container, code, true);
   }
 
   pause(container: SimContainer): void {
@@ -397,7 +396,7 @@ export class SimEngine {
 
   say(container: SimContainer, line: LogLine, atMs = this.#clock.nowMs()): void {
     container.logs.push({ atMs, line });
-    if (container.logs.length > keptLogLines) container.logs.shift();
+    if (container.logs.length > MAX_LOG_LINES) container.logs.shift();
   }
 
   emitOf(
@@ -430,7 +429,7 @@ export class SimEngine {
       state: container.state,
       health: container.state === 'running' ? container.health : 'none',
       exitCode: container.state === 'exited' || container.state === 'restarting' ? container.exitCode : null,
-      // A name that means another image by now is no longer shown.
+      // Docker shows the image ID once the tag points to a different image.
       image:
         this.imageId(container.spec.image) === container.spec.imageId ? container.spec.image : container.spec.imageId,
       imageId: container.spec.imageId,
@@ -452,7 +451,7 @@ export class SimEngine {
       resources: container.resources,
       aliases: Object.fromEntries(container.networks.map(({ name, aliases }) => [name, aliases])),
       shares: container.spec.shares ?? [],
-      // The real one counts in nanoseconds.
+      // Docker reports nanoseconds, so the start order fills the extra digits.
       startedAt: time(container.startedAtMs).replace(
         /(\.\d+)Z$/,
         `$1${String(container.startOrder).padStart(6, '0')}Z`,
@@ -464,13 +463,13 @@ export class SimEngine {
     };
   }
 
-  #behaviourOf(container: SimContainer): Behaviour {
+  #getBehaviour(container: SimContainer): Behaviour {
     const { labels, image, imageId, command } = container.spec;
-    const told =
+    const configured =
       this.behaviours.get(`${labels[composeLabel.project] ?? ''}/${labels[composeLabel.service] ?? ''}`) ??
       this.behaviours.get(image) ??
       this.images.get(imageId)?.behaviour;
-    if (told) return told;
+    if (configured) return configured;
     const { end } = readScript(command ?? []);
     return end === null ? { kind: 'serve' } : { kind: 'exit', code: end.code, afterMs: end.atMs };
   }
@@ -487,10 +486,10 @@ export class SimEngine {
           other !== container &&
           isAlive(other) &&
           other.ports.some(
-            (theirs) =>
-              theirs.published === port.published &&
-              theirs.protocol === port.protocol &&
-              overlap(theirs.hostIp, port.hostIp),
+            (otherPort) =>
+              otherPort.published === port.published &&
+              otherPort.protocol === port.protocol &&
+              overlap(otherPort.hostIp, port.hostIp),
           ),
       );
     if (!isTaken) return port;
@@ -507,7 +506,7 @@ export class SimEngine {
 
   #run(container: SimContainer, atMs = this.#clock.nowMs()): void {
     this.#cancel(container);
-    const behaviour = this.#behaviourOf(container);
+    const behaviour = this.#getBehaviour(container);
     container.state = 'running';
     container.exitCode = null;
     container.error = '';
@@ -518,25 +517,25 @@ export class SimEngine {
     this.emitOf(container, 'start', { atMs });
     for (const { atMs: afterMs, line } of readScript(container.spec.command ?? []).lines) {
       if (afterMs === 0) this.say(container, line, atMs);
-      else this.#later(container, atMs + afterMs, () => this.say(container, line, atMs + afterMs));
+      else this.#schedule(container, atMs + afterMs, () => this.say(container, line, atMs + afterMs));
     }
-    const becomes = (health: 'healthy' | 'unhealthy', afterMs: number) => {
+    const scheduleHealth = (health: 'healthy' | 'unhealthy', afterMs: number) => {
       if (!container.spec.hasHealthcheck) return;
-      this.#later(container, atMs + afterMs, () => {
+      this.#schedule(container, atMs + afterMs, () => {
         container.health = health;
         this.emitOf(container, `health_status: ${health}`, { atMs: atMs + afterMs });
       });
     };
     switch (behaviour.kind) {
       case 'serve':
-        becomes('healthy', behaviour.readyMs ?? 500);
+        scheduleHealth('healthy', behaviour.readyMs ?? 500);
         break;
       case 'unhealthy':
-        becomes('unhealthy', behaviour.afterMs ?? 500);
+        scheduleHealth('unhealthy', behaviour.afterMs ?? 500);
         break;
       case 'exit': {
         const endMs = atMs + (behaviour.afterMs ?? 0);
-        this.#later(container, endMs, () => this.#end(container, behaviour.code, true, endMs));
+        this.#schedule(container, endMs, () => this.#exit(container, behaviour.code, true, endMs));
         break;
       }
       case 'refuse':
@@ -544,7 +543,7 @@ export class SimEngine {
     }
   }
 
-  #end(container: SimContainer, code: number, byItself: boolean, atMs = this.#clock.nowMs()): void {
+  #exit(container: SimContainer, code: number, exitedOnItsOwn: boolean, atMs = this.#clock.nowMs()): void {
     this.#cancel(container);
     const ranMs = atMs - container.startedAtMs;
     container.state = 'exited';
@@ -552,28 +551,28 @@ export class SimEngine {
     container.finishedAtMs = atMs;
     container.health = 'none';
     this.emitOf(container, 'die', { exitCode: code, atMs });
-    // With the first process of its pid namespace every other one in it ends.
+    // When the init process of a PID namespace exits, the kernel kills all other processes in it.
     for (const other of this.containers.values())
       if (isAlive(other) && other.spec.shares?.some(({ what, id }) => what === 'pid' && id === container.id))
-        this.#end(other, 137, true, atMs);
-    if (!byItself || !this.#restarts(container, code)) return;
-    if (ranMs >= calmMs) container.restartCount = 0;
+        this.#exit(other, 137, true, atMs);
+    if (!exitedOnItsOwn || !this.#shouldRestart(container, code)) return;
+    if (ranMs >= RESTART_RESET_MS) container.restartCount = 0;
     container.state = 'restarting';
-    const againMs = atMs + Math.min(firstRestartMs * 2 ** container.restartCount, longestRestartMs);
+    const restartAtMs = atMs + Math.min(INITIAL_RESTART_DELAY_MS * 2 ** container.restartCount, MAX_RESTART_DELAY_MS);
     container.restartCount += 1;
-    this.#later(container, againMs, () => this.#run(container, againMs));
+    this.#schedule(container, restartAtMs, () => this.#run(container, restartAtMs));
   }
 
-  #restarts(container: SimContainer, code: number): boolean {
+  #shouldRestart(container: SimContainer, code: number): boolean {
     const [policy = 'no', tries] = container.resources.restart.split(':');
     if (policy === 'always' || policy === 'unless-stopped') return true;
     return policy === 'on-failure' && code !== 0 && (tries === undefined || container.restartCount < Number(tries));
   }
 
-  #later(container: SimContainer, atMs: number, apply: () => void): void {
+  #schedule(container: SimContainer, atMs: number, apply: () => void): void {
     container.due.push({ atMs, apply });
     this.#waiting.add(container);
-    // So that it also happens, and is told, when nobody asks.
+    // Set a timer so that the change happens and emits its event even if nothing polls the engine.
     this.#clock.sleep(Math.max(0, atMs - this.#clock.nowMs()), undefined, true).then(
       () => this.settle(),
       () => {},

@@ -1,4 +1,4 @@
-// One-shots on a simulated engine: the same duties, containers that follow the words of their commands.
+// Implements the JobRunner port on the simulated engine.
 import { Fault } from '../../core/fault.ts';
 import type { OneShots } from '../../ports/one-shots.ts';
 import type { LogLine } from '../../ports/runtime.ts';
@@ -22,27 +22,27 @@ const noLimits = {
 export function openSimOneShots(world: SimWorld): OneShots {
   const { engine, clock } = world;
 
-  async function reach(signal: AbortSignal): Promise<void> {
+  async function assertReachable(signal: AbortSignal): Promise<void> {
     await Promise.resolve();
     if (signal.aborted) throw aborted(signal);
     if (!world.isReachable) throw new Fault('ENGINE_UNREACHABLE', 'the simulated engine cannot be reached');
     engine.settle();
   }
 
-  const named = (name: string): SimContainer | undefined =>
+  const findContainer = (name: string): SimContainer | undefined =>
     engine.containers.get(name) ?? [...engine.containers.values()].find((container) => container.name === name);
 
   return {
     async start(input, signal) {
-      await reach(signal);
-      if (named(input.name)) return;
-      for (const one of [...engine.containers.values()])
+      await assertReachable(signal);
+      if (findContainer(input.name)) return;
+      for (const container of [...engine.containers.values()])
         if (
-          one.spec.labels[jobLabels.owner] === input.owner &&
-          one.spec.labels[composeLabel.project] === input.desired.project &&
-          isBelow(input.home, one.spec.labels)
+          container.spec.labels[jobLabels.owner] === input.owner &&
+          container.spec.labels[composeLabel.project] === input.desired.project &&
+          isBelow(input.home, container.spec.labels)
         )
-          engine.remove(one);
+          engine.remove(container);
       const spec = oneShotSpec(input);
       const imageId = engine.imageId(spec.image);
       if (imageId === null)
@@ -50,7 +50,7 @@ export function openSimOneShots(world: SimWorld): OneShots {
       const project = { [composeLabel.project]: input.desired.project };
       const networks = spec.networks.map((key) => {
         const name = spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
-        const hash = input.desired.networks.find((one) => one.key === key)?.hash ?? '';
+        const hash = input.desired.networks.find((candidate) => candidate.key === key)?.hash ?? '';
         const labels = { ...project, [composeLabel.network]: key, [composeLabel.configHash]: hash };
         const network =
           engine.networkNamed(name) ??
@@ -59,7 +59,7 @@ export function openSimOneShots(world: SimWorld): OneShots {
       });
       for (const { key, source } of spec.mounts) {
         if (key === null || engine.volumes.has(source)) continue;
-        const hash = input.desired.volumes.find((one) => one.key === key)?.hash ?? '';
+        const hash = input.desired.volumes.find((candidate) => candidate.key === key)?.hash ?? '';
         engine.addVolume(source, { ...project, [composeLabel.volume]: key, [composeLabel.configHash]: hash });
       }
       const container = engine.create({
@@ -83,24 +83,24 @@ export function openSimOneShots(world: SimWorld): OneShots {
     },
 
     async watch(name, onLine, signal) {
-      await reach(signal);
-      let told = 0;
+      await assertReachable(signal);
+      let linesRead = 0;
       for (;;) {
-        const container = named(name);
+        const container = findContainer(name);
         if (!container) throw new Fault('ENGINE_REFUSED', `No such container: ${name}`, { data: { status: 404 } });
         const lines: readonly { readonly line: LogLine }[] = container.logs;
-        for (; told < lines.length; told++) onLine(lines[told]!.line);
+        for (; linesRead < lines.length; linesRead++) onLine(lines[linesRead]!.line);
         if (!isAlive(container)) return container.exitCode ?? -1;
         await clock.sleep(pollMs, signal).catch(() => {
           throw aborted(signal);
         });
-        await reach(signal);
+        await assertReachable(signal);
       }
     },
 
     async find(name, signal) {
-      await reach(signal);
-      const container = named(name);
+      await assertReachable(signal);
+      const container = findContainer(name);
       if (!container) return { kind: 'absent' };
       if (isAlive(container)) return { kind: 'running' };
       return container.state === 'created'
@@ -109,24 +109,24 @@ export function openSimOneShots(world: SimWorld): OneShots {
     },
 
     async kill(name, signal) {
-      await reach(signal);
-      const container = named(name);
+      await assertReachable(signal);
+      const container = findContainer(name);
       if (container && isAlive(container)) engine.stop(container);
     },
 
     async remove(name, signal) {
-      await reach(signal);
-      const container = named(name);
+      await assertReachable(signal);
+      const container = findContainer(name);
       if (container) engine.remove(container);
     },
 
     async expired(home, nowMs, signal) {
-      await reach(signal);
+      await assertReachable(signal);
       return [...engine.containers.values()]
-        .filter((one) => jobLabels.ttl in one.spec.labels && isBelow(home, one.spec.labels))
-        .filter((one) => !isAlive(one) && one.state !== 'created')
-        .filter((one) => one.finishedAtMs + Number(one.spec.labels[jobLabels.ttl]) <= nowMs)
-        .map((one) => one.id);
+        .filter((container) => jobLabels.ttl in container.spec.labels && isBelow(home, container.spec.labels))
+        .filter((container) => !isAlive(container) && container.state !== 'created')
+        .filter((container) => container.finishedAtMs + Number(container.spec.labels[jobLabels.ttl]) <= nowMs)
+        .map((container) => container.id);
     },
 
     close() {},

@@ -1,5 +1,4 @@
-// Project: the part of Compose's file language that tests use, resolved to the JSON form of `docker compose config`.
-// Simulated world only; what it does not know it refuses rather than guess.
+// Simulates `docker compose config` for the subset of the Compose format that tests use. Unknown keys are rejected.
 import { isAbsolute, join, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { Fault } from '../../core/fault.ts';
@@ -11,11 +10,11 @@ type Tree = Record<string, Loose>;
 export interface ProjectInput {
   readonly project: string;
   readonly directory: string;
-  /** Contents in the order in which they are laid over each other. */
+  /** The Compose files in merge order. */
   readonly texts: readonly { readonly name: string; readonly text: string }[];
   readonly profiles: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
-  /** Reads an env_file; null when it is not there. */
+  /** Reads an env_file, or returns null if it does not exist. */
   readonly readFile: (path: string) => string | null;
 }
 
@@ -94,11 +93,11 @@ const serviceKeys = new Set([
 const topKeys = new Set(['name', 'version', 'services', 'networks', 'volumes', 'configs', 'secrets']);
 const replacedKeys = new Set(['command', 'entrypoint']);
 
-/** Throws COMPOSE_INVALID. */
+/** Returns the resolved model as JSON. Throws COMPOSE_INVALID if the project is invalid. */
 export function resolveProject(input: ProjectInput): string {
   let merged: Tree = {};
   for (const { name, text } of input.texts) {
-    merged = mergeFile(merged, normalFile(interpolate(readYaml(name, text), input.variables, ''), name, input));
+    merged = mergeFile(merged, normalizeFile(interpolate(readYaml(name, text), input.variables, ''), name, input));
   }
   const everyService: Tree = merged['services'] ?? {};
   const services: Tree = {};
@@ -140,24 +139,24 @@ export function resolveProject(input: ProjectInput): string {
       name: named(value, key),
       ...pick(value, ['driver', 'driver_opts', 'external', 'labels']),
     })),
-    ...extensionsOf(merged),
+    ...pickExtensions(merged),
   };
   for (const kind of ['configs', 'networks', 'secrets', 'volumes'])
     if (Object.keys(project[kind]).length === 0) delete project[kind];
-  return spell(project);
+  return serializeProject(project);
 }
 
-/** What the model says of a service's name for its image. */
+/** Returns the service's image name, which defaults to the name that Compose gives a built image. */
 export function imageOfService(project: string, name: string, service: Tree): string {
   return service['image'] ?? `${project}-${name}`;
 }
 
-/** The variables of a `.env` file, without quotes. */
+/** Parses a `.env` file and strips the quotes around values. */
 export function readEnvFile(text: string): Record<string, string> {
   const variables: Record<string, string> = {};
   for (const line of text.split('\n')) {
-    const found = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.]*)\s*=\s*(.*?)\s*$/.exec(line);
-    if (found) variables[found[1]!] = found[2]!.replace(/^(["'])(.*)\1$/, '$2');
+    const match = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.]*)\s*=\s*(.*?)\s*$/.exec(line);
+    if (match) variables[match[1]!] = match[2]!.replace(/^(["'])(.*)\1$/, '$2');
   }
   return variables;
 }
@@ -214,7 +213,7 @@ function interpolateText(text: string, variables: Readonly<Record<string, string
   );
 }
 
-function normalFile(file: Tree, name: string, input: ProjectInput): Tree {
+function normalizeFile(file: Tree, name: string, input: ProjectInput): Tree {
   for (const key of Object.keys(file)) {
     if (!topKeys.has(key) && !key.startsWith('x-')) {
       throw invalid(`validating ${name}: additional properties '${key}' not allowed`);
@@ -229,14 +228,15 @@ function normalFile(file: Tree, name: string, input: ProjectInput): Tree {
         throw invalid(`validating ${name}: services.${service} additional properties '${key}' not allowed`);
       }
     }
-    services[service] = normalService(value, input);
+    services[service] = normalizeService(value, input);
   }
-  return { ...extensionsOf(file), ...pick(file, ['networks', 'volumes', 'configs', 'secrets']), services };
+  return { ...pickExtensions(file), ...pick(file, ['networks', 'volumes', 'configs', 'secrets']), services };
 }
 
-function normalService(raw: Tree, input: ProjectInput): Tree {
+function normalizeService(raw: Tree, input: ProjectInput): Tree {
   const service: Tree = Object.fromEntries(Object.entries(raw).filter(([key]) => !key.startsWith('x-')));
-  for (const key of ['command', 'entrypoint']) if (typeof service[key] === 'string') service[key] = words(service[key]);
+  for (const key of ['command', 'entrypoint'])
+    if (typeof service[key] === 'string') service[key] = splitArguments(service[key]);
   const fromFiles: Tree = {};
   for (const file of asList(service['env_file'])) {
     const { path, required } = typeof file === 'string' ? { path: file, required: true } : { required: true, ...file };
@@ -246,19 +246,19 @@ function normalService(raw: Tree, input: ProjectInput): Tree {
   }
   delete service['env_file'];
   if (service['environment'] !== undefined || Object.keys(fromFiles).length > 0) {
-    const own = asMap(service['environment']);
-    for (const [key, value] of Object.entries(own))
-      own[key] = value === null ? (input.variables[key] ?? null) : String(value);
-    service['environment'] = sorted({ ...fromFiles, ...own });
+    const declared = asMap(service['environment']);
+    for (const [key, value] of Object.entries(declared))
+      declared[key] = value === null ? (input.variables[key] ?? null) : String(value);
+    service['environment'] = sorted({ ...fromFiles, ...declared });
   }
   if (service['labels'] !== undefined) {
     service['labels'] = sorted(
       Object.fromEntries(Object.entries(asMap(service['labels'])).map(([key, value]) => [key, String(value ?? '')])),
     );
   }
-  if (service['ports'] !== undefined) service['ports'] = asList(service['ports']).flatMap(normalPort);
+  if (service['ports'] !== undefined) service['ports'] = asList(service['ports']).flatMap(normalizePort);
   if (service['volumes'] !== undefined)
-    service['volumes'] = asList(service['volumes']).map((volume) => normalVolume(volume, input.directory));
+    service['volumes'] = asList(service['volumes']).map((volume) => normalizeVolume(volume, input.directory));
   if (Array.isArray(service['networks']))
     service['networks'] = Object.fromEntries(service['networks'].map((key) => [key, null]));
   if (service['depends_on'] !== undefined) {
@@ -312,7 +312,7 @@ function normalService(raw: Tree, input: ProjectInput): Tree {
   return service;
 }
 
-function normalPort(port: Loose): Tree[] {
+function normalizePort(port: Loose): Tree[] {
   if (typeof port === 'object') {
     return [
       {
@@ -340,7 +340,7 @@ function normalPort(port: Loose): Tree[] {
   }));
 }
 
-function normalVolume(volume: Loose, directory: string): Tree {
+function normalizeVolume(volume: Loose, directory: string): Tree {
   if (typeof volume === 'object') {
     return volume.type === 'bind' && typeof volume.source === 'string'
       ? { ...volume, source: absolute(volume.source, directory) }
@@ -359,28 +359,28 @@ function normalVolume(volume: Loose, directory: string): Tree {
   };
 }
 
-/** A later file over an earlier one: maps by key, lists appended (one entry a target), commands replaced. */
-function mergeFile(under: Tree, over: Tree): Tree {
-  const services: Tree = { ...(under['services'] ?? {}) };
-  for (const [name, service] of Object.entries<Tree>(over['services'] ?? {})) {
+/** Merges an override file: maps merge by key, lists append with one entry per target, and commands are replaced. */
+function mergeFile(base: Tree, override: Tree): Tree {
+  const services: Tree = { ...(base['services'] ?? {}) };
+  for (const [name, service] of Object.entries<Tree>(override['services'] ?? {})) {
     services[name] = services[name] === undefined ? service : mergeService(services[name], service);
   }
-  const merged: Tree = { ...extensionsOf(under), ...extensionsOf(over), services };
+  const merged: Tree = { ...pickExtensions(base), ...pickExtensions(override), services };
   for (const kind of ['networks', 'volumes', 'configs', 'secrets']) {
-    const entries: Tree = { ...(under[kind] ?? {}) };
-    for (const [key, value] of Object.entries<Loose>(over[kind] ?? {}))
+    const entries: Tree = { ...(base[kind] ?? {}) };
+    for (const [key, value] of Object.entries<Loose>(override[kind] ?? {}))
       entries[key] = { ...(entries[key] ?? {}), ...(value ?? {}) };
     merged[kind] = entries;
   }
   return merged;
 }
 
-const extensionsOf = (file: Tree): Tree =>
+const pickExtensions = (file: Tree): Tree =>
   Object.fromEntries(Object.entries(file).filter(([key]) => key.startsWith('x-')));
 
-function mergeService(under: Tree, over: Tree): Tree {
-  const merged: Tree = { ...under };
-  for (const [key, value] of Object.entries(over)) {
+function mergeService(base: Tree, override: Tree): Tree {
+  const merged: Tree = { ...base };
+  for (const [key, value] of Object.entries(override)) {
     const before = merged[key];
     if (Array.isArray(value) && Array.isArray(before) && !replacedKeys.has(key)) {
       const byTarget = new Map<string, Loose>();
@@ -439,18 +439,18 @@ function checkService(service: Tree, name: string, services: Tree, merged: Tree)
       throw invalid(`service "${name}" depends on undefined service "${other}": invalid compose project`);
     }
   }
-  const refer = (kind: string, noun: string, keys: Iterable<string>) => {
+  const checkReferences = (kind: string, noun: string, keys: Iterable<string>) => {
     for (const key of keys) {
       if (merged[kind]?.[key] === undefined)
         throw invalid(`service "${name}" refers to undefined ${noun} ${key}: invalid compose project`);
     }
   };
-  refer(
+  checkReferences(
     'networks',
     'network',
     Object.keys(service['networks'] ?? {}).filter((key) => key !== 'default'),
   );
-  refer(
+  checkReferences(
     'volumes',
     'volume',
     (service['volumes'] ?? [])
@@ -458,7 +458,7 @@ function checkService(service: Tree, name: string, services: Tree, merged: Tree)
       .map((volume: Tree) => volume['source']),
   );
   for (const kind of ['configs', 'secrets'])
-    refer(
+    checkReferences(
       kind,
       kind.slice(0, -1),
       (service[kind] ?? []).map((use: Tree) => use['source']),
@@ -482,16 +482,16 @@ function usedKeys(services: Tree): Record<string, Set<string>> {
   return used;
 }
 
-/** Spelled as Compose prints it: some characters escaped, every dollar doubled. */
-function spell(project: Tree): string {
+/** Serializes as Compose does, with HTML characters escaped and `$` doubled. */
+function serializeProject(project: Tree): string {
   return JSON.stringify(project, null, 2)
-    .replace(/[<>&\u2028\u2029]/g, (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    .replace(/[<>&\u2028\u2029]/g, (match) => `\\u${match.charCodeAt(0).toString(16).padStart(4, '0')}`)
     .replaceAll('$', '$$$$');
 }
 
-function words(text: string): string[] {
+function splitArguments(text: string): string[] {
   return [...text.matchAll(/"((?:[^"\\]|\\.)*)"|'([^']*)'|(\S+)/g)].map(
-    (found) => found[1] ?? found[2] ?? found[3] ?? '',
+    (match) => match[1] ?? match[2] ?? match[3] ?? '',
   );
 }
 
@@ -502,9 +502,9 @@ function range(text: string): number[] {
 }
 
 export function bytesOf(value: unknown): number {
-  const found = /^(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?$/i.exec(String(value).trim());
-  if (found === null) throw invalid(`invalid size: '${value}'`);
-  return Math.round(Number(found[1]) * 1024 ** ' kmgt'.indexOf((found[2] || ' ').toLowerCase()));
+  const match = /^(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?$/i.exec(String(value).trim());
+  if (match === null) throw invalid(`invalid size: '${value}'`);
+  return Math.round(Number(match[1]) * 1024 ** ' kmgt'.indexOf((match[2] || ' ').toLowerCase()));
 }
 
 function asList(value: Loose): Loose[] {
@@ -515,8 +515,10 @@ function asMap(value: Loose): Tree {
   if (!Array.isArray(value)) return { ...(value ?? {}) };
   return Object.fromEntries(
     value.map((item) => {
-      const at = String(item).indexOf('=');
-      return at < 0 ? [String(item), null] : [String(item).slice(0, at), String(item).slice(at + 1)];
+      const separator = String(item).indexOf('=');
+      return separator < 0
+        ? [String(item), null]
+        : [String(item).slice(0, separator), String(item).slice(separator + 1)];
     }),
   );
 }

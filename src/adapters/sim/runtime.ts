@@ -1,5 +1,4 @@
-// Runtime on a simulated world: the same duties, the same Faults, nothing real. Every call is written down in the world and may be
-// made to fail or to be the last one of its process.
+// Implements the ContainerEngine port on a SimWorld, which records every call and can inject a fault or crash into it.
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -16,7 +15,7 @@ import { isAlive, type SimContainer, type SimEvent } from './engine.ts';
 import { imageOfService, invalid, readEnvFile, resolveProject } from './project.ts';
 import { CrashError, imageIdOf, type SimWorld } from './world.ts';
 
-const everything = (action: string, atMs: number): EngineEvent => ({
+const createGlobalEvent = (action: string, atMs: number): EngineEvent => ({
   kind: 'container',
   action,
   id: '',
@@ -31,47 +30,47 @@ export function openSimRuntime(world: SimWorld): Runtime {
   const { engine, clock } = world;
   const memory = new Memory(() => clock.nowMs(), 0);
   const closing = new AbortController();
-  let isDead = false;
+  let hasCrashed = false;
 
-  function die(): never {
-    isDead = true;
+  function crash(): never {
+    hasCrashed = true;
     closing.abort();
-    throw new CrashError('the simulated process died here');
+    throw new CrashError('the simulated process crashed during this call');
   }
 
   async function call<T>(
-    about: {
+    request: {
       readonly method: keyof Runtime;
       readonly mutating: boolean;
       readonly target: string;
       readonly signal?: AbortSignal | undefined;
       readonly needsEngine?: boolean;
     },
-    effect: (half: boolean) => T | Promise<T>,
+    effect: (createOnly: boolean) => T | Promise<T>,
   ): Promise<T> {
-    // Real calls never end in the turn that made them.
+    // Real calls never complete synchronously.
     await Promise.resolve();
-    if (isDead) throw new CrashError('the simulated process is dead');
-    const { call: entry, trap } = world.enter(about.method, about.mutating, about.target);
+    if (hasCrashed) throw new CrashError('the simulated process has already crashed');
+    const { call: entry, trap } = world.enter(request.method, request.mutating, request.target);
     try {
-      if (trap?.kind === 'crash' && trap.when === 'before') die();
-      if (about.signal?.aborted) throw aborted(about.signal);
+      if (trap?.kind === 'crash' && trap.when === 'before') crash();
+      if (request.signal?.aborted) throw aborted(request.signal);
       if (trap?.kind === 'fault') throw trap.fault;
-      if (about.needsEngine !== false && !world.isReachable) throw unreachable();
+      if (request.needsEngine !== false && !world.isReachable) throw unreachable();
       const result = await effect(trap?.kind === 'crash' && trap.when === 'during');
-      if (trap?.kind === 'crash') die();
+      if (trap?.kind === 'crash') crash();
       entry.outcome = 'done';
       return result;
     } catch (error) {
       entry.outcome = error instanceof CrashError ? 'crash' : 'fault';
-      if (about.signal?.aborted && !(error instanceof Fault) && !(error instanceof CrashError))
-        throw aborted(about.signal);
+      if (request.signal?.aborted && !(error instanceof Fault) && !(error instanceof CrashError))
+        throw aborted(request.signal);
       throw error;
     }
   }
 
-  /** A mutating call about one container. */
-  function change(
+  /** Performs a mutating call on one container. */
+  function mutateContainer(
     method: keyof Runtime,
     id: string,
     signal: AbortSignal,
@@ -87,7 +86,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
 
   async function* events(signal: AbortSignal): AsyncGenerator<EngineEvent> {
     await call({ method: 'events', mutating: false, target: '', signal }, () => {});
-    const queue: EngineEvent[] = [everything('connected', clock.nowMs())];
+    const queue: EngineEvent[] = [createGlobalEvent('connected', clock.nowMs())];
     let wake = () => {};
     let ended: 'outage' | 'asked' | null = null;
     const end = (reason: 'outage' | 'asked') => {
@@ -113,7 +112,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
     };
     memory.streamOpened();
     engine.listeners.add(listener);
-    const forgetOutage = world.onOutage(() => end('outage'));
+    const unsubscribe = world.onOutage(() => end('outage'));
     const stops = [signal, closing.signal];
     const onAbort = () => end('asked');
     for (const stop of stops) stop.addEventListener('abort', onAbort, { once: true });
@@ -133,10 +132,10 @@ export function openSimRuntime(world: SimWorld): Runtime {
     } finally {
       end('asked');
       engine.listeners.delete(listener);
-      forgetOutage();
+      unsubscribe();
       for (const stop of stops) stop.removeEventListener('abort', onAbort);
     }
-    if (isDead) throw new CrashError('the simulated process is dead');
+    if (hasCrashed) throw new CrashError('the simulated process has already crashed');
     if ((ended as string | null) === 'outage') throw unreachable();
   }
 
@@ -175,11 +174,11 @@ export function openSimRuntime(world: SimWorld): Runtime {
       call({ method: 'observe', mutating: false, target: String(options.inspect), signal: options.signal }, () => {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);
         const all = [...engine.containers.values()];
-        const projectOf = (container: SimContainer) => container.spec.labels[composeLabel.project] ?? '';
-        memory.saw(new Map(all.map((container) => [container.id, projectOf(container)])));
+        const getProject = (container: SimContainer) => container.spec.labels[composeLabel.project] ?? '';
+        memory.saw(new Map(all.map((container) => [container.id, getProject(container)])));
         const shared = new Set(
           all
-            .filter((container) => wanted?.has(projectOf(container)))
+            .filter((container) => wanted?.has(getProject(container)))
             .flatMap(({ spec }) => spec.shares?.map(({ id }) => id) ?? []),
         );
         const tags = new Map<string, string[]>();
@@ -192,7 +191,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
             if (
               detail === null &&
               options.inspect !== 'known' &&
-              (wanted === null || wanted.has(projectOf(container)) || shared.has(container.id))
+              (wanted === null || wanted.has(getProject(container)) || shared.has(container.id))
             ) {
               detail = engine.detail(container);
               memory.remember(container.id, memory.ticket(container.id), detail);
@@ -256,7 +255,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
     up: (input) =>
       call(
         { method: 'up', mutating: true, target: `${input.project}: ${input.services.join(' ')}`, signal: input.signal },
-        (half) =>
+        (createOnly) =>
           memory.asOurs(input.project, async () => {
             memory.forgetProject(input.project);
             try {
@@ -265,7 +264,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
                 project: labels[composeLabel.project] ?? '',
               }));
               const model = joinSharedNetworks(input.model, input.project, networks);
-              if (input.services.length > 0) await simulateUp(engine, clock, { ...input, model }, half);
+              if (input.services.length > 0) await simulateUp(engine, clock, { ...input, model }, createOnly);
             } finally {
               memory.forgetProject(input.project);
             }
@@ -320,22 +319,23 @@ export function openSimRuntime(world: SimWorld): Runtime {
       call({ method: 'pull', mutating: true, target: image, signal }, () => {
         const id = world.registry.get(image);
         if (id === undefined)
-          throw new Fault('IMAGE_MISSING', `${image} cannot be pulled: manifest unknown`, { data: { image } });
+          throw new Fault('IMAGE_MISSING', `cannot pull image ${image}: manifest unknown`, { data: { image } });
         if (engine.imageId(image) !== id)
           engine.addImage({ id, digests: [`${image}@${imageIdOf(image, id)}`], labels: {}, behaviour: null }, image);
       }),
 
-    start: (id, signal) => change('start', id, signal, (container) => engine.start(container)),
-    stop: (id, signal) => change('stop', id, signal, (container) => engine.stop(container)),
+    start: (id, signal) => mutateContainer('start', id, signal, (container) => engine.start(container)),
+    stop: (id, signal) => mutateContainer('stop', id, signal, (container) => engine.stop(container)),
     restart: (id, signal) =>
-      change('restart', id, signal, (container) => {
+      mutateContainer('restart', id, signal, (container) => {
         engine.stop(container);
         engine.start(container);
       }),
-    kill: (id, signalName, signal) => change('kill', id, signal, (container) => engine.kill(container, signalName)),
-    pause: (id, signal) => change('pause', id, signal, (container) => engine.pause(container)),
-    unpause: (id, signal) => change('unpause', id, signal, (container) => engine.unpause(container)),
-    rename: (id, name, signal) => change('rename', id, signal, (container) => engine.rename(container, name)),
+    kill: (id, signalName, signal) =>
+      mutateContainer('kill', id, signal, (container) => engine.kill(container, signalName)),
+    pause: (id, signal) => mutateContainer('pause', id, signal, (container) => engine.pause(container)),
+    unpause: (id, signal) => mutateContainer('unpause', id, signal, (container) => engine.unpause(container)),
+    rename: (id, name, signal) => mutateContainer('rename', id, signal, (container) => engine.rename(container, name)),
     remove: (id, signal) =>
       call({ method: 'remove', mutating: true, target: id, signal }, () =>
         memory.asOurs(id, async () => {
@@ -344,14 +344,14 @@ export function openSimRuntime(world: SimWorld): Runtime {
         }),
       ),
     update: (id, resources, signal) =>
-      change('update', id, signal, (container) => {
+      mutateContainer('update', id, signal, (container) => {
         const fields = (['memoryBytes', 'memoryReservationBytes', 'nanoCpus', 'cpuShares', 'cpuset'] as const).filter(
           (field) => !resources[field] && container.resources[field],
         );
         if (fields.length > 0) {
           throw new Fault(
             'ENGINE_REFUSED',
-            `the engine cannot lift a limit of a container that exists: ${fields.join(', ')}`,
+            `the engine cannot remove a limit from an existing container: ${fields.join(', ')}`,
             {
               data: { reason: 'recreate', container: id, fields },
             },
@@ -360,9 +360,11 @@ export function openSimRuntime(world: SimWorld): Runtime {
         engine.update(container, resources);
       }),
     connect: (id, network, aliases, signal) =>
-      change('connect', id, signal, (container) => engine.connect(container, engine.network(network), aliases)),
+      mutateContainer('connect', id, signal, (container) =>
+        engine.connect(container, engine.network(network), aliases),
+      ),
     disconnect: (id, network, signal) =>
-      change('disconnect', id, signal, (container) => engine.disconnect(container, network)),
+      mutateContainer('disconnect', id, signal, (container) => engine.disconnect(container, network)),
     removeNetwork: (id, signal) =>
       call({ method: 'removeNetwork', mutating: true, target: id, signal }, () => engine.removeNetwork(id)),
     removeVolume: (name, signal) =>
@@ -386,20 +388,20 @@ export function openSimRuntime(world: SimWorld): Runtime {
         if (container.state !== 'running') {
           throw new Fault('ENGINE_REFUSED', `container ${id} is not running`, { data: { status: 409 } });
         }
-        const answer = world.execAnswer(container, input.command) ?? answerOf(input.command);
-        const untilMs = clock.nowMs() + (answer.durationMs ?? 0);
-        for (const line of answer.lines ?? []) input.onLine(line);
+        const result = world.execAnswer(container, input.command) ?? simulateCommand(input.command);
+        const untilMs = clock.nowMs() + (result.durationMs ?? 0);
+        for (const line of result.lines ?? []) input.onLine(line);
         while (clock.nowMs() < untilMs) {
           if (container.state !== 'running') return { exitCode: 137, timedOut: false };
-          const isOver = await clock.sleep(Math.min(untilMs - clock.nowMs(), 1000), input.signal).then(
+          const isAborted = await clock.sleep(Math.min(untilMs - clock.nowMs(), 1000), input.signal).then(
             () => false,
             () => true,
           );
-          if (isOver) return { exitCode: 137, timedOut: true };
+          if (isAborted) return { exitCode: 137, timedOut: true };
         }
-        return { exitCode: answer.exitCode, timedOut: false };
+        return { exitCode: result.exitCode, timedOut: false };
       }),
-    // Commands of the simulated world end with the process that began them.
+    // There is nothing to kill, because simulated commands end with the process that started them.
     endMarked: (id, _mark, signal) => call({ method: 'endMarked', mutating: true, target: id, signal }, () => {}),
 
     async close() {
@@ -408,7 +410,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
   };
 }
 
-function answerOf(command: readonly string[]) {
+function simulateCommand(command: readonly string[]) {
   const script = readScript(command);
   const [program = ''] = command;
   if (script.end === null && program.startsWith('/')) {

@@ -1,5 +1,4 @@
-// World: a simulated engine with a hand on it. Tests script images, drift, outages, faults and crashes here, and read which calls
-// were made; the code under test only sees a Runtime (`openSimRuntime`), one a process.
+// Lets tests script images, drift, outages, faults and crashes on a simulated engine, and inspect the calls made to it.
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { Fault } from '../../core/fault.ts';
@@ -9,20 +8,20 @@ import type { LogLine, Runtime } from '../../ports/runtime.ts';
 import type { Behaviour } from './behaviour.ts';
 import { type SimContainer, SimEngine } from './engine.ts';
 
-/** The process "died": thrown by the call at which it did, and by every later one of the same runtime. Never a Fault. */
+/** Simulates a process crash. The crashing call and all later calls on that adapter throw it. It is not a Fault. */
 export class CrashError extends Error {
   override readonly name = 'CrashError';
 }
 
 export interface SimCall {
-  /** 1-based over all calls of the world. */
+  /** The call's position among all calls, starting at 1. */
   readonly number: number;
   readonly method: string;
   readonly mutating: boolean;
-  /** What it was about: a project, service list, container id or image. */
+  /** The project, service list, container ID or image that the call acted on. */
   readonly target: string;
   readonly atMs: number;
-  /** Null while under way. */
+  /** The outcome is null while the call is in progress. */
   outcome: 'done' | 'fault' | 'crash' | null;
 }
 
@@ -37,14 +36,14 @@ export interface ExecAnswer {
 export interface SimOptions {
   readonly clock: Clock;
   readonly seed?: string;
-  /** Tags that are there from the start; default: `windlass-test/busybox:1`, `:2`, `windlass-test/web:1`, `:2`. */
+  /** The image tags that exist initially. The default is `testImages`. */
   readonly images?: readonly string[];
-  /** How Compose files are read; default: from disk. Null = not there. */
+  /** Reads a Compose file, or returns null if it does not exist. By default, files are read from disk. */
   readonly readFile?: (path: string) => string | null;
   readonly composeVersion?: string;
 }
 
-interface Trap {
+interface InjectedFailure {
   readonly at: number;
   readonly counting: Counting;
   readonly effect:
@@ -65,11 +64,11 @@ export class SimWorld {
   readonly calls: SimCall[] = [];
   readonly readFile: (path: string) => string | null;
   readonly composeVersion: string;
-  /** What a pull can bring: reference → image id. */
+  /** The IDs of the images that can be pulled, by reference. */
   readonly registry = new Map<string, string>();
-  /** Answers to `exec`; undefined = the command is read as a script. */
+  /** Scripts the result of `exec`. If it returns undefined, the command is interpreted by `readScript`. */
   execAnswer: (container: SimContainer, command: readonly string[]) => ExecAnswer | undefined = () => undefined;
-  readonly #traps: Trap[] = [];
+  readonly #injectedFailures: InjectedFailure[] = [];
   readonly #nextFaults: { method: string; fault: Fault; times: number }[] = [];
   readonly #outageListeners = new Set<() => void>();
   #isReachable = true;
@@ -84,9 +83,9 @@ export class SimWorld {
     for (const tag of options.images ?? testImages) this.addImage(tag);
   }
 
-  // --- images ---
+  // --- Images ---
 
-  /** Ids are made of the reference and `version`: the same ones again are the same image. Returns the id. */
+  /** Returns the image ID, which depends only on the reference and `version`. */
   addImage(
     reference: string,
     options: {
@@ -103,7 +102,7 @@ export class SimWorld {
     return id;
   }
 
-  /** The tag names another image from now on. */
+  /** Points the tag to a different image. */
   moveTag(reference: string, version: string): string {
     return this.addImage(reference, { version });
   }
@@ -112,18 +111,18 @@ export class SimWorld {
     this.engine.untag(reference);
   }
 
-  /** Makes an image pullable without having it. */
+  /** Adds an image to the registry but not to the engine. */
   publish(reference: string, version = '1'): void {
     this.registry.set(reference, imageIdOf(reference, version));
   }
 
-  /** `key`: an image reference, or `project/service`, which wins. Holds from the next start. */
+  /** Takes effect at the next start. `key` is an image reference or `project/service`, which has precedence. */
   behave(key: string, behaviour: Behaviour | null): void {
     if (behaviour === null) this.engine.behaviours.delete(key);
     else this.engine.behaviours.set(key, behaviour);
   }
 
-  // --- what a person does to the engine behind our back; containers by id or name ---
+  // --- Manual changes made outside Windlass ---
 
   container(idOrName: string): SimContainer {
     this.engine.settle();
@@ -149,7 +148,7 @@ export class SimWorld {
     this.engine.start(this.container(idOrName));
   }
 
-  /** Ends by itself with `code`. */
+  /** Makes the container exit on its own with `code`. */
   crash(idOrName: string, code = 1): void {
     this.engine.crash(this.container(idOrName), code);
   }
@@ -170,7 +169,7 @@ export class SimWorld {
     this.engine.disconnect(this.container(idOrName), network);
   }
 
-  /** As by hand: without aliases unless they are named. */
+  /** Like `docker network connect`, this adds only the aliases that are given. */
   connect(idOrName: string, network: string, aliases: readonly string[] = []): void {
     this.engine.connect(this.container(idOrName), this.engine.network(network), aliases);
   }
@@ -180,14 +179,14 @@ export class SimWorld {
     this.engine.update(container, { ...container.resources, ...resources });
   }
 
-  /** What a healthcheck would find from now on. */
+  /** Sets the result of the container's healthcheck. */
   setHealth(idOrName: string, health: 'healthy' | 'unhealthy'): void {
     const container = this.container(idOrName);
     container.health = health;
     this.engine.emitOf(container, `health_status: ${health}`);
   }
 
-  /** A container that no Compose project made. */
+  /** Starts a container that belongs to no Compose project. */
   addForeign(
     name: string,
     options: {
@@ -226,7 +225,7 @@ export class SimWorld {
     return container.id;
   }
 
-  /** Some program outside of the engine listens on it. */
+  /** Simulates a process outside the engine that listens on the port. */
   occupyPort(port: number): void {
     this.engine.foreignPorts.add(port);
   }
@@ -235,7 +234,7 @@ export class SimWorld {
     this.engine.foreignPorts.delete(port);
   }
 
-  // --- outages, faults, crashes ---
+  // --- Outages, faults and crashes ---
 
   get isReachable(): boolean {
     return this.#isReachable;
@@ -251,9 +250,9 @@ export class SimWorld {
     return () => this.#outageListeners.delete(listener);
   }
 
-  /** The `n`-th call from now on (1 = the next) fails before it has any effect. */
+  /** Fails the `n`-th call from now, counting from 1, before it has any effect. */
   failAt(n: number, fault = new Fault('ENGINE_REFUSED', 'injected fault'), counting: Counting = 'all'): void {
-    this.#traps.push({ at: this.#count(counting) + n, counting, effect: { kind: 'fault', fault } });
+    this.#injectedFailures.push({ at: this.#count(counting) + n, counting, effect: { kind: 'fault', fault } });
   }
 
   /** The next `times` calls of this method fail before they have any effect. */
@@ -261,12 +260,12 @@ export class SimWorld {
     this.#nextFaults.push({ method, fault, times });
   }
 
-  /** The process dies at the `n`-th call from now on; `during` (an `up` only): containers are made and none is started. */
+  /** Crashes at the `n`-th call from now. `during` applies to `up`, which then creates containers but starts none. */
   crashAt(n: number, when: 'before' | 'during' | 'after' = 'before', counting: Counting = 'all'): void {
-    this.#traps.push({ at: this.#count(counting) + n, counting, effect: { kind: 'crash', when } });
+    this.#injectedFailures.push({ at: this.#count(counting) + n, counting, effect: { kind: 'crash', when } });
   }
 
-  /** How many calls there were, so that a test can crash at each of them. */
+  /** Returns the number of calls so far, so that a test can crash at each of them. */
   count(counting: Counting = 'all'): number {
     return this.#count(counting);
   }
@@ -279,12 +278,12 @@ export class SimWorld {
     this.calls.length = 0;
   }
 
-  /** For the runtime: writes the call down and says what was set for it. */
+  /** Records a call from the adapter and returns the fault or crash to inject into it, if any. */
   enter(
     method: string,
     mutating: boolean,
     target: string,
-  ): { readonly call: SimCall; readonly trap: Trap['effect'] | null } {
+  ): { readonly call: SimCall; readonly trap: InjectedFailure['effect'] | null } {
     this.engine.settle();
     this.#allCalls += 1;
     if (mutating) this.#mutatingCalls += 1;
@@ -295,10 +294,10 @@ export class SimWorld {
       next.times -= 1;
       return { call, trap: { kind: 'fault', fault: next.fault } };
     }
-    const index = this.#traps.findIndex(
+    const index = this.#injectedFailures.findIndex(
       (trap) => (trap.counting === 'all' || mutating) && trap.at === this.#count(trap.counting),
     );
-    const [trap] = index < 0 ? [] : this.#traps.splice(index, 1);
+    const [trap] = index < 0 ? [] : this.#injectedFailures.splice(index, 1);
     return { call, trap: trap?.effect ?? null };
   }
 

@@ -1,4 +1,4 @@
-// Action: the closed union of what a hook can do, with every default filled in and a number for each. Plain JSON without secrets.
+// Defines the hook actions, numbered and with defaults applied. They are stored as JSON and contain no secret values.
 import { replaceTokens } from '../render/token.ts';
 import { formatDuration } from '../spec/duration.ts';
 import type { HttpCall, JobSpec } from './job.ts';
@@ -6,20 +6,20 @@ import type { HttpCall, JobSpec } from './job.ts';
 export const DEFAULT_TIMEOUT_MS = 5 * 60_000;
 
 interface ActionCommon {
-  /** `3`, `3/then/1`: its place in the sequence that runs. */
+  /** The action's position in the sorted sequence, such as `3` or `3/then/1`. */
   readonly id: string;
-  /** For people. */
+  /** The name shown in progress, logs and history. */
   readonly name: string;
-  /** Of one try; ends the work. */
+  /** The time limit for each attempt. The work is stopped when it expires. */
   readonly timeoutMs: number;
   readonly onFailure: 'abort' | 'continue';
   readonly weight: number;
-  /** Tries after the first. */
+  /** The number of attempts allowed after the first. */
   readonly retries: number;
   readonly once: 'revision' | null;
 }
 
-/** A replica count, or a runtime ref that gives one. */
+/** A replica count, or a runtime ref that resolves to one. */
 export type ScaleTarget = number | string;
 
 export type ConditionTest =
@@ -47,7 +47,7 @@ export type HookAction = ActionCommon &
         readonly kind: 'if';
         readonly value: string;
         readonly test: ConditionTest;
-        // Not `then`: a value with a function-like `then` beside it is too easily awaited.
+        // This is not called `then`, because an object with a `then` property is easily mistaken for a promise.
         readonly yes: readonly HookAction[];
         readonly no: readonly HookAction[];
       }
@@ -69,17 +69,20 @@ export const ACTION_KINDS = [
   'sleep',
 ] as const satisfies readonly ActionKind[];
 
-/** Every action of a list, also those inside of branches, in the order of the text. */
+/** Lists all actions depth-first, including those in the branches of an `if`. */
 export function flattened(actions: readonly HookAction[]): readonly HookAction[] {
   return actions.flatMap((action) =>
     action.kind === 'if' ? [action, ...flattened(action.yes), ...flattened(action.no)] : [action],
   );
 }
 
-/** One line that says what an action does, with closed secrets as their refs. */
-export const describe = (action: HookAction): string => replaceTokens(lineOf(action), (ref) => ref);
+/**
+ * Describes an action in one line, showing secrets as their refs. The text is the action's default name, which
+ * `actionKey` hashes: rewording it would make `once: revision` actions run again after an upgrade.
+ */
+export const describe = (action: HookAction): string => replaceTokens(formatAction(action), (ref) => ref);
 
-function lineOf(action: HookAction): string {
+function formatAction(action: HookAction): string {
   switch (action.kind) {
     case 'job':
       return `job ${action.job.name}`;
@@ -111,7 +114,7 @@ function describeTest(test: ConditionTest): string {
     case 'not-equals':
       return `is not ${JSON.stringify(test.to)}`;
     case 'in':
-      return `is one of ${test.list.map((one) => JSON.stringify(one)).join(', ')}`;
+      return `is one of ${test.list.map((value) => JSON.stringify(value)).join(', ')}`;
     case 'empty':
       return test.expected ? 'is empty' : 'is not empty';
   }

@@ -1,8 +1,8 @@
-// Chart: the shape of a compiled sequence: a statechart as plain JSON, as xstate's `createMachine` reads it.
+// Defines a compiled hook sequence: a JSON statechart in the format that XState's `createMachine` accepts.
 
 export const ENDINGS = ['succeeded', 'halted', 'failed', 'cancelled', 'superseded'] as const;
 export type Ending = (typeof ENDINGS)[number];
-/** How a run ends as a whole. */
+/** The overall outcomes of a run. `restoreFailed` overrides the sequence's own ending. */
 export const OUTCOMES = [...ENDINGS, 'restoreFailed'] as const;
 export type HookOutcome = (typeof OUTCOMES)[number];
 
@@ -28,13 +28,13 @@ export interface Statechart {
   readonly id: string;
   readonly description: string;
   readonly initial: string;
-  /** `ending`: how the sequence ended, set on the way into `restoring`. `stop`: that it is to end after its current action. */
+  /** `ending` is set on entering `restoring`. `stop` asks the sequence to end after its current action. */
   readonly context: { readonly ending: Ending; readonly stop: '' | 'cancelled' | 'superseded' };
   readonly on: Readonly<Record<string, readonly ChartTransition[]>>;
   readonly states: Readonly<Record<string, ChartState>>;
 }
 
-/** The names that whoever drives a chart must know; xstate ignores an unknown action silently. */
+/** The names that the interpreter implements. They are checked because XState silently ignores unknown actions. */
 export interface ChartNames {
   readonly actors: readonly string[];
   readonly guards: readonly string[];

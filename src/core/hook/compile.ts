@@ -1,5 +1,4 @@
-// Compile: a sequence of actions → a statechart in plain JSON: one state an action, and every way out passes `restoring`.
-// Pure. Every name in the chart is checked here, because xstate says nothing about an unknown one.
+// Compiles hook actions into a statechart with one state per action, in which every exit goes through `restoring`.
 import { flattened, type HookAction } from './action.ts';
 import {
   type ChartNames,
@@ -11,7 +10,7 @@ import {
 } from './chart.ts';
 import type { HookPhase } from './phase.ts';
 
-/** The guards and actions that a driver of charts must bring. */
+/** The guards and actions that the interpreter must implement. */
 export const CHART_GUARDS = ['outcome', 'stopped', 'branch', 'restoreFailed', 'ending'] as const;
 export const CHART_ACTIONS = ['setEnding', 'setStop'] as const;
 export const RESTORE_ACTOR = 'restore';
@@ -26,12 +25,12 @@ export interface CompileInput {
 
 export const stateOf = (id: string): string => `a${id.replaceAll('/', '_')}`;
 
-/** Throws a plain error when an action is not in the registry. */
+/** Throws if an action's kind is not registered. */
 export function compile(input: CompileInput): Statechart {
   const states: Record<string, ChartState> = {};
-  layOut(states, input.actions, restoring('succeeded'));
+  addActionStates(states, input.actions, enterRestoring('succeeded'));
   states['restoring'] = {
-    description: 'every captured service goes back to its count',
+    description: 'restore the original replica counts',
     invoke: {
       src: RESTORE_ACTOR,
       id: 'restoring',
@@ -44,7 +43,7 @@ export function compile(input: CompileInput): Statechart {
     },
   };
   for (const ending of ENDINGS) states[ending] = { description: ending, type: 'final' };
-  states['restoreFailed'] = { description: 'a service could not be brought back to its count', type: 'final' };
+  states['restoreFailed'] = { description: 'a replica count could not be restored', type: 'final' };
   const [first] = input.actions;
   const chart: Statechart = {
     id: `${input.stack}:${input.phase}`,
@@ -57,23 +56,27 @@ export function compile(input: CompileInput): Statechart {
     },
     states,
   };
-  const known = new Set(flattened(input.actions).map((action) => stateOf(action.id)));
-  if (known.size !== flattened(input.actions).length) throw new Error('two actions have the same number');
+  const stateNames = new Set(flattened(input.actions).map((action) => stateOf(action.id)));
+  if (stateNames.size !== flattened(input.actions).length) throw new Error('two hook actions have the same ID');
   checkChart(chart, { actors: [...input.actors, RESTORE_ACTOR], guards: CHART_GUARDS, actions: CHART_ACTIONS });
   return chart;
 }
 
-/** The way into `restoring`, remembering how the sequence ended. */
-function restoring(ending: Ending): ChartTransition {
+/** Builds the transition into `restoring`, which records how the sequence ended. */
+function enterRestoring(ending: Ending): ChartTransition {
   return { target: 'restoring', actions: [{ type: 'setEnding', params: { as: ending } }] };
 }
 
-const on = (outcome: string, ending: Ending): ChartTransition => ({
-  ...restoring(ending),
+const exitOnOutcome = (outcome: string, ending: Ending): ChartTransition => ({
+  ...enterRestoring(ending),
   guard: { type: 'outcome', params: { is: outcome } },
 });
 
-function layOut(states: Record<string, ChartState>, actions: readonly HookAction[], after: ChartTransition): void {
+function addActionStates(
+  states: Record<string, ChartState>,
+  actions: readonly HookAction[],
+  after: ChartTransition,
+): void {
   actions.forEach((action, index) => {
     const following = actions[index + 1];
     const next: ChartTransition = following ? { target: stateOf(following.id) } : after;
@@ -83,31 +86,31 @@ function layOut(states: Record<string, ChartState>, actions: readonly HookAction
         src: action.kind,
         id: stateOf(action.id),
         input: { id: action.id },
-        // In this order: how the action ended by itself, then what was asked from outside, then going on.
+        // The first matching transition wins: the action's own result, then a stop request, then the next action.
         onDone: [
-          ...(action.onFailure === 'abort' ? [on('failed', 'failed')] : []),
-          on('halted', 'halted'),
-          stopped('cancelled'),
-          stopped('superseded'),
-          on('cancelled', 'cancelled'),
-          ...branches(action, next),
+          ...(action.onFailure === 'abort' ? [exitOnOutcome('failed', 'failed')] : []),
+          exitOnOutcome('halted', 'halted'),
+          exitOnStop('cancelled'),
+          exitOnStop('superseded'),
+          exitOnOutcome('cancelled', 'cancelled'),
+          ...buildBranchTransitions(action, next),
           next,
         ],
-        onError: [restoring('failed')],
+        onError: [enterRestoring('failed')],
       },
     };
     if (action.kind === 'if') {
-      layOut(states, action.yes, next);
-      layOut(states, action.no, next);
+      addActionStates(states, action.yes, next);
+      addActionStates(states, action.no, next);
     }
   });
 }
 
-function stopped(as: 'cancelled' | 'superseded'): ChartTransition {
-  return { ...restoring(as), guard: { type: 'stopped', params: { as } } };
+function exitOnStop(as: 'cancelled' | 'superseded'): ChartTransition {
+  return { ...enterRestoring(as), guard: { type: 'stopped', params: { as } } };
 }
 
-function branches(action: HookAction, next: ChartTransition): readonly ChartTransition[] {
+function buildBranchTransitions(action: HookAction, next: ChartTransition): readonly ChartTransition[] {
   if (action.kind !== 'if') return [];
   return (['yes', 'no'] as const).map((branch) => {
     const [first] = action[branch];
@@ -118,24 +121,24 @@ function branches(action: HookAction, next: ChartTransition): readonly ChartTran
   });
 }
 
-/** Throws a plain error that names the first unknown target, actor, guard or action. */
+/** Throws on the first unknown target, actor, guard or action, because XState would not report all of them. */
 export function checkChart(chart: Statechart, names: ChartNames): void {
   const states = new Set(Object.keys(chart.states));
-  const wrong = (what: string, name: string, where: string): never => {
-    throw new Error(`unknown ${what} ${name} at ${where} of ${chart.id}`);
+  const throwUnknown = (kind: string, name: string, location: string): never => {
+    throw new Error(`unknown ${kind} ${name} at ${location} of ${chart.id}`);
   };
-  const check = (transitions: readonly ChartTransition[], where: string): void => {
+  const check = (transitions: readonly ChartTransition[], location: string): void => {
     for (const { target, guard, actions } of transitions) {
-      if (target !== undefined && !states.has(target)) wrong('state', target, where);
-      if (guard && !names.guards.includes(guard.type)) wrong('guard', guard.type, where);
-      for (const { type } of actions ?? []) if (!names.actions.includes(type)) wrong('action', type, where);
+      if (target !== undefined && !states.has(target)) throwUnknown('state', target, location);
+      if (guard && !names.guards.includes(guard.type)) throwUnknown('guard', guard.type, location);
+      for (const { type } of actions ?? []) if (!names.actions.includes(type)) throwUnknown('action', type, location);
     }
   };
-  if (!states.has(chart.initial)) wrong('state', chart.initial, 'the start');
+  if (!states.has(chart.initial)) throwUnknown('state', chart.initial, 'the start');
   for (const [event, transitions] of Object.entries(chart.on)) check(transitions, event);
   for (const [name, state] of Object.entries(chart.states)) {
     if (!state.invoke) continue;
-    if (!names.actors.includes(state.invoke.src)) wrong('actor', state.invoke.src, name);
+    if (!names.actors.includes(state.invoke.src)) throwUnknown('actor', state.invoke.src, name);
     check(state.invoke.onDone, name);
     check(state.invoke.onError, name);
   }

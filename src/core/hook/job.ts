@@ -1,4 +1,4 @@
-// Job: a checked `<name>.job.yaml` with every default filled in. Secrets in it stay closed: whoever runs it opens them.
+// Applies defaults to a validated `<name>.job.yaml`. Secrets remain placeholders until the job runs.
 import { parseDuration } from '../spec/duration.ts';
 import type { Job as Declared } from '../spec/job.ts';
 import { wordsOf } from './words.ts';
@@ -8,34 +8,36 @@ export interface HttpCall {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | null;
-  /** Statuses that are success; null = any 2xx. */
+  /** The status codes that count as success. If null, any 2xx status does. */
   readonly statuses: readonly number[] | null;
 }
 
 interface JobCommon {
   readonly name: string;
-  /** Null = that of the action, or the default. */
+  /** Applies when the action sets no timeout. If both are unset, the default applies. */
   readonly timeoutMs: number | null;
   readonly retries: number | null;
-  /** Values as declared: a whole runtime ref is resolved when the job runs. */
+  /** The declared values. A value that consists of a runtime ref is resolved when the job runs. */
   readonly environment: Readonly<Record<string, string>>;
 }
 
 export interface ContainerJob extends JobCommon {
   readonly context: 'container';
-  /** What is not given is taken from this service. */
+  /** The service from which the job inherits the settings that it omits. */
   readonly service: string | null;
   readonly image: string | null;
-  /** Empty = none, not even that of the image. */
+  /** An empty list clears the image's entrypoint. */
   readonly entrypoint: readonly string[] | null;
   readonly command: readonly string[] | null;
   readonly user: string | null;
   readonly workingDir: string | null;
   readonly networks: readonly string[] | null;
   readonly volumes: readonly string[] | null;
-  /** The container of an earlier run is always removed first. */
+  /**
+   * When to remove the finished container. A container from an earlier run is always removed before a new one starts.
+   */
   readonly deleteAfter: { readonly success: boolean; readonly failure: boolean };
-  /** How long what is kept is kept; null = until the next run. */
+  /** How long to keep a finished container. If null, it stays until the job runs again. */
   readonly ttlMs: number | null;
 }
 
@@ -53,7 +55,7 @@ export interface HttpJob extends JobCommon {
 
 export type JobSpec = ContainerJob | ExecJob | HttpJob;
 
-/** A script ends at its first command that fails. */
+/** Wraps a script in a shell that exits at the first failing command. */
 export const scriptCommand = (script: string): readonly string[] => ['/bin/sh', '-e', '-c', script];
 
 export function callOf(call: NonNullable<Declared['http']>): HttpCall {
@@ -74,17 +76,17 @@ export const environmentOf = (declared: Readonly<Record<string, unknown>> | unde
     ]),
   );
 
-/** Of a document that passed its schema and `jobMistakes`. */
+/** Expects a document that has passed schema and semantic validation. */
 export function jobOf(name: string, declared: Declared): JobSpec {
   const common: JobCommon = {
     name,
-    timeoutMs: durationOf(declared.timeout),
+    timeoutMs: parseOptionalDuration(declared.timeout),
     retries: declared.retries ?? null,
     environment: environmentOf(declared.environment),
   };
   const context = declared.context ?? 'container';
   if (context === 'http') {
-    if (!declared.http) throw new Error(`the http job ${name} has no request`);
+    if (!declared.http) throw new Error(`job ${name} has the http context but no request`);
     return { ...common, context, call: callOf(declared.http) };
   }
   const command =
@@ -94,28 +96,28 @@ export function jobOf(name: string, declared: Declared): JobSpec {
         ? wordsOf(declared.command)
         : null;
   if (context === 'exec') {
-    if (!declared.service || !command) throw new Error(`the exec job ${name} lacks its service or its command`);
+    if (!declared.service || !command) throw new Error(`job ${name} has the exec context but no service or command`);
     return { ...common, context, service: declared.service, command, user: declared.user ?? null };
   }
   const policy = [declared.delete_policy ?? []].flat();
-  // A script brings its shell along: the image's entrypoint would take it for arguments.
-  const shell = declared.script !== undefined && declared.entrypoint === undefined;
+  // A script starts its own shell. Clear the image's entrypoint, which would otherwise receive that shell as arguments.
+  const clearsEntrypoint = declared.script !== undefined && declared.entrypoint === undefined;
   return {
     ...common,
     context,
     service: declared.service ?? null,
     image: declared.image ?? null,
-    entrypoint: shell ? [] : declared.entrypoint === undefined ? null : wordsOf(declared.entrypoint),
+    entrypoint: clearsEntrypoint ? [] : declared.entrypoint === undefined ? null : wordsOf(declared.entrypoint),
     command,
     user: declared.user ?? null,
     workingDir: declared.working_dir ?? null,
     networks: declared.networks ?? null,
     volumes: declared.volumes ?? null,
     deleteAfter: { success: policy.includes('succeeded'), failure: policy.includes('failed') },
-    ttlMs: durationOf(declared.ttl),
+    ttlMs: parseOptionalDuration(declared.ttl),
   };
 }
 
-function durationOf(text: string | undefined): number | null {
+function parseOptionalDuration(text: string | undefined): number | null {
   return text === undefined ? null : parseDuration(text);
 }

@@ -1,14 +1,14 @@
-// Mount: what one line of a job's `volumes` says, in Compose's short syntax.
+// Parses the entries of a job's `volumes`, which use Compose's short syntax.
 
 export interface Mount {
   readonly kind: 'bind' | 'volume';
-  /** A path as written, a volume's key; '' = an anonymous volume. */
+  /** The host path as written, or the volume's key. It is empty for an anonymous volume. */
   readonly source: string;
   readonly target: string;
   readonly readOnly: boolean;
 }
 
-/** Null when it is none. */
+/** Returns null if the text is not a valid mount. */
 export function mountOf(text: string): Mount | null {
   const [first = '', second, mode, ...more] = text.split(':');
   if (text.includes('\0') || more.length > 0) return null;

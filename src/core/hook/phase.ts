@@ -1,8 +1,8 @@
-// Phase: what the name of a hook phase says: before or after its operation. The closed list itself is in core/spec/hooks.ts.
+// Classifies hook phases as running before or after their operation.
 import type { HookPhase } from '../spec/hooks.ts';
 
 export type { HookPhase } from '../spec/hooks.ts';
 export { PHASES } from '../spec/hooks.ts';
 
-/** Nothing of the operation has happened yet: a newer revision may still take its place. */
+/** A pre phase runs before the operation changes anything, so a newer revision can still supersede it. */
 export const isPre = (phase: HookPhase): boolean => phase.startsWith('pre_');

@@ -1,80 +1,82 @@
-// Run state: everything that one run of a hook phase must not forget when its controller dies. Plain JSON without secrets;
-// it holds its own machine, so that a run is finished as it began whatever the fleet says by then.
+// Defines the stored state of a hook run, which lets it resume after a crash. It contains no secret values.
 import { createHash } from 'node:crypto';
 import type { HookAction } from './action.ts';
 import type { Ending, HookOutcome, Statechart } from './chart.ts';
 import type { HookPhase } from './phase.ts';
 
-/** Which run: another attempt, digest or operation is another run. */
+/** Identifies a run. A different attempt, digest or operation is a different run. */
 export interface HookRun {
   readonly stack: string;
-  /** Compose project; names of job containers begin with it. */
+  /** The Compose project name, which prefixes the names of job containers. */
   readonly project: string;
-  /** Tells it from the run of another controller on the same engine, whose project is called the same; absent in runs of before. */
+  /**
+   * The controller's projects directory. It distinguishes controllers that share an engine and a project name. Records
+   * from older versions lack it.
+   */
   readonly home?: string;
   readonly operation: string;
   readonly phase: HookPhase;
-  /** Digest of what is desired. */
+  /** The digest of the desired state. */
   readonly digest: string;
   readonly attempt: number;
 }
 
 export type ActionResult = 'done' | 'halted' | 'failed' | 'cancelled' | 'skipped';
 
-/** How one action ended. */
+/** The stored result of one action. */
 export interface ActionRecord {
   readonly id: string;
   readonly name: string;
   readonly kind: string;
   readonly result: ActionResult;
   readonly branch: 'yes' | 'no' | null;
-  /** Why, for people; '' when there is nothing to say. Redacted. */
+  /** A redacted explanation of the result. It may be empty. */
   readonly message: string;
   readonly exitCode: number | null;
   readonly tries: number;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
-  /** The last lines of its log, redacted; the bounded whole is kept in the journal. */
+  /** The last lines of the redacted log. The journal stores the full log, up to its size limit. */
   readonly tail: readonly string[];
 }
 
-/** A service whose count the run touched. */
+/** Tracks the replica count of a service that the run scaled. */
 export interface Captured {
-  /** Its count when the run first touched it. */
+  /** The replica count before the run first scaled the service. */
   readonly count: number;
-  /** Numbers of the containers it had before the run scaled it up: any other that does not run goes with the restore. */
+  /** The container numbers that existed before the run scaled up. The restore removes all other stopped containers. */
   readonly kept?: readonly number[];
-  /** What the sequence wants of it now. */
+  /** The replica count that the sequence set most recently. */
   readonly aim: number;
-  /** Counts in which our own last call may have left it: both ends included; apart while that call runs. */
+  /** The inclusive range of counts that the run's last scale call can explain. The bounds differ during that call. */
   readonly ours: readonly [number, number];
-  /** Somebody else took it over: it is left alone from then on. */
+  /** True if the service was scaled externally, in which case the run does not restore its count. */
   readonly isReleased: boolean;
 }
 
-/** A count that somebody changed while the run had the service. */
+/** A replica count that was changed externally during the run. */
 export interface ChangedCount {
   readonly service: string;
   readonly captured: number;
   readonly expected: number;
   readonly found: number;
-  /** False: it was left as it was found. */
+  /** True if the run replaced the external count with its own. */
   readonly isOverwritten: boolean;
 }
 
 export const describeChanged = ({ service, expected, found, isOverwritten }: ChangedCount): string =>
-  `${service} has ${found} container${found === 1 ? '' : 's'} where this hook left ${expected}: ${isOverwritten ? 'overwritten' : 'left as it is'}`;
+  `${service} has ${found} container${found === 1 ? '' : 's'}, but the hook expected ${expected}: ${isOverwritten ? 'overwritten' : 'left unchanged'}`;
 
 export interface Leftover {
   readonly actionId: string;
   readonly attempt: number;
 }
 
-/** A service that is not back at its count. */
+/** A service whose original replica count could not be restored. */
 export interface Unrestored {
   readonly service: string;
   readonly captured: number;
-  /** Null when it could not even be asked. */
+  /** The current count, or null if it could not be read. */
   readonly found: number | null;
   readonly message: string;
 }
@@ -84,24 +86,25 @@ export interface HookState {
   readonly run: HookRun;
   readonly revision: string;
   readonly actions: readonly HookAction[];
+  /** The statechart is stored so that a resumed run follows its original sequence even if git has changed. */
   readonly chart: Statechart;
-  /** As xstate persists it; null before the first state is entered. */
+  /** XState's persisted snapshot, or null before the machine starts. */
   readonly snapshot: unknown;
   readonly startedAtMs: number;
-  /** Grows with each controller that takes the run up again. */
+  /** How many times the run has been resumed. */
   readonly resumes: number;
   readonly stop: '' | 'cancelled' | 'superseded';
-  /** Why it is to stop, for people. */
+  /** The explanation of `stop` that is shown to the operator. */
   readonly stopWhy?: string;
-  /** How the sequence ended: from then on only the restore is left. */
+  /** How the sequence ended. Once this is set, only the replica restore remains. */
   readonly ending: Ending | null;
   readonly captured: Readonly<Record<string, Captured>>;
   readonly outputs: Readonly<Record<string, string>>;
   readonly records: readonly ActionRecord[];
-  /** The action that runs: written before it begins, gone when its end is written. */
+  /** The running action. It is stored before the action starts and cleared when the result is stored. */
   readonly current: { readonly id: string; readonly attempt: number; readonly startedAtMs: number } | null;
   readonly changed: readonly ChangedCount[];
-  /** Tries whose work was told to end and is not known to have ended. */
+  /** Attempts that were asked to stop but may still be running. */
   readonly leftovers: readonly Leftover[];
   readonly unrestored: readonly Unrestored[];
   readonly ended: { readonly outcome: HookOutcome; readonly message: string; readonly atMs: number } | null;
@@ -111,19 +114,19 @@ export function runKey(run: HookRun): string {
   return [run.stack, run.operation, run.phase, run.digest, run.attempt].join('/');
 }
 
-/** The same action of the same phase, whatever the attempt: what `once` is remembered under. */
+/** Builds the key that records a `once` action. It is the same for every attempt at the phase. */
 export function actionKey(run: Pick<HookRun, 'stack' | 'phase'>, action: HookAction): string {
-  return [run.stack, run.phase, action.id, digestOf(action)].join('/');
+  return [run.stack, run.phase, action.id, hashJson(action)].join('/');
 }
 
-/** Of one try: a container of another run, attempt, try or controller never has this name. */
+/** Builds a container name that is unique to the controller, run, action and attempt. */
 export function jobContainerName(run: HookRun, action: HookAction, attempt: number): string {
   const name = action.kind === 'job' ? action.job.name : action.kind;
   const identity = [runKey(run), action.id, attempt, ...(run.home === undefined ? [] : [run.home])];
-  const digest = digestOf(identity).slice(0, 12);
+  const digest = hashJson(identity).slice(0, 12);
   return `${run.project}-${run.phase}-${name}-${digest}`.replace(/[^A-Za-z0-9_.-]/g, '-').slice(0, 200);
 }
 
-function digestOf(value: unknown): string {
+function hashJson(value: unknown): string {
   return createHash('sha256').update(JSON.stringify(value)).digest('hex');
 }

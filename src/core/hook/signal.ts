@@ -1,27 +1,27 @@
-// Signal: what a job tells its runner on a line of its own. Whole trimmed lines only: text that merely contains a marker says nothing.
+// Parses the `::windlass:...::` signals that a job prints. A signal must be alone on its line.
 
-const FRAME = /^::windlass:(.*)::$/;
+const SIGNAL_PATTERN = /^::windlass:(.*)::$/;
 
-/** The rest of the sequence is skipped; the phase succeeds. */
+/** Skips the rest of the sequence. The phase succeeds. */
 export const HALT = '::windlass:halt::';
-/** Makes `ref+hook://outputs/NAME`. */
+/** Formats the signal that sets `ref+hook://outputs/NAME`. */
 export const setLine = (name: string, value: string): string => `::windlass:set ${name}=${value}::`;
 
-/** Longer values belong into a file or the vault. */
+/** Longer values belong in a file or in the vault. */
 export const MAX_OUTPUT_LENGTH = 4096;
 export const MAX_OUTPUTS = 100;
 
 export type Signal =
   | { readonly kind: 'halt' }
   | { readonly kind: 'set'; readonly name: string; readonly value: string }
-  /** Has the shape of a signal and is none: most likely a typing error. */
+  /** The line looks like a signal but is invalid, probably because of a typo. */
   | { readonly kind: 'unknown'; readonly summary: string };
 
-/** Null for an ordinary line. */
+/** Returns null for an ordinary log line. */
 export function readSignal(line: string): Signal | null {
   const text = line.trim();
   if (text === HALT) return { kind: 'halt' };
-  const body = FRAME.exec(text)?.[1];
+  const body = SIGNAL_PATTERN.exec(text)?.[1];
   if (body === undefined) return null;
   const set = /^set ([A-Za-z_][A-Za-z0-9_-]{0,99})=(.*)$/.exec(body);
   if (!set) return { kind: 'unknown', summary: 'expected `::windlass:halt::` or `::windlass:set NAME=value::`' };

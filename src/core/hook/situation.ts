@@ -1,24 +1,24 @@
-// Situation: which hook phases an operation runs. The table of what fires and what does not, as pure functions.
-// Primitives are not in it: they never fire hooks.
+// Decides which hook phases an operation runs. Hook actions such as `scale` and `backup` never trigger further hooks.
 import type { Situation } from '../diff/change.ts';
 import type { HookPhase } from './phase.ts';
 
 export type DeployOperation = 'install' | 'update' | 'scale' | 'rollback' | 'restore';
 
 export interface DeployFacts {
-  /** What the diff says of the stack as a whole. */
+  /** The diff's classification of the whole stack. */
   readonly situation: Situation;
-  /** An older revision is put in place of one that was refused, and is not in place yet. */
+  /** True while an older revision still has to be deployed in place of one that was rolled back. */
   readonly isRollback: boolean;
-  /** What a try at this very digest that has not ended well began as; null: there is no such try. `heal` runs no hooks. */
+  /** The operation of an unfinished or failed attempt at the same digest, or null if there is none. */
   readonly begun: DeployOperation | 'heal' | null;
-  /** Of that try. */
+  /** The phases that the earlier attempt completed. */
   readonly completedPhases: readonly HookPhase[];
 }
 
-/** What a deploy is to the hooks; `heal` for repairing and for doing nothing: nothing fires. Ordered, first that holds. */
+/** Classifies a deploy for its hooks. Drift repair and no-op deploys are `heal`, which runs no hooks. */
 export function deployOperation({ situation, isRollback, begun }: DeployFacts): DeployOperation | 'heal' {
-  // A try that has begun goes on as what it began as: half an install looks like an update, and a converged one like no change.
+  // A retry keeps the original operation, because a partial install looks like an update and a converged one looks
+  // unchanged.
   if (begun) return begun;
   if (isRollback) return 'rollback';
   return situation === 'drift' || situation === 'same' ? 'heal' : situation;
@@ -44,7 +44,7 @@ export function deployPhases(facts: DeployFacts): DuePhases {
   };
 }
 
-/** Operations other than a deploy. Clone and move: `before` on the source, `after` on the target. */
+/** Operations other than a deploy. Clone and move run `before` on the source stack and `after` on the target. */
 export type OtherOperation =
   | 'uninstall'
   | 'scale'
@@ -59,7 +59,7 @@ export type OtherOperation =
 export function operationPhases(operation: OtherOperation): DuePhases {
   switch (operation) {
     case 'restore':
-      // Neither install nor update hooks: the data decides what there is to set up.
+      // Install and update hooks do not run, because the restored data determines what needs setting up.
       return { before: ['pre_restore'], after: ['post_restore', 'post_deployed'] };
     case 'test':
       return { before: [], after: ['test'] };

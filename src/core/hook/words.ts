@@ -1,16 +1,16 @@
-// Words: a command given as one string, cut into its words as Compose does: quotes and backslashes, nothing else of a shell.
+// Splits a command string into arguments as Compose does. Quotes and backslashes are the only shell syntax.
 
-/** Throws a plain error when a quote is not closed. */
+/** Throws on an unclosed quote. */
 export function wordsOf(command: string | readonly string[]): readonly string[] {
   if (typeof command !== 'string') return command;
   const words: string[] = [];
   let word: string | null = null;
   let quote = '';
-  for (let at = 0; at < command.length; at++) {
-    const char = command[at]!;
-    if (char === '\\' && quote !== "'" && at + 1 < command.length) {
-      at++;
-      word = (word ?? '') + command[at];
+  for (let index = 0; index < command.length; index++) {
+    const char = command[index]!;
+    if (char === '\\' && quote !== "'" && index + 1 < command.length) {
+      index++;
+      word = (word ?? '') + command[index];
     } else if (quote !== '') {
       if (char === quote) quote = '';
       else word = (word ?? '') + char;
@@ -22,7 +22,7 @@ export function wordsOf(command: string | readonly string[]): readonly string[] 
       word = null;
     } else word = (word ?? '') + char;
   }
-  if (quote !== '') throw new Error(`a ${quote} is not closed in: ${command}`);
+  if (quote !== '') throw new Error(`quote ${quote} is not closed in command: ${command}`);
   if (word !== null) words.push(word);
   return words;
 }

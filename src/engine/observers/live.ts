@@ -1,5 +1,4 @@
-// Live rows for a terminal: one row per worker slot with its elapsed time, redrawn in place; what changed or failed stays above them.
-// The cursor is given back at the end of the run, on abort, and when the process exits in between.
+// Shows live progress on a terminal: one redrawn row per worker, with changes and failures printed above.
 import { type Clock, every, systemClock, type Timer } from '../clock.ts';
 import { cut, duration, oneLine, paint } from '../display.ts';
 import type { Observer, PhaseOutline } from '../observer.ts';
@@ -20,56 +19,58 @@ interface Row {
 }
 
 export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: LiveOptions): Observer & {
-  /** Gives the cursor back; safe to call at any time. */
+  /**
+   * Shows the cursor again. This also happens when the run ends or the process exits. It is safe to call at any time.
+   */
   restore(): void;
 } {
   const rows = new Map<number, Row>();
   let outlines: readonly PhaseOutline[] = [];
   let phase: { readonly title: string; readonly targets: number; readonly slots: number } | undefined;
-  let ended = 0;
-  let kept: string[] = []; // lines to leave above the rows
-  let drawn = 0; // lines below them, to be drawn over
-  let ticking: Timer | undefined;
-  let hidden = false;
+  let finishedTargets = 0;
+  let permanentLines: string[] = []; // These lines are printed once, above the live rows.
+  let liveLineCount = 0; // The next redraw overwrites this many lines.
+  let redrawTimer: Timer | undefined;
+  let isCursorHidden = false;
 
-  const width = () => Math.max(1, (stream.columns ?? 80) - 1); // a full last column would wrap
+  const width = () => Math.max(1, (stream.columns ?? 80) - 1); // Filling the last column would wrap the line.
   const draw = () => {
     const height = Math.max(1, (stream.rows ?? 24) - 2);
     const lines: string[] = [];
     if (phase) {
-      lines.push(`${phase.title}  ${ended}/${phase.targets}`);
+      lines.push(`${phase.title}  ${finishedTargets}/${phase.targets}`);
       const shown = phase.slots < height ? phase.slots : Math.max(0, height - 2);
-      for (let slot = 0; slot < shown; slot++) lines.push(`  ${words(rows.get(slot))}`);
+      for (let slot = 0; slot < shown; slot++) lines.push(`  ${formatRow(rows.get(slot))}`);
       if (shown < phase.slots) lines.push(`  … and ${phase.slots - shown} more rows`);
     }
-    const up = drawn > 0 ? `\x1b[${drawn}A` : '';
+    const up = liveLineCount > 0 ? `\x1b[${liveLineCount}A` : '';
     stream.write(
-      `${up}\r\x1b[J${[...kept, ...lines.map((line) => cut(line, width()))].map((line) => `${line}\n`).join('')}`,
+      `${up}\r\x1b[J${[...permanentLines, ...lines.map((line) => cut(line, width()))].map((line) => `${line}\n`).join('')}`,
     );
-    kept = [];
-    drawn = lines.length;
+    permanentLines = [];
+    liveLineCount = lines.length;
   };
-  const words = (row: Row | undefined) =>
+  const formatRow = (row: Row | undefined) =>
     row ? `${row.targetId}  ${row.step}  ${duration(clock.now() - row.since)}${row.note ? `  ${row.note}` : ''}` : '·';
-  const keep = (mark: '✓' | '✗', text: string) => {
+  const addPermanentLine = (mark: '✓' | '✗', text: string) => {
     const line = cut(`${mark} ${oneLine(text)}`, width());
-    kept.push(paint(mark === '✓' ? 'green' : 'red', mark) + line.slice(mark.length));
+    permanentLines.push(paint(mark === '✓' ? 'green' : 'red', mark) + line.slice(mark.length));
   };
   const restore = () => {
     process.off('exit', restore);
-    if (hidden) stream.write('\x1b[?25h');
-    hidden = false;
+    if (isCursorHidden) stream.write('\x1b[?25h');
+    isCursorHidden = false;
   };
 
   return {
     restore,
     onRunStart(_operation, phases) {
       outlines = phases;
-      hidden = true;
+      isCursorHidden = true;
       process.once('exit', restore);
       stream.write('\x1b[?25l');
-      ticking?.cancel();
-      ticking = every(clock, redrawMs, draw);
+      redrawTimer?.cancel();
+      redrawTimer = every(clock, redrawMs, draw);
     },
     onPhaseStart(index, total, name) {
       const outline = outlines[index];
@@ -79,7 +80,7 @@ export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: Li
         targets,
         slots: Math.min(targets, outline?.concurrency ?? 0),
       };
-      ended = 0;
+      finishedTargets = 0;
       draw();
     },
     onTargetStart(_phase, targetId, slot) {
@@ -96,24 +97,27 @@ export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: Li
     onStepEnd(_phase, targetId, step, slot, outcome, { executed, error }) {
       const row = rows.get(slot);
       if (row && executed) row.changed = true;
-      if (outcome === 'failed') keep('✗', `${targetId}  ${step}: ${error?.message}`);
+      if (outcome === 'failed') addPermanentLine('✗', `${targetId}  ${step}: ${error?.message}`);
     },
     onTargetEnd(_phase, targetId, slot, error) {
       const row = rows.get(slot);
-      if (row?.changed && !error) keep('✓', `${targetId}  ${duration(clock.now() - row.since)}`);
+      if (row?.changed && !error) addPermanentLine('✓', `${targetId}  ${duration(clock.now() - row.since)}`);
       rows.delete(slot);
-      ended++;
+      finishedTargets++;
     },
     onPhaseEnd(_index, _total, name, error) {
-      keep(error ? '✗' : '✓', `${name}  ${ended}/${phase?.targets ?? ended}${error ? `: ${error.message}` : ''}`);
+      addPermanentLine(
+        error ? '✗' : '✓',
+        `${name}  ${finishedTargets}/${phase?.targets ?? finishedTargets}${error ? `: ${error.message}` : ''}`,
+      );
       phase = undefined;
       draw();
     },
     onRunEnd(error) {
-      ticking?.cancel();
+      redrawTimer?.cancel();
       phase = undefined;
       rows.clear();
-      if (error) keep('✗', error.message);
+      if (error) addPermanentLine('✗', error.message);
       draw();
       restore();
     },

@@ -1,4 +1,4 @@
-// Silent: watches nothing.
+// An observer that ignores every event.
 import type { Observer } from '../observer.ts';
 
 export const silentObserver: Observer = {};

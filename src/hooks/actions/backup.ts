@@ -1,4 +1,4 @@
-// Action `backup`: makes an archive of the stack through the primitive: no backup hooks fire.
+// The `backup` action archives the stack without triggering its backup hooks.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { type ActionContext, done, type Outcome } from '../outcome.ts';
 

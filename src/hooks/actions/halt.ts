@@ -1,4 +1,4 @@
-// Action `halt`: the rest of the sequence is skipped and the phase succeeds.
+// The `halt` action skips the rest of the sequence. The phase succeeds.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { type ActionContext, halted, type Outcome } from '../outcome.ts';
 

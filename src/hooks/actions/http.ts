@@ -1,4 +1,4 @@
-// Action `http`: one request.
+// The `http` action sends an HTTP request.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { runHttp } from '../job.ts';
 import type { ActionContext, Outcome } from '../outcome.ts';

@@ -1,13 +1,13 @@
-// Action `if`: looks at a value and says which branch the sequence takes; the branches are states of the machine.
+// The `if` action tests a value and selects the branch that the state machine runs next.
 import type { ActionOf, ConditionTest } from '../../core/hook/action.ts';
 import { type ActionContext, done, type Outcome } from '../outcome.ts';
 
 export async function branch(ctx: ActionContext, action: ActionOf<'if'>): Promise<Outcome> {
   const value = await ctx.resolve(action.value, null);
-  return { ...done(), branch: holds(action.test, value) ? 'yes' : 'no' };
+  return { ...done(), branch: evaluateCondition(action.test, value) ? 'yes' : 'no' };
 }
 
-function holds(test: ConditionTest, value: string): boolean {
+function evaluateCondition(test: ConditionTest, value: string): boolean {
   switch (test.kind) {
     case 'equals':
       return value === test.to;

@@ -1,4 +1,4 @@
-// Action `job`: runs a declared job in its context.
+// The `job` action runs a job declared in a `<name>.job.yaml` file.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { runJob } from '../job.ts';
 import type { ActionContext, Outcome } from '../outcome.ts';

@@ -1,4 +1,4 @@
-// Action `scale`: brings services to replica counts, one after the other. Drives the primitive: no hooks fire.
+// The `scale` action sets replica counts, one service at a time, without triggering the scale hooks.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { type ActionContext, done, type Outcome } from '../outcome.ts';
 

@@ -1,4 +1,4 @@
-// Action `sleep`: lets time pass.
+// The `sleep` action waits for a fixed duration.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { type ActionContext, done, type Outcome } from '../outcome.ts';
 

@@ -1,4 +1,4 @@
-// Action `wait-healthy`: waits until services are healthy, at most for the action's timeout.
+// The `wait-healthy` action polls until the services are healthy or the action times out.
 import type { ActionOf } from '../../core/hook/action.ts';
 import { outlast } from '../deadline.ts';
 import { type ActionContext, done, type Outcome } from '../outcome.ts';
@@ -7,13 +7,13 @@ const POLL_MS = 1_000;
 
 export async function waitHealthy(ctx: ActionContext, action: ActionOf<'wait-healthy'>): Promise<Outcome> {
   const { clock, ports, signal, log } = ctx;
-  let said = '';
+  let lastMessage = '';
   for (;;) {
-    const missing = await outlast(ctx, signal, () => ports.unhealthy(action.services, signal));
-    if (missing.length === 0) return done();
-    const now = `not healthy yet: ${missing.join(', ')}`;
-    if (now !== said) log.note(now);
-    said = now;
+    const unhealthy = await outlast(ctx, signal, () => ports.unhealthy(action.services, signal));
+    if (unhealthy.length === 0) return done();
+    const message = `not healthy yet: ${unhealthy.join(', ')}`;
+    if (message !== lastMessage) log.note(message);
+    lastMessage = message;
     await clock.sleep(POLL_MS, signal);
   }
 }

@@ -1,5 +1,4 @@
-// Run hook: the only door from operations to hook sequences. As a step it runs the phases that are due before and after a converge; for
-// other operations one phase; and it takes up, before anything else touches a stack, what a dead controller left.
+// The deploy steps that run pre and post hooks and finish interrupted hook runs.
 
 import { asFault, Fault } from '../../core/fault.ts';
 import { describe, flattened } from '../../core/hook/action.ts';
@@ -41,63 +40,63 @@ import type { Workbench } from '../workbench.ts';
 
 export interface PhaseOptions {
   readonly signal: AbortSignal;
-  /** Aborted when a newer revision takes the place of this one: a pre phase then ends after its current action. */
+  /** Aborts when a newer revision supersedes this one. A pre phase then stops after its current action. */
   readonly superseded?: AbortSignal;
-  /** A person wants nothing to be done to the stack any more: a pre phase then ends as well. Asked after each action. */
+  /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;
   readonly note?: (line: string) => void;
 }
 
-/** Phases that an earlier try of the same operation has behind it. */
+/** The phases that an earlier attempt at the same operation completed. */
 export interface CompletedPhases {
   has(phase: string): boolean;
   add(phase: string): void;
 }
 
-/** As a step: `before` stands before converge, `after` behind settle. A phase that is done is on record before the next one begins. */
+/** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */
 export function runHooks(run: DeployRun, when: 'before' | 'after'): Step<DeployTarget> {
   const { store } = run.house;
-  const dueNow = async (ctx: Parameters<typeof judgedOf>[1], name: string) => {
-    // What was observed does not matter here; what is on record does.
-    const judged = await judgedOf(run, { cache: ctx.cache, fresh: false }, name);
-    return { judged, phases: dueOf(judged, store.attempt(name))[when] };
+  const loadDuePhases = async (ctx: Parameters<typeof judgedOf>[1], name: string) => {
+    // The due phases depend on the stored attempt, so there is no need to observe the engine again.
+    const evaluated = await judgedOf(run, { cache: ctx.cache, fresh: false }, name);
+    return { judged: evaluated, phases: dueOf(evaluated, store.attempt(name))[when] };
   };
-  /** Stack → what came of its phases. */
-  const ran = new Map<string, string[]>();
+  /** The summaries of the phases that ran, by stack name. */
+  const summaries = new Map<string, string[]>();
   return {
     name: when === 'before' ? 'pre-hooks' : 'post-hooks',
     title: when === 'before' ? 'run the hooks before the change' : 'run the hooks after the change',
     touches: 'runtime',
     applicable: () => true,
     async check(ctx, { payload }) {
-      const { judged, phases } = await dueNow(ctx, payload.stack);
+      const { judged: evaluated, phases } = await loadDuePhases(ctx, payload.stack);
       const lines = phases.flatMap((phase) =>
-        actionsOf(judged.stack, judged.at, phase).actions.map((action) => `${phase}: ${describe(action)}`),
+        actionsOf(evaluated.stack, evaluated.at, phase).actions.map((action) => `${phase}: ${describe(action)}`),
       );
       return { satisfied: lines.length === 0, ...(lines.length > 0 ? { note: lines.join('\n') } : {}) };
     },
     async execute(ctx, { payload }) {
       const name = payload.stack;
-      const { judged, phases } = await dueNow(ctx, name);
+      const { judged: evaluated, phases } = await loadDuePhases(ctx, name);
       for (const phase of phases) {
         ctx.signal.throwIfAborted();
         const attempt = store.attempt(name);
-        if (!attempt) throw new Error(`no attempt of ${name} is on record`);
+        if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
         const result = await runPhase(
           run.bench,
-          { ...judged, runs: when === 'before' ? 'deployed' : 'this' },
-          { operation: operationOf(attempt), phase, attempt: attempt.count },
+          { ...evaluated, runs: when === 'before' ? 'deployed' : 'this' },
+          { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
           {
             signal: ctx.signal,
-            ...supersededOf(run, name),
-            // A restore of a suspended stack is what its person asked for.
-            isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.bench, judged.stack),
+            ...getSupersededOption(run, name),
+            // Suspension does not stop a restore, because the operator requested it explicitly.
+            isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.bench, evaluated.stack),
             note: ctx.note,
           },
         );
         if (result) {
           run.hookEnded(name, recordOf(result.state));
-          ran.set(name, [...(ran.get(name) ?? []), summaryOf(result.state)]);
+          summaries.set(name, [...(summaries.get(name) ?? []), summarizeRun(result.state)]);
         }
         if (result?.fault) {
           forget(run.bench, result);
@@ -106,61 +105,66 @@ export function runHooks(run: DeployRun, when: 'before' | 'after'): Step<DeployT
         store.putAttempt({ ...attempt, completedPhases: [...attempt.completedPhases, phase] });
         if (result) forget(run.bench, result);
       }
-      // A person may have changed a count meanwhile, which the sequence left as it is: the converge sees what is there now.
-      if (when === 'before' && ran.has(name)) await judgedOf(run, { cache: ctx.cache, fresh: true }, name);
+      // The hooks may have kept a manual change to a replica count, so observe again before converging.
+      if (when === 'before' && summaries.has(name)) await judgedOf(run, { cache: ctx.cache, fresh: true }, name);
     },
     async verify(ctx, { payload }) {
-      const { phases } = await dueNow(ctx, payload.stack);
-      return { satisfied: phases.length === 0, note: (ran.get(payload.stack) ?? []).join('\n') };
+      const { phases } = await loadDuePhases(ctx, payload.stack);
+      return { satisfied: phases.length === 0, note: (summaries.get(payload.stack) ?? []).join('\n') };
     },
   };
 }
 
-/** What ran, not what might have. */
-function summaryOf({ run, ended, records, actions }: HookState): string {
-  const begun = records.filter((one) => one.tries > 0).map((one) => one.name);
-  const all = flattened(actions).length;
+/** Summarizes a run, listing only the actions that started. */
+function summarizeRun({ run, ended, records, actions }: HookState): string {
+  const started = records.filter((record) => record.tries > 0).map((record) => record.name);
+  const total = flattened(actions).length;
   return [
     `${run.phase} ${ended?.outcome}`,
     ...(ended?.message ? [` (${ended.message})`] : []),
-    begun.length === all ? '' : `, ${begun.length} of ${all} actions ran`,
-    begun.length === 0 ? '' : `: ${begun.join(', ')}`,
+    started.length === total ? '' : `, ${started.length} of ${total} actions ran`,
+    started.length === 0 ? '' : `: ${started.join(', ')}`,
   ].join('');
 }
 
-/** What is on record of a stack that nobody brought to its end, for people. */
-export function describeLeft(bench: Workbench, stack: string): readonly string[] {
-  const left = storeJournal(bench.house.store)
+/** Describes a stack's interrupted hook runs, backups and restarts for display. */
+export function describeLeft(ctx: Workbench, stack: string): readonly string[] {
+  const unfinished = storeJournal(ctx.house.store)
     .all()
     .filter(({ run }) => run.stack === stack);
   return [
-    ...left.map(({ run, ended }) =>
-      ended?.outcome === 'restoreFailed' ? `what ${run.phase} scaled is not back` : `${run.phase} was interrupted`,
+    ...unfinished.map(({ run, ended }) =>
+      ended?.outcome === 'restoreFailed'
+        ? `replica counts were not restored after ${run.phase}`
+        : `${run.phase} was interrupted`,
     ),
-    ...(stacksAtRest(bench).includes(stack) ? [`a ${restedBy(bench, stack)} was interrupted`] : []),
+    ...(stacksAtRest(ctx).includes(stack) ? [`a ${restedBy(ctx, stack)} was interrupted`] : []),
   ];
 }
 
-/** Stack → why services of it are not back: a dead backup or restart left them at rest, or what its hooks scaled was tried in vain. */
-export function notBack(bench: Workbench): ReadonlyMap<string, { readonly fault: Fault; readonly atMs: number }> {
-  const { house } = bench;
-  const found = new Map<string, { readonly fault: Fault; readonly atMs: number }>();
-  for (const stack of stacksAtRest(bench)) {
-    if (isHeld(house, stack)) continue;
-    const by = restedBy(bench, stack);
-    const run = house.store.runs({ stack }).find(({ operation }) => operation === by);
-    const message = `a ${by} was interrupted, and what it had brought to rest is not back`;
-    found.set(stack, { fault: new Fault('RESTORE_FAILED', message), atMs: run?.startedAtMs ?? house.clock.nowMs() });
+/** Finds the stacks that an interrupted backup or restart left quiesced, or whose hooks failed to restore replicas. */
+export function notBack(ctx: Workbench): ReadonlyMap<string, { readonly fault: Fault; readonly atMs: number }> {
+  const { house: deps } = ctx;
+  const unrestored = new Map<string, { readonly fault: Fault; readonly atMs: number }>();
+  for (const stack of stacksAtRest(ctx)) {
+    if (isHeld(deps, stack)) continue;
+    const quiescedBy = restedBy(ctx, stack);
+    const run = deps.store.runs({ stack }).find(({ operation }) => operation === quiescedBy);
+    const message = `a ${quiescedBy} was interrupted, and the services that it quiesced have not been resumed`;
+    unrestored.set(stack, {
+      fault: new Fault('RESTORE_FAILED', message),
+      atMs: run?.startedAtMs ?? deps.clock.nowMs(),
+    });
   }
-  for (const state of storeJournal(house.store).all()) {
+  for (const state of storeJournal(deps.store).all()) {
     if (state.ended?.outcome !== 'restoreFailed') continue;
     const { fault } = resultOf(state);
-    if (fault) found.set(state.run.stack, { fault, atMs: state.ended.atMs });
+    if (fault) unrestored.set(state.run.stack, { fault, atMs: state.ended.atMs });
   }
-  return found;
+  return unrestored;
 }
 
-/** As a step: whatever a dead controller left of the stack's hooks is brought to its end before anything else touches the stack. */
+/** Creates the step that finishes a stack's interrupted hook runs before anything else changes the stack. */
 export function finishHooks(run: DeployRun): Step<DeployTarget> {
   return {
     name: 'finish-hooks',
@@ -170,83 +174,86 @@ export function finishHooks(run: DeployRun): Step<DeployTarget> {
       describeLeft(run.bench, stack).length > 0 || run.cut?.has(stack) === true,
     check(_ctx, { payload }) {
       const lines = [...describeLeft(run.bench, payload.stack)];
-      if (run.cut?.has(payload.stack)) lines.push('a hook phase failed when the controller died');
+      if (run.cut?.has(payload.stack)) lines.push('a hook phase failed because the controller crashed');
       return { satisfied: lines.length === 0, ...(lines.length === 0 ? {} : { note: lines.join('\n') }) };
     },
     async execute(ctx, { payload }) {
-      const taken = await takeUpHooks(run.bench, [payload.stack], {
+      const resumed = await takeUpHooks(run.bench, [payload.stack], {
         signal: ctx.signal,
         note: ctx.note,
         ended: (stack, hook) => run.hookEnded(stack, hook),
         newest: () => run.judged.get(payload.stack)?.at ?? null,
       });
       await wake(run.bench, payload.stack, ctx.signal);
-      // What was scaled is back: it is judged anew.
+      // Replica counts have been restored, so evaluate the stack again.
       setJudged(run, ctx, await judgedOf(run, { cache: ctx.cache, fresh: true }, payload.stack));
-      // What failed by the crash ends this try as any failure does: its jobs need not bear being run once more.
+      // A phase that failed because of the crash fails this attempt too, since its jobs may not be safe to repeat.
       const attempt = run.house.store.attempt(payload.stack);
-      const cut = attempt && taken.map((one) => cutOf(one, attempt.digest, operationOf(attempt))).find(Boolean);
-      const fault = cut ?? run.cut?.get(payload.stack);
+      const crashFault =
+        attempt && resumed.map((result) => cutOf(result, attempt.digest, getAttemptOperation(attempt))).find(Boolean);
+      const fault = crashFault ?? run.cut?.get(payload.stack);
       if (fault) throw fault;
     },
   };
 }
 
-const operationOf = (attempt: Attempt): string => attempt.operation ?? 'deploy';
+const getAttemptOperation = (attempt: Attempt): string => attempt.operation ?? 'deploy';
 
-const NEWER = 'a newer revision arrived';
-const SUSPENDED = 'the stack was suspended';
+const NEWER_REVISION_MESSAGE = 'a newer revision arrived';
+const SUSPENDED_MESSAGE = 'the stack was suspended';
 
 const isSuspended = ({ house: { store, clock } }: Workbench, stack: LoadedStack): boolean =>
   holdOf(stack, store.holds(stack.name), clock.nowMs())?.kind === 'suspended';
 
-function supersededOf(run: DeployRun, name: string): { superseded?: AbortSignal } {
+function getSupersededOption(run: DeployRun, name: string): { superseded?: AbortSignal } {
   const superseded = run.superseded?.get(name);
   return superseded ? { superseded } : {};
 }
 
-/** Null when the phase has no actions. The caller forgets the run once its outcome is on its own records. */
+/** Returns null if the phase has no actions. The caller records the outcome and then calls `clearHookRun`. */
 export async function runPhase(
-  bench: Workbench,
+  ctx: Workbench,
   subject: HookSubject,
-  which: Pick<HookRun, 'operation' | 'phase' | 'attempt'>,
+  identity: Pick<HookRun, 'operation' | 'phase' | 'attempt'>,
   options: PhaseOptions,
 ): Promise<HookResult | null> {
-  const { stack, at, resolved } = subject;
-  const { actions, secrets } = actionsOf(stack, at, which.phase);
+  const { stack, at: snapshot, resolved } = subject;
+  const { actions, secrets } = actionsOf(stack, snapshot, identity.phase);
   if (actions.length === 0) return null;
   const stopIfSuspended = (): void => {
-    if (options.isSuspended?.()) handle.supersede(SUSPENDED);
+    if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);
   };
-  const deps = { ...depsOf(bench, subject, secrets, options.note), afterAction: stopIfSuspended };
-  const handle = startHook(deps, {
+  const hookDeps = { ...createHookDeps(ctx, subject, secrets, options.note), afterAction: stopIfSuspended };
+  const handle = startHook(hookDeps, {
     run: {
       stack: stack.name,
       project: resolved.desired.project,
-      home: homeOf(bench.house.settings.stateDir),
+      home: homeOf(ctx.house.settings.stateDir),
       digest: resolved.desired.digest,
-      ...which,
+      ...identity,
     },
-    revision: at.revision.commit,
+    revision: snapshot.revision.commit,
     actions,
     signal: options.signal,
   });
   stopIfSuspended();
-  const supersede = (): void => void handle.supersede(NEWER);
+  const supersede = (): void => void handle.supersede(NEWER_REVISION_MESSAGE);
   options.superseded?.addEventListener('abort', supersede, { once: true });
   if (options.superseded?.aborted) supersede();
   try {
     const result = await handle.result;
-    tellChanged(bench, result.state);
+    emitCountChanges(ctx, result.state);
     return result;
   } finally {
     options.superseded?.removeEventListener('abort', supersede);
   }
 }
 
-/** Runs the phases of an operation around its work. Throws the Fault of a phase that did not end well; then the rest is not done. */
+/**
+ * Runs an operation's hook phases before and after `work`. An unsuccessful phase throws its Fault and skips the rest.
+ */
 export async function withHooks<T>(
-  bench: Workbench,
+  ctx: Workbench,
   subject: HookSubject,
   operation: OtherOperation,
   options: PhaseOptions & {
@@ -260,148 +267,168 @@ export async function withHooks<T>(
   const run = async (phases: readonly HookPhase[], runs: HookSubject['runs']): Promise<void> => {
     for (const phase of phases) {
       if (options.completed?.has(phase)) continue;
-      const which = { operation, phase, attempt: options.attempt };
-      const result = await runPhase(bench, { ...subject, runs }, which, options);
+      const identity = { operation, phase, attempt: options.attempt };
+      const result = await runPhase(ctx, { ...subject, runs }, identity, options);
       if (!result) continue;
       options.ended?.(recordOf(result.state));
       if (!result.fault) options.completed?.add(phase);
-      forget(bench, result);
+      forget(ctx, result);
       if (result.fault) throw result.fault;
     }
   };
   await run(before, 'deployed');
-  const done = await work();
+  const workResult = await work();
   await run(after, subject.runs);
-  return done;
+  return workResult;
 }
 
-/** Of a run whose services are not back the record stays: it is what brings them back. */
-export function forget(bench: Workbench, { outcome, state }: HookResult): void {
-  if (outcome !== 'restoreFailed') storeJournal(bench.house.store).clear(runKey(state.run));
+/** Deletes a run from the journal, unless its restore failed: the next restore needs the stored replica counts. */
+export function forget(ctx: Workbench, { outcome, state }: HookResult): void {
+  if (outcome !== 'restoreFailed') storeJournal(ctx.house.store).clear(runKey(state.run));
 }
 
-/** Stacks of which a hook is on record that did not end, or did not bring everything back. */
-export const stacksWithHooksLeft = ({ house }: Workbench): readonly string[] => [
+/** Lists the stacks that have an unfinished hook run or unrestored replica counts. */
+export const stacksWithHooksLeft = ({ house: deps }: Workbench): readonly string[] => [
   ...new Set(
-    storeJournal(house.store)
+    storeJournal(deps.store)
       .all()
       .map((state) => state.run.stack),
   ),
 ];
 
-/** What came of a phase that a dead controller left. */
+/** The result of a hook run that was resumed after a crash. */
 export interface TakenUp extends HookResult {
-  /** It failed, and nobody was told so far: whoever took it up ends as failed, and does not begin the phase anew by itself. */
+  /**
+   * True if the run failed and this has not been reported yet. The caller must fail instead of restarting the phase.
+   */
   readonly isCut: boolean;
 }
 
-/** What that very operation failed with; null when it is another one, or did not fail. */
-export const cutOf = ({ isCut, fault, state: { run } }: TakenUp, digest: string, operation: string): Fault | null =>
-  isCut && run.digest === digest && run.operation === operation ? fault : null;
+/** Returns the run's unreported failure if it belongs to the given digest and operation, and otherwise null. */
+export const cutOf = (
+  { isCut: isUnreportedFailure, fault, state: { run } }: TakenUp,
+  digest: string,
+  operation: string,
+): Fault | null => (isUnreportedFailure && run.digest === digest && run.operation === operation ? fault : null);
 
-/** Takes up what dead controllers left of these stacks (default: of all), restores, and ends it. With the leases held, before anything
- * else touches them. Throws the RESTORE_FAILED of the first whose services are not back: nothing may touch that stack then. */
+/**
+ * Resumes and finishes the interrupted hook runs of `stacks`, or of all stacks if null. Call it with the leases held,
+ * before any other change. Throws RESTORE_FAILED if replica counts cannot be restored; that stack must then not be
+ * changed.
+ */
 export async function takeUpHooks(
-  bench: Workbench,
+  ctx: Workbench,
   stacks: readonly string[] | null,
   options: PhaseOptions & {
     readonly ended?: (stack: string, hook: HookRecord) => void;
-    /** What the fleet asks for by now; asked when everything is restored. Default: the commit that was accepted last. */
+    /** Returns the current fleet after replica counts are restored. It defaults to the last accepted commit. */
     readonly newest?: () => FleetAt | null | Promise<FleetAt | null>;
   },
 ): Promise<readonly TakenUp[]> {
-  const { house } = bench;
-  const journal = storeJournal(house.store);
-  const left = journal.all().filter((state) => stacks === null || stacks.includes(state.run.stack));
-  if (left.length === 0) return [];
-  /** Runs of which nothing is left but to bring back what they scaled. */
+  const { house: deps } = ctx;
+  const journal = storeJournal(deps.store);
+  const unfinished = journal.all().filter((state) => stacks === null || stacks.includes(state.run.stack));
+  if (unfinished.length === 0) return [];
+  /** The runs whose commit cannot be loaded, so that only their replica counts can be restored. */
   const lost = new Map<string, Verdict>();
   const declared = new Map<string, LoadedStack>();
-  const newest = options.newest ?? (() => acceptedFleet(bench));
+  const newest = options.newest ?? (() => readAcceptedFleet(ctx));
   const decide = async (state: HookState): Promise<Verdict | null> => {
     const stack = declared.get(runKey(state.run));
-    if (!stack || !isOvertakable(state.run)) return lost.get(runKey(state.run)) ?? null;
-    if (isSuspended(bench, stack)) return { ending: 'superseded', why: SUSPENDED };
-    return (await isOvertaken(bench, stack, await newest())) ? { ending: 'superseded', why: NEWER } : null;
+    if (!stack || !canBeSuperseded(state.run)) return lost.get(runKey(state.run)) ?? null;
+    if (isSuspended(ctx, stack)) return { ending: 'superseded', why: SUSPENDED_MESSAGE };
+    return (await isSuperseded(ctx, stack, await newest()))
+      ? { ending: 'superseded', why: NEWER_REVISION_MESSAGE }
+      : null;
   };
   const results = await resumeHooks(
-    { ...journal, all: () => left },
+    { ...journal, all: () => unfinished },
     async (state) => {
       try {
-        const { at, stack } = await stackAt(bench, state.revision, state.run.stack);
-        const resolved = await bench.resolver.resolve(stack, at, options.signal);
+        const { at: snapshot, stack } = await stackAt(ctx, state.revision, state.run.stack);
+        const resolved = await ctx.resolver.resolve(stack, snapshot, options.signal);
         const runs = isPre(state.run.phase) ? 'deployed' : 'this';
-        const { secrets } = actionsOf(stack, at, state.run.phase);
+        const { secrets } = actionsOf(stack, snapshot, state.run.phase);
         declared.set(runKey(state.run), stack);
-        return depsOf(bench, { stack, at, resolved, runs }, secrets, options.note);
+        return createHookDeps(ctx, { stack, at: snapshot, resolved, runs }, secrets, options.note);
       } catch (error) {
-        if (options.signal.aborted || isPassing(error)) throw error;
-        const why = `it cannot go on, only what it scaled was brought back: ${house.redact(asFault(error, 'NOT_FOUND').message)}`;
-        lost.set(runKey(state.run), { ending: 'failed', why });
-        return depsToRestore(bench, state, options.note);
+        if (options.signal.aborted || isTransient(error)) throw error;
+        const reason = `replica counts were restored, but the hook cannot continue: ${deps.redact(asFault(error, 'NOT_FOUND').message)}`;
+        lost.set(runKey(state.run), { ending: 'failed', why: reason });
+        return createRestoreOnlyDeps(ctx, state, options.note);
       }
     },
     { signal: options.signal, decide },
   );
-  // Of what is brought back late the failure was told before.
-  const wasTold = new Set(left.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)));
-  const taken = results.map((result): TakenUp => {
-    const isCut = result.outcome === 'failed' && !wasTold.has(runKey(result.state.run));
-    return { ...result, isCut };
+  // A run that is only retrying its restore has already reported its failure.
+  const alreadyReported = new Set(
+    unfinished.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)),
+  );
+  const resumed = results.map((result): TakenUp => {
+    const isUnreportedFailure = result.outcome === 'failed' && !alreadyReported.has(runKey(result.state.run));
+    return { ...result, isCut: isUnreportedFailure };
   });
-  for (const result of taken) {
-    settleLeft(bench, result);
+  for (const result of resumed) {
+    recordResumedRun(ctx, result);
     const { stack } = result.state.run;
-    if (!isTold(bench, result.state)) {
-      tellChanged(bench, result.state);
-      (options.ended ?? toNewestRun(bench))(stack, recordOf(result.state));
+    if (!isInHistory(ctx, result.state)) {
+      emitCountChanges(ctx, result.state);
+      (options.ended ?? appendToLatestRun(ctx))(stack, recordOf(result.state));
     }
-    forget(bench, result);
+    forget(ctx, result);
   }
-  const down = results.find((one) => one.outcome === 'restoreFailed');
-  if (down?.fault) throw down.fault;
-  return taken;
+  const failedRestore = results.find((result) => result.outcome === 'restoreFailed');
+  if (failedRestore?.fault) throw failedRestore.fault;
+  return resumed;
 }
 
-/** Another revision takes the place of a deploy before it changes anything: SPEC 4. */
-const OVERTAKABLE: ReadonlySet<string> = new Set(['deploy', 'install', 'update', 'scale', 'rollback']);
-const isOvertakable = ({ phase, operation }: HookRun): boolean => isPre(phase) && OVERTAKABLE.has(operation);
+/** A newer revision can supersede these operations until they start to change the stack. */
+const SUPERSEDABLE_OPERATIONS: ReadonlySet<string> = new Set(['deploy', 'install', 'update', 'scale', 'rollback']);
+const canBeSuperseded = ({ phase, operation }: HookRun): boolean =>
+  isPre(phase) && SUPERSEDABLE_OPERATIONS.has(operation);
 
-/** As for a deploy that is under way: another declaration counts, an unreadable one does not. What a rollback puts back is overtaken when
- * what was refused is not asked for any more, and what was refused by the rollback. */
-async function isOvertaken(bench: Workbench, stack: LoadedStack, newest: FleetAt | null): Promise<boolean> {
+/**
+ * Applies the same rule as a running deploy: a changed declaration supersedes the run, but an invalid one does not. A
+ * rollback supersedes the revision that it reverts, and is itself superseded once git moves on from that revision.
+ */
+async function isSuperseded(ctx: Workbench, stack: LoadedStack, newest: FleetAt | null): Promise<boolean> {
   if (!newest || newest.fleet.broken.has(stack.name)) return false;
-  // While what was refused cannot be read, the newest declaration decides by itself.
-  const at = await bench.effective(stack.name, newest).catch(() => newest);
-  return at.fleet.stacks.get(stack.name)?.sourceDigest !== stack.sourceDigest;
+  // If the revisions of a rollback cannot be read, compare with the newest declaration.
+  const snapshot = await ctx.effective(stack.name, newest).catch(() => newest);
+  return snapshot.fleet.stacks.get(stack.name)?.sourceDigest !== stack.sourceDigest;
 }
 
-/** Null when there is none, or when it cannot be read now. */
-async function acceptedFleet({ house, reader }: Workbench): Promise<FleetAt | null> {
-  const commit = house.store.value(acceptedKey(house.source.spec.name));
+/** Returns null if no commit has been accepted or the commit cannot be read. */
+async function readAcceptedFleet({ house: deps, reader }: Workbench): Promise<FleetAt | null> {
+  const commit = deps.store.value(acceptedKey(deps.source.spec.name));
   return typeof commit === 'string' ? reader.read(commit).catch(() => null) : null;
 }
 
-/** Trouble of the moment: whoever comes next can go on with the sequence. Anything else may stay, and a stack must not stay down with it. */
-const PASSING: ReadonlySet<string> = new Set([
+/**
+ * After these errors, a later attempt can continue the sequence. Any other error may be permanent and must not leave
+ * the stack scaled down.
+ */
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'CANCELLED',
   'ENGINE_UNREACHABLE',
   'ENGINE_TIMEOUT',
   'COMPOSE_FAILED',
   'FILES_FAILED',
 ]);
-const isPassing = (error: unknown): boolean =>
-  error instanceof Fault ? PASSING.has(error.code) : !(error instanceof InvalidStack);
+const isTransient = (error: unknown): boolean =>
+  error instanceof Fault ? TRANSIENT_CODES.has(error.code) : !(error instanceof InvalidStack);
 
-/** For a run whose commit cannot be read or resolved any more: services are counted, stopped and started; nothing is made from the
- * commit, and no job is begun. */
-function depsToRestore(bench: Workbench, { run, captured }: HookState, note: PhaseOptions['note']): HookDeps {
-  const { clock, store, runtime, oneShots, redact } = bench.house;
-  const known = everDeployed(store).find((one) => one.stack === run.stack);
-  const desired = known?.desired ?? {
+/**
+ * Builds the dependencies for a run whose commit can no longer be read or resolved. They can count, stop and start
+ * containers, but they create nothing from that commit and start no jobs.
+ */
+function createRestoreOnlyDeps(ctx: Workbench, { run, captured }: HookState, note: PhaseOptions['note']): HookDeps {
+  const { clock, store, runtime, oneShots, redact } = ctx.house;
+  const deployed = everDeployed(store).find((applied) => applied.stack === run.stack);
+  const desired = deployed?.desired ?? {
     stack: run.stack,
     project: run.project,
-    projectDir: treeDirOf(bench.house.settings.stateDir, run.stack),
+    projectDir: treeDirOf(ctx.house.settings.stateDir, run.stack),
     revision: '',
     inputDigest: '',
     digest: '',
@@ -414,22 +441,30 @@ function depsToRestore(bench: Workbench, { run, captured }: HookState, note: Pha
     owners: [],
   };
   const model = async (signal: AbortSignal): Promise<Model> => {
-    if (!known) throw new Fault('HOOK_FAILED', 'a container would have to be made, and how is not known any more');
-    return modelAt(bench, known.revision, run.stack, signal);
+    if (!deployed)
+      throw new Fault(
+        'HOOK_FAILED',
+        `cannot create a container for stack ${run.stack}: its deployed definition is unknown`,
+      );
+    return modelAt(ctx, deployed.revision, run.stack, signal);
   };
   return {
     clock,
     redact,
     journal: storeJournal(store),
     ports: hookPortsOn(
-      { runtime, oneShots, http: () => Promise.reject(new Error('nothing is asked by a restore')) },
       {
-        home: homeOf(bench.house.settings.stateDir),
+        runtime,
+        oneShots,
+        http: () => Promise.reject(new Error('HTTP requests are unavailable while restoring replica counts')),
+      },
+      {
+        home: homeOf(ctx.house.settings.stateDir),
         desired,
         model,
         jobs: { desired, model },
         others: Object.keys(captured),
-        open: () => Promise.reject(new Error('nothing is opened by a restore')),
+        open: () => Promise.reject(new Error('secrets are unavailable while restoring replica counts')),
       },
     ),
     refs: { resolve: async (text) => text },
@@ -437,24 +472,24 @@ function depsToRestore(bench: Workbench, { run, captured }: HookState, note: Pha
   };
 }
 
-/** Phases of an uninstall that are done: a try that goes on after a crash does not run them again. */
+/** Tracks the completed phases of an uninstall, so that a retry after a crash does not repeat them. */
 export function uninstallPhases(store: Store, stack: string): CompletedPhases & { clear(): void } {
   const key = `uninstalling/${stack}`;
-  const done = () => (store.value(key) ?? []) as readonly string[];
+  const readCompleted = () => (store.value(key) ?? []) as readonly string[];
   return {
-    has: (phase) => done().includes(phase),
-    add: (phase) => store.putValue(key, [...new Set([...done(), phase])]),
+    has: (phase) => readCompleted().includes(phase),
+    add: (phase) => store.putValue(key, [...new Set([...readCompleted(), phase])]),
     clear: () => store.deleteValue(key),
   };
 }
 
-/** A phase that came to its good end is done; one that did not is the attempt's last fault. What a person ran counts for neither. */
-function settleLeft(bench: Workbench, result: HookResult): void {
-  const { store, clock } = bench.house;
+/** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
+function recordResumedRun(ctx: Workbench, result: HookResult): void {
+  const { store, clock } = ctx.house;
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
   if (run.operation === 'uninstall' && !result.fault) uninstallPhases(store, run.stack).add(run.phase);
-  if (attempt?.digest === run.digest && operationOf(attempt) === run.operation)
+  if (attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation)
     store.putAttempt(
       result.fault
         ? { ...attempt, lastFault: { code: result.fault.code, message: result.fault.message } }
@@ -465,32 +500,34 @@ function settleLeft(bench: Workbench, result: HookResult): void {
     stack: run.stack,
     level: result.outcome === 'restoreFailed' ? 'error' : result.fault ? 'warning' : 'info',
     reason: 'HookResumed',
-    message: `${run.phase}: taken up again, ${result.outcome}${result.fault ? `: ${result.fault.message}` : ''}`,
+    message: `${run.phase}: resumed, ${result.outcome}${result.fault ? `: ${result.fault.message}` : ''}`,
     revision,
   });
 }
 
-/** It died between telling the end and forgetting the run. */
-const isTold = ({ house: { store } }: Workbench, { run, startedAtMs, ended }: HookState): boolean =>
+/** Detects a crash that happened after the result was added to the history but before the journal was cleared. */
+const isInHistory = ({ house: { store } }: Workbench, { run, startedAtMs, ended }: HookState): boolean =>
   store
     .runs({ stack: run.stack, limit: 5 })
     .flatMap(({ hooks }) => hooks ?? [])
-    .some((one) => one.phase === run.phase && one.startedAtMs === startedAtMs && one.endedAtMs === ended?.atMs);
+    .some(
+      (record) => record.phase === run.phase && record.startedAtMs === startedAtMs && record.endedAtMs === ended?.atMs,
+    );
 
-/** A person's count is told to whoever looks later, not only to who looks on. */
-function tellChanged({ house: { store, clock } }: Workbench, { run, revision, changed }: HookState): void {
-  for (const one of changed)
+/** Emits external replica changes as events, so that they remain visible after the progress output is gone. */
+function emitCountChanges({ house: { store, clock } }: Workbench, { run, revision, changed }: HookState): void {
+  for (const change of changed)
     store.appendEvent({
       atMs: clock.nowMs(),
       stack: run.stack,
       level: 'warning',
       reason: 'CountChanged',
-      message: `${run.phase}: ${describeChanged(one)}`,
+      message: `${run.phase}: ${describeChanged(change)}`,
       revision,
     });
 }
 
-const toNewestRun =
+const appendToLatestRun =
   ({ house: { store } }: Workbench) =>
   (stack: string, hook: HookRecord): void => {
     const [newest] = store.runs({ stack, limit: 1 });
@@ -506,38 +543,38 @@ export function recordOf(state: HookState): HookRecord {
     endedAtMs: state.ended?.atMs ?? 0,
     ...(state.changed.length === 0 ? {} : { changed: state.changed.map(describeChanged) }),
     resumes: state.resumes,
-    actions: state.records.map((one) => ({
-      name: one.name,
-      result: one.result,
-      message: one.message,
-      tries: one.tries,
-      durationMs: one.endedAtMs - one.startedAtMs,
-      tail: one.tail,
+    actions: state.records.map((record) => ({
+      name: record.name,
+      result: record.result,
+      message: record.message,
+      tries: record.tries,
+      durationMs: record.endedAtMs - record.startedAtMs,
+      tail: record.tail,
     })),
   };
 }
 
-export const hookLogs = ({ house }: Workbench, stack: string, phase: HookPhase): readonly KeptLog[] =>
-  storeJournal(house.store).logs(stack, phase);
+export const hookLogs = ({ house: deps }: Workbench, stack: string, phase: HookPhase): readonly KeptLog[] =>
+  storeJournal(deps.store).logs(stack, phase);
 
-/** Removes job containers whose time after their end is over. */
-export const sweepHookJobs = ({ house }: Workbench, signal: AbortSignal): Promise<readonly string[]> =>
-  sweepJobs(house, homeOf(house.settings.stateDir), signal);
+/** Removes the finished job containers whose TTL has expired. */
+export const sweepHookJobs = ({ house: deps }: Workbench, signal: AbortSignal): Promise<readonly string[]> =>
+  sweepJobs(deps, homeOf(deps.settings.stateDir), signal);
 
-function depsOf(
-  bench: Workbench,
+function createHookDeps(
+  ctx: Workbench,
   subject: HookSubject,
   secrets: readonly SecretRef[],
   note: ((line: string) => void) | undefined,
 ): HookDeps {
-  const { house, look } = bench;
-  const { clock, store, runtime, oneShots, net, settings, redact } = house;
-  const { stack, at, resolved } = subject;
+  const { house: deps, look: observer } = ctx;
+  const { clock, store, runtime, oneShots, net, settings, redact } = deps;
+  const { stack, at: snapshot, resolved } = subject;
   const applied = store.applied(stack.name);
-  // What is deployed is resolved again only if a container of it must be made.
+  // The deployed revision is resolved again only if one of its containers must be created.
   const running: Pick<Resolved, 'desired'> & { model(signal: AbortSignal): Promise<Model> } =
     subject.runs === 'deployed' && applied
-      ? { desired: applied.desired, model: (signal) => modelAt(bench, applied.revision, stack.name, signal) }
+      ? { desired: applied.desired, model: (signal) => modelAt(ctx, applied.revision, stack.name, signal) }
       : resolved;
   return {
     clock,
@@ -550,21 +587,23 @@ function depsOf(
         desired: running.desired,
         model: (signal) => running.model(signal),
         isOneShot: (service) => isOneShot(service, running.desired, applied),
-        ...(bench.makeArchive
-          ? { backup: (_reason: string, signal: AbortSignal) => bench.makeArchive!(stack.name, signal) }
+        ...(ctx.makeArchive
+          ? { backup: (_reason: string, signal: AbortSignal) => ctx.makeArchive!(stack.name, signal) }
           : {}),
         jobs: { desired: resolved.desired, model: (signal) => resolved.model(signal) },
         async open(values) {
           const wanted = new Set(Object.values(values).flatMap((value) => findTokens(value)));
           if (wanted.size === 0) return values;
-          const asked = secrets.filter(({ ref }) => wanted.has(ref));
-          const opened = (await openSecrets(house, at.listing, asked, { mint: true })).values;
-          const open = (ref: string): string => {
-            const value = opened.get(ref);
-            if (value === undefined) throw new Fault('VAULT_SECRET_MISSING', `the secret ${ref} cannot be opened`);
+          const needed = secrets.filter(({ ref }) => wanted.has(ref));
+          const secretValues = (await openSecrets(deps, snapshot.listing, needed, { mint: true })).values;
+          const getSecret = (ref: string): string => {
+            const value = secretValues.get(ref);
+            if (value === undefined) throw new Fault('VAULT_SECRET_MISSING', `cannot read secret ${ref}`);
             return value;
           };
-          return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, replaceTokens(value, open)]));
+          return Object.fromEntries(
+            Object.entries(values).map(([name, value]) => [name, replaceTokens(value, getSecret)]),
+          );
         },
       },
     ),
@@ -577,13 +616,17 @@ function depsOf(
       })),
       dns: dns((name, kind) => net.lookup(name, kind)),
       stack: stackRefs({
-        knows: (name) => at.fleet.stacks.has(name) || store.applied(name) !== null,
+        knows: (name) => snapshot.fleet.stacks.has(name) || store.applied(name) !== null,
         revision: (name) => store.applied(name)?.revision ?? null,
         async containerId(name, service) {
           const project = store.applied(name)?.project ?? name;
-          const { containers } = (await look.fresh('known')).observed;
+          const { containers } = (await observer.fresh('known')).observed;
           const running = containers.find(
-            (one) => one.project === project && one.service === service && one.state === 'running' && !one.oneOff,
+            (container) =>
+              container.project === project &&
+              container.service === service &&
+              container.state === 'running' &&
+              !container.oneOff,
           );
           return running?.id ?? null;
         },
