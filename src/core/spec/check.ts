@@ -8,7 +8,8 @@ import { ACTIONS } from './hooks.ts';
 import { jobMistakes } from './job.ts';
 import { API_VERSION, type Declared, KINDS, type Kind, schemaOf } from './kind.ts';
 import { parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES, unknownPath } from './ref.ts';
-import { didYouMean, listed } from './suggest.ts';
+import { Duration, Timeout } from './scalar.ts';
+import { didYouMean, listed, nearest } from './suggest.ts';
 import { compileValidator } from './validator.ts';
 
 export interface Checked<K extends Kind> {
@@ -79,6 +80,19 @@ interface Schema {
   readonly enum?: readonly unknown[];
   readonly required?: readonly string[];
   readonly anyOf?: readonly Schema[];
+  readonly pattern?: string;
+}
+
+const DURATION_PATTERNS = [Duration, Timeout].map((schema) => (schema as Schema).pattern);
+
+/** Every hook action accepts `on_failure`, and no other schema does. */
+const isActionSchema = ({ properties = {} }: Schema): boolean => 'on_failure' in properties;
+
+/** Returns help that names an unknown key which looks like a misspelling of the missing one. */
+function suggestRename(missingKey: string, data: unknown, { properties = {} }: Schema): string | undefined {
+  const unknownKeys = Object.keys(data ?? {}).filter((key) => !(key in properties));
+  const misspelled = nearest(missingKey, unknownKeys);
+  return misspelled === null ? undefined : `is \`${misspelled}\` meant to be \`${missingKey}\`?`;
 }
 
 /** Keywords by which a branch of a choice shows that it was not meant. */
@@ -149,7 +163,7 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
     case 'additionalProperties': {
       const key = String(error.params.additionalProperty);
       const known = Object.keys(schema.properties ?? {});
-      if ((ACTIONS as readonly string[]).includes(key) && known.includes('on_failure'))
+      if ((ACTIONS as readonly string[]).includes(key) && isActionSchema(schema))
         return make(
           `several actions in one item: \`${key}\` beside \`${ACTIONS.find((verb) => known.includes(verb))}\``,
           'expected one action in each item of the list',
@@ -170,12 +184,7 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
         `\`${key}\` is missing${at}`,
         `expected \`${key}\`${property?.description ? `: ${property.description}` : ''}`,
         parsed.place(path),
-        typeof error.data === 'object' && error.data !== null
-          ? didYouMean(
-              key,
-              Object.keys(error.data).filter((one) => !(one in (schema.properties ?? {}))),
-            ).help?.replace(/^did you mean (`[^`]*`)\?$/, `is $1 meant to be \`${key}\`?`)
-          : undefined,
+        suggestRename(key, error.data, schema),
       );
     }
     case 'propertyNames':
@@ -203,7 +212,7 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
       const types = [error.params.type as string | string[]].flat();
       const wanted = types.map((type) => TYPES[type] ?? type).join(' or ');
       let help: string | undefined;
-      if (typeof error.data === 'number' && expected?.startsWith('a duration'))
+      if (typeof error.data === 'number' && DURATION_PATTERNS.includes(schema.pattern))
         help = error.data > 0 && Number.isInteger(error.data) ? `write it with its unit: ${error.data}s` : undefined;
       else if (types.includes('string') && (typeof error.data === 'number' || typeof error.data === 'boolean'))
         help = `write it in quotes: "${error.data}"`;
@@ -228,7 +237,7 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
       );
     case 'anyOf': {
       const branches = schema.anyOf ?? [];
-      const isAction = expected?.startsWith('an action:') === true;
+      const isAction = branches.some(isActionSchema);
       if (isAction && typeof error.data === 'string') {
         const said = error.data.trim();
         const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(said));
