@@ -1,44 +1,44 @@
-// Change: one difference between what is desired and what is observed, with its cause and the smallest repair. Plain JSON, no secrets.
+// The result of a diff: each change with its cause and smallest repair. It is printed as JSON and contains no secrets.
 
-/** Why, in the order in which causes are looked for. Each has one sentence in CAUSES. */
+/** The description of each cause, in the order in which the diff checks them. */
 export const CAUSES = {
-  'foreign-project': 'a project of this name is there that is not on record in this state directory',
+  'foreign-project': 'a project with this name exists but is not managed from this state directory',
   'volume-changed': 'the definition of a volume that holds data changed',
-  'network-unlabelled': 'a network of this name was made by hand',
+  'network-unlabelled': 'a network with this name was created manually',
   'network-duplicate': 'a second network has the same name',
   'new-service': 'the service is new',
-  'container-missing': 'its container is gone',
-  'scaled-up': 'more replicas are asked for',
-  'scaled-down': 'fewer replicas are asked for',
-  'service-removed': 'the service is no longer asked for',
-  'not-by-compose': 'the container bears the name of this project but was not made by Compose',
+  'container-missing': 'its container is missing',
+  'scaled-up': 'the replica count increased',
+  'scaled-down': 'the replica count decreased',
+  'service-removed': 'the service is no longer declared',
+  'not-by-compose': 'the container has the label of this project but was not created by Compose',
   leftover: 'left behind by an interrupted recreate',
   'definition-changed': 'its definition changed',
-  'definition-foreign': 'it was made from another definition',
+  'definition-foreign': 'it was created from a different definition',
   'build-changed': 'its build context changed',
   'content-changed': 'a mounted file changed',
-  'file-edited': 'a mounted file was edited by hand',
-  'image-moved': 'its tag now names another image',
-  'parent-recreated': 'a container whose namespace it shares is made anew',
-  'parent-gone': 'the container whose namespace it shares is gone',
-  'stranger-replaced': 'another container bears the name now of the one whose namespace it shares',
+  'file-edited': 'a mounted file was edited manually',
+  'image-moved': 'its tag now points to a different image',
+  'parent-recreated': 'a container whose namespace it shares is being recreated',
+  'parent-gone': 'the container whose namespace it shares was removed',
+  'stranger-replaced': 'the external container whose namespace it shares was replaced',
   'network-changed': 'the definition of its network changed',
-  'network-altered': 'its network was made by hand with other options',
-  'network-missing': 'its network is gone',
+  'network-altered': 'its network was recreated manually with different options',
+  'network-missing': 'its network is missing',
   'volume-missing': 'a volume is not mounted',
   paused: 'it is paused',
   stopped: 'it is stopped',
   'never-started': 'it was created but never started',
-  'one-shot-failed': 'the one-shot did not succeed',
+  'one-shot-failed': 'the one-shot service failed',
   renamed: 'it was renamed',
-  disconnected: 'it is not on its network',
-  connected: 'it is on a network that is not its own',
+  disconnected: 'it is disconnected from its network',
+  connected: 'it is connected to an undeclared network',
   'alias-lost': 'its name no longer resolves on the network',
-  'resources-changed': 'its limits were changed by hand',
+  'resources-changed': 'its resource limits were changed manually',
   'port-deaf': 'nothing listens on its published port',
   'namespace-lost': 'a container whose namespace it shares was started after it',
-  'dependency-anew': 'a service is made anew on which it depends with restart',
-  'network-removed': 'the network is no longer asked for',
+  'dependency-anew': 'a dependency with `restart: true` is being recreated or restarted',
+  'network-removed': 'the network is no longer declared',
 } as const;
 export type Cause = keyof typeof CAUSES;
 
@@ -59,7 +59,7 @@ export type Repair =
 
 export interface FieldChange {
   readonly path: string;
-  /** Null = was absent. Masked values read `(secret)`. */
+  /** Null if the field was absent. A masked value appears as `(secret)`. */
   readonly before: string | null;
   readonly after: string | null;
 }
@@ -67,24 +67,24 @@ export interface FieldChange {
 export interface Change {
   readonly repair: Repair;
   readonly cause: Cause;
-  /** '' when it concerns the project as a whole. */
+  /** Empty if the change concerns the whole project. */
   readonly service: string;
   /** Container or network id; null when there is none yet. */
   readonly id: string | null;
-  /** Container, network or volume name for people. */
+  /** The name of the container, network or volume, for display. */
   readonly name: string;
-  /** What exactly, in a few words; '' when the cause says it all. */
+  /** A short addition to the cause, such as the affected path. It may be empty. */
   readonly detail: string;
   readonly fields: readonly FieldChange[];
-  /** For connect and disconnect: the network; for rename: the right name; for signal: its name. */
+  /** The network to connect or disconnect, the new name for a rename, or the signal to send. */
   readonly argument: string;
-  /** For connect. */
+  /** The network aliases that a `connect` repair sets. */
   readonly aliases: readonly string[];
 }
 
-/** What kind of difference a stack has as a whole. */
+/** Classifies the diff of a whole stack. */
 export type Situation =
-  /** Nothing of it is deployed. */
+  /** The stack is not deployed. */
   | 'install'
   /** The desired state changed since it was deployed. */
   | 'update'
@@ -101,10 +101,10 @@ export interface StackDiff {
   readonly changes: readonly Change[];
   /** Services that no change touches. */
   readonly untouched: readonly string[];
-  /** For people: odd but left alone. */
+  /** Problems that are reported to the operator but not repaired. */
   readonly warnings: readonly string[];
-  /** Those of them that tell of data which a service sees no more, because it gets a new volume in its place. Absent: none. */
+  /** The warnings about services whose volume is replaced by an empty one. Absent if there are none. */
   readonly leaves?: readonly string[];
-  /** SHA-256 over what was observed of this stack; a saved plan is stale when it differs. */
+  /** SHA-256 of the stack's observed state. A saved plan is stale when this changes. */
   readonly observedDigest: string;
 }

@@ -1,5 +1,5 @@
-// Diff: desired × observed × applied → changes. Pure, and the only judge: deploy, heal, plan and verify all ask it, so that after an
-// apply the diff is empty. Every row of the drift matrix is a rule here.
+// Compares a stack's desired, observed and applied state. Plan, deploy, heal and verify all use this one pure
+// comparison, so the diff is empty after a successful apply.
 import { createHash } from 'node:crypto';
 import type { Applied } from '../state/applied.ts';
 import {
@@ -20,41 +20,50 @@ export interface DiffInput {
   readonly index: ObservedIndex;
   readonly applied: Applied | null;
   readonly adopt: boolean;
-  /** A try at this digest is under way or failed: its containers are ours although nothing counts as applied yet. */
+  /**
+   * A deploy of this digest is running or has failed, so Windlass owns the containers even without an applied state.
+   */
   readonly attempted: boolean;
-  /** Absolute paths of mounted files that somebody edited since they were written. */
+  /** Absolute paths of the mounted files that were edited after Windlass wrote them. */
   readonly edited: readonly string[];
-  /** What containers were last told of, also by a deploy that has not ended or that failed; default: what is applied. */
+  /**
+   * The content that containers last reloaded, even in an unfinished or failed deploy. Defaults to the applied state.
+   */
   readonly reloaded?: Reloaded | undefined;
 }
 
-/** Service → its mounts whose change restarts or signals it: no label of a container can tell which content it knows. */
+/**
+ * By service, the mounts whose change restarts or signals it. Labels are immutable, so they cannot track this content.
+ */
 export type Reloaded = Readonly<Record<string, readonly Pick<MountedContent, 'target' | 'digest'>[]>>;
 
-const reloads = ({ onChange }: MountedContent): boolean => onChange.kind === 'restart' || onChange.kind === 'signal';
+const triggersReload = ({ onChange }: MountedContent): boolean =>
+  onChange.kind === 'restart' || onChange.kind === 'signal';
 
-/** Null when the stack has no such mount. */
+/** Returns null if the stack has no mount that restarts or signals a service. */
 export function reloadedOf({ services }: Desired): Reloaded | null {
-  const those = services.filter(({ mounts }) => mounts.some(reloads));
-  return those.length === 0
+  const reloading = services.filter(({ mounts }) => mounts.some(triggersReload));
+  return reloading.length === 0
     ? null
-    : Object.fromEntries(those.map(({ name, mounts }) => [name, mounts.filter(reloads)]));
+    : Object.fromEntries(reloading.map(({ name, mounts }) => [name, mounts.filter(triggersReload)]));
 }
 
 const RUNNING = new Set(['running', 'restarting', 'paused']);
 
-/** Containers that belong to a project for our purposes: labelled with it and not one-off runs. */
+/** Lists the containers of a project, except one-off runs and containers that are being removed. */
 export function projectContainers(index: ObservedIndex, project: string): readonly ObservedContainer[] {
   return (index.containers.get(project) ?? []).filter(
     (container) => !container.oneOff && container.state !== 'removing',
   );
 }
 
-/** Where it has volumes that the engine named: of `- /path` in the Compose file, or of VOLUME in its image. */
+/** Lists the targets of anonymous volumes, which come from `- /path` in the Compose file or VOLUME in the image. */
 export const anonymousMounts = ({ mounts }: ObservedContainer): readonly string[] =>
-  mounts.filter(({ kind, name }) => kind === 'volume' && /^[0-9a-f]{64}$/.test(name)).map((one) => one.destination);
+  mounts.filter(({ kind, name }) => kind === 'volume' && /^[0-9a-f]{64}$/.test(name)).map((mount) => mount.destination);
 
-/** Windlass made a project when its containers name the stack's project folder, or when it is on record. */
+/**
+ * Windlass manages a project if it has stored state for it, or if all containers were created from its project folder.
+ */
 export function isOurs(input: Pick<DiffInput, 'desired' | 'applied' | 'attempted' | 'index'>): boolean {
   if (input.applied || input.attempted) return true;
   return projectContainers(input.index, input.desired.project).every(
@@ -88,21 +97,21 @@ export function diffStack(input: DiffInput): StackDiff {
         name: desired.project,
         detail: foreign ? `its containers come from ${foreign.workingDir || 'an unknown folder'}` : '',
       });
-    else warnings.push(`adopts project ${desired.project}, made in ${foreign?.workingDir || 'an unknown folder'}`);
+    else warnings.push(`adopts project ${desired.project}, created in ${foreign?.workingDir || 'an unknown folder'}`);
   }
 
-  refuseVolumes(desired, index, add, warnings);
-  const { leaves, takesOver } = leftVolumes(desired, index, containers);
+  diffVolumes(desired, index, add, warnings);
+  const { leaves, takesOver } = findReplacedVolumes(desired, index, containers);
   warnings.push(...leaves, ...takesOver);
-  const network = judgeNetworks(desired, index, containers, add, warnings);
+  const networkDiff = diffNetworks(desired, index, containers, add, warnings);
   const context: ServiceContext = {
     ...input,
     containers,
     add,
     warnings,
-    network,
+    network: networkDiff,
     recreated: new Set(),
-    anew: new Set(),
+    started: new Set(),
     kept: new Map(),
   };
   for (const service of inParentOrder(desired.services)) diffService(context, service);
@@ -111,71 +120,82 @@ export function diffStack(input: DiffInput): StackDiff {
   const wanted = new Set(desired.services.map((service) => service.name));
   for (const container of containers)
     if (!wanted.has(container.service))
-      add('remove', container.configHash === '' ? 'not-by-compose' : 'service-removed', of(container));
+      add('remove', container.configHash === '' ? 'not-by-compose' : 'service-removed', identifyContainer(container));
 
   for (const network of desired.networks) {
     if (network.external) continue;
-    const id = context.network.idOf.get(network.name);
-    for (const guest of index.observed.containers)
-      if (guest.project === '' && guest.networks.some((net) => net.id === id && id !== undefined))
-        warnings.push(`${guest.name}, which is of no project, is on network ${network.name}`);
+    const id = context.network.idByName.get(network.name);
+    for (const outsider of index.observed.containers)
+      if (outsider.project === '' && outsider.networks.some((net) => net.id === id && id !== undefined))
+        warnings.push(`container ${outsider.name} belongs to no project but is connected to network ${network.name}`);
   }
 
-  const keys = new Set(desired.networks.map((one) => one.name));
-  for (const one of index.networks.get(desired.project) ?? []) {
-    if (keys.has(one.name)) continue;
-    const guest = index.observed.containers.find(
-      (container) => container.project !== desired.project && container.networks.some((net) => net.id === one.id),
+  const declaredNetworks = new Set(desired.networks.map((network) => network.name));
+  for (const network of index.networks.get(desired.project) ?? []) {
+    if (declaredNetworks.has(network.name)) continue;
+    const outsider = index.observed.containers.find(
+      (container) => container.project !== desired.project && container.networks.some((net) => net.id === network.id),
     );
-    if (guest) warnings.push(`network ${one.name} is no longer asked for but ${guest.name} is on it`);
-    else add('remove-network', 'network-removed', { name: one.name, id: one.id });
+    if (outsider)
+      warnings.push(`network ${network.name} is no longer declared, but is kept because ${outsider.name} uses it`);
+    else add('remove-network', 'network-removed', { name: network.name, id: network.id });
   }
 
   if (changes.length > 0 && changes.every(({ cause }) => cause !== 'file-edited'))
     for (const service of desired.services)
-      for (const { target } of editedMounts(service, input.edited))
-        warnings.push(`what was edited in ${target} of ${service.name} is written over by the files of git`);
+      for (const { target } of findEditedMounts(service, input.edited))
+        warnings.push(`manual edits in ${target} of ${service.name} will be overwritten with the files from git`);
   const unset = formatUnset(desired);
   if (unset !== null && changes.length > 0) warnings.push(unset);
 
   const touched = new Set(changes.map((change) => change.service));
   return {
     stack: desired.stack,
-    situation: situationOf(input, containers, changes),
+    situation: classifyDiff(input, containers, changes),
     changes,
     untouched: desired.services.map((service) => service.name).filter((name) => !touched.has(name)),
     warnings,
     ...(leaves.length > 0 ? { leaves } : {}),
-    observedDigest: observedDigest(desired, index, containers),
+    observedDigest: digestObserved(desired, index, containers),
   };
 }
 
-function situationOf(
+function classifyDiff(
   { desired, applied }: DiffInput,
   containers: readonly ObservedContainer[],
   changes: readonly Change[],
 ): Situation {
   if (!applied)
     return containers.length === 0 && changes.length > 0 ? 'install' : changes.length > 0 ? 'update' : 'same';
-  if (applied.desired.digest === desired.digest || sameInOtherWords(applied.desired, desired))
+  if (applied.desired.digest === desired.digest || isOnlyRehashed(applied.desired, desired))
     return changes.length > 0 ? 'drift' : 'same';
   if (changes.length === 0) return 'same';
   return applied.desired.digestUnscaled === desired.digestUnscaled ? 'scale' : 'update';
 }
 
-/** Another Compose version or hash recipe words the same project differently: that is no change of the desired state. */
-function sameInOtherWords(before: Desired, after: Desired): boolean {
+/**
+ * A new Compose version or hash recipe can hash the same project differently, which is not a change of the desired
+ * state.
+ */
+function isOnlyRehashed(before: Desired, after: Desired): boolean {
   if (before.composeVersion === after.composeVersion && before.recipe === after.recipe) return false;
   if (before.services.length !== after.services.length) return false;
   return after.services.every((service) => {
-    const old = before.services.find((one) => one.name === service.name);
+    const old = before.services.find((candidate) => candidate.name === service.name);
     return old !== undefined && old.replicas === service.replicas && fieldChanges(old, service).length === 0;
   });
 }
 
-function observedDigest(desired: Desired, index: ObservedIndex, containers: readonly ObservedContainer[]): string {
+function digestObserved(desired: Desired, index: ObservedIndex, containers: readonly ObservedContainer[]): string {
   const seen = containers
-    .map((one) => [one.id, one.name, one.state, one.configHash, one.imageId, one.networks.map((net) => net.id)])
+    .map((container) => [
+      container.id,
+      container.name,
+      container.state,
+      container.configHash,
+      container.imageId,
+      container.networks.map((net) => net.id),
+    ])
     .sort();
   const images = desired.services.map((service) => imageNamed(index, service.image)?.id ?? '');
   return createHash('sha256')
@@ -183,41 +203,43 @@ function observedDigest(desired: Desired, index: ObservedIndex, containers: read
     .digest('hex');
 }
 
-const of = (container: ObservedContainer) => ({
+const identifyContainer = (container: ObservedContainer) => ({
   service: container.service,
   id: container.id,
   name: container.name,
 });
 
-/** No refusal: it may be there when its turn comes, as one that another stack makes. */
-const missing = (kind: 'network' | 'volume', name: string): string =>
-  `the external ${kind} ${name} is not there; no container is made before it is: docker ${kind} create ${name}`;
+/** This is only a warning, because another stack may create the resource before this one is deployed. */
+const formatMissingExternal = (kind: 'network' | 'volume', name: string): string =>
+  `external ${kind} ${name} does not exist; create it before deploying: docker ${kind} create ${name}`;
 
-type Add = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }) => void;
+type AddChange = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }) => void;
 
-function refuseVolumes(desired: Desired, index: ObservedIndex, add: Add, warnings: string[]): void {
+function diffVolumes(desired: Desired, index: ObservedIndex, add: AddChange, warnings: string[]): void {
   const used = new Set(desired.services.flatMap((service) => service.volumes));
   for (const volume of desired.volumes) {
     if (volume.external) {
-      if (used.has(volume.name) && !index.volumes.has(volume.name)) warnings.push(missing('volume', volume.name));
+      if (used.has(volume.name) && !index.volumes.has(volume.name))
+        warnings.push(formatMissingExternal('volume', volume.name));
       continue;
     }
-    const there = index.volumes.get(volume.name);
-    if (!there) continue;
-    if (there.project !== desired.project) {
-      warnings.push(`volume ${volume.name} was not made by this project and is used as it is`);
+    const existing = index.volumes.get(volume.name);
+    if (!existing) continue;
+    if (existing.project !== desired.project) {
+      warnings.push(`volume ${volume.name} was not created by this project and is used unchanged`);
       continue;
     }
-    if (there.configHash !== '' && volume.hash !== '' && there.configHash !== volume.hash)
+    if (existing.configHash !== '' && volume.hash !== '' && existing.configHash !== volume.hash)
       add('refuse', 'volume-changed', { name: volume.name });
   }
 }
 
 /**
- * Where a service has a volume of this stack now and is to have another one: another name is how a changed volume is asked for, so it is
- * not refused, but nobody loses sight of data unseen. A generation is made by a restore, which tells of it itself.
+ * Warns about mounts that switch from one of the stack's volumes to another volume. Renaming is the supported way to
+ * change a volume, so it is allowed, but the old data must not drop out of use silently. Volumes that a restore created
+ * are skipped, because the restore reports the switch.
  */
-function leftVolumes(desired: Desired, index: ObservedIndex, containers: readonly ObservedContainer[]) {
+function findReplacedVolumes(desired: Desired, index: ObservedIndex, containers: readonly ObservedContainer[]) {
   const leaves = new Set<string>();
   const takesOver = new Set<string>();
   const external = new Set(desired.volumes.filter((volume) => volume.external).map((volume) => volume.name));
@@ -225,51 +247,52 @@ function leftVolumes(desired: Desired, index: ObservedIndex, containers: readonl
     const prefix = `${desired.project}_${key}_g`;
     return name.startsWith(prefix) && /^\d+$/.test(name.slice(prefix.length));
   };
-  const made = new Set(desired.volumes.filter(isGeneration).map((volume) => volume.name));
+  const restored = new Set(desired.volumes.filter(isGeneration).map((volume) => volume.name));
   for (const service of desired.services)
     for (const container of containers) {
       if (container.service !== service.name) continue;
       for (const mount of container.mounts) {
         const wanted = service.volumeAt?.[mount.destination];
-        if (mount.kind !== 'volume' || wanted === undefined || wanted === mount.name || made.has(wanted)) continue;
+        if (mount.kind !== 'volume' || wanted === undefined || wanted === mount.name || restored.has(wanted)) continue;
         if (index.volumes.get(mount.name)?.project !== desired.project) continue;
-        const left = `volume ${mount.name} with the data of ${service.name} (${mount.destination}) is left`;
+        const left = `volume ${mount.name} with the data of ${service.name} (${mount.destination}) is left behind`;
         if (index.volumes.has(wanted) || external.has(wanted))
-          takesOver.add(`${left}; ${service.name} gets volume ${wanted} as it is`);
+          takesOver.add(`${left}; ${service.name} gets the existing volume ${wanted}`);
         else leaves.add(`${left}; ${service.name} gets the empty volume ${wanted}`);
       }
     }
   return { leaves: [...leaves], takesOver: [...takesOver] };
 }
 
-interface NetworkVerdict {
-  /** Names of networks that Compose must make anew: every attached service is recreated, or its aliases are lost. */
+interface NetworkDiff {
+  /** The networks that Compose must recreate. Attached services are recreated too, or they would lose their aliases. */
   readonly changed: ReadonlySet<string>;
-  /** Of networks that bear the right hash but are not what it says: Compose sees no difference. */
+  /** The networks that have the expected hash label but different options. Compose does not detect this. */
   readonly altered: ReadonlySet<string>;
-  readonly idOf: ReadonlyMap<string, string>;
+  readonly idByName: ReadonlyMap<string, string>;
 }
 
-function judgeNetworks(
+function diffNetworks(
   desired: Desired,
   index: ObservedIndex,
   containers: readonly ObservedContainer[],
-  add: Add,
+  add: AddChange,
   warnings: string[],
-): NetworkVerdict {
+): NetworkDiff {
   const changed = new Set<string>();
   const altered = new Set<string>();
-  const idOf = new Map<string, string>();
+  const idByName = new Map<string, string>();
   const used = new Set(desired.services.flatMap((service) => service.networks.map((network) => network.name)));
   for (const network of desired.networks) {
-    const there = index.networksByName.get(network.name) ?? [];
-    const attached = (id: string) => containers.filter((one) => one.networks.some((net) => net.id === id)).length;
-    const [best, ...others] = [...there].sort((a, b) => attached(b.id) - attached(a.id));
+    const existing = index.networksByName.get(network.name) ?? [];
+    const attached = (id: string) =>
+      containers.filter((container) => container.networks.some((net) => net.id === id)).length;
+    const [best, ...others] = [...existing].sort((a, b) => attached(b.id) - attached(a.id));
     if (!best) {
-      if (network.external && used.has(network.name)) warnings.push(missing('network', network.name));
+      if (network.external && used.has(network.name)) warnings.push(formatMissingExternal('network', network.name));
       continue;
     }
-    idOf.set(network.name, best.id);
+    idByName.set(network.name, best.id);
     if (network.external || !used.has(network.name)) continue;
     if (best.project !== '' && best.project !== desired.project) {
       if (best.configHash !== '' && best.configHash !== network.hash)
@@ -283,65 +306,72 @@ function judgeNetworks(
     else if (best.configHash !== '' && network.hash !== '' && best.configHash !== network.hash)
       changed.add(network.name);
     else if (best.internal !== network.internal) {
-      const guest = index.observed.containers.find(
-        (one) => one.project !== desired.project && one.networks.some((net) => net.id === best.id),
+      const outsider = index.observed.containers.find(
+        (container) => container.project !== desired.project && container.networks.some((net) => net.id === best.id),
       );
-      if (guest)
-        warnings.push(`network ${network.name} was made by hand with other options, but ${guest.name} is on it`);
+      if (outsider)
+        warnings.push(
+          `network ${network.name} was recreated manually with different options, but is kept because ${outsider.name} uses it`,
+        );
       else {
         altered.add(network.name);
         add('remove-network', 'network-altered', { name: network.name, id: best.id });
       }
     }
   }
-  return { changed, altered, idOf };
+  return { changed, altered, idByName };
 }
 
-/** Does it declare what Compose, and nobody else, runs in it after a start or before a stop? */
+/** Whether the service has `post_start` or `pre_stop` hooks, which run only if Compose starts or stops it. */
 export const hasComposeHooks = (service: DesiredService): boolean =>
   Object.keys(service.fields).some((path) => /^(post_start|pre_stop)\./.test(path));
 
 interface ServiceContext extends DiffInput {
   readonly containers: readonly ObservedContainer[];
-  readonly add: Add;
+  readonly add: AddChange;
   readonly warnings: string[];
-  readonly network: NetworkVerdict;
-  /** Services that get new containers in this pass. */
+  readonly network: NetworkDiff;
+  /** The services that get new containers in this diff. */
   readonly recreated: Set<string>;
-  /** Services of which a container is started or restarted in this pass. */
-  readonly anew: Set<string>;
-  /** The containers that count, by service. */
+  /** The services that have a container started or restarted in this diff. */
+  readonly started: Set<string>;
+  /** The containers that remain as replicas, by service. */
   readonly kept: Map<string, readonly ObservedContainer[]>;
 }
 
 function diffService(context: ServiceContext, service: DesiredService): void {
   const { add, applied, desired, index, warnings } = context;
   for (const name of service.strangers ?? [])
-    if (strangerNamed(index, name) === undefined)
+    if (findExternalContainer(index, name) === undefined)
       warnings.push(
-        `the container ${name}, whose namespace ${service.name} shares, is not there; it cannot start before it is`,
+        `service ${service.name} cannot start: container ${name}, whose namespace it shares, does not exist`,
       );
-  const mine = context.containers.filter((container) => container.service === service.name);
-  for (const container of mine) if (container.configHash === '') add('remove', 'not-by-compose', of(container));
-  const known = mine.filter((container) => container.configHash !== '');
+  const containers = context.containers.filter((container) => container.service === service.name);
+  for (const container of containers)
+    if (container.configHash === '') add('remove', 'not-by-compose', identifyContainer(container));
+  const known = containers.filter((container) => container.configHash !== '');
   const { kept, leftovers, surplus } = chooseReplicas(context, service, known);
-  for (const container of leftovers) add('remove', 'leftover', of(container));
-  for (const container of surplus) add('remove', 'scaled-down', of(container));
+  for (const container of leftovers) add('remove', 'leftover', identifyContainer(container));
+  for (const container of surplus) add('remove', 'scaled-down', identifyContainer(container));
 
   context.kept.set(service.name, kept);
-  const before = applied?.desired.services.find((one) => one.name === service.name);
-  let anew = false;
+  const before = applied?.desired.services.find((candidate) => candidate.name === service.name);
+  let isRecreated = false;
   for (const container of kept) {
-    const reason = recreateReason(context, service, container, before);
+    const reason = findRecreateReason(context, service, container, before);
     if (reason) {
-      anew = true;
-      add('recreate', reason.cause, { ...of(container), detail: reason.detail ?? '', fields: reason.fields ?? [] });
-    } else repair(context, service, container, before);
+      isRecreated = true;
+      add('recreate', reason.cause, {
+        ...identifyContainer(container),
+        detail: reason.detail ?? '',
+        fields: reason.fields ?? [],
+      });
+    } else repairContainer(context, service, container, before);
   }
 
   const missing = service.replicas - kept.length;
   if (missing > 0) {
-    if (kept.length === 0) anew = true;
+    if (kept.length === 0) isRecreated = true;
     const cause: Cause =
       kept.length > 0 && before && before.replicas < service.replicas
         ? 'scaled-up'
@@ -350,24 +380,24 @@ function diffService(context: ServiceContext, service: DesiredService): void {
           : before
             ? 'scaled-up'
             : 'new-service';
-    // Compose numbers new replicas after the highest one there is.
+    // Compose numbers new replicas after the highest existing one.
     const last = Math.max(0, ...kept.map((container) => container.number));
     for (let added = 1; added <= missing; added++)
       add('create', cause, { service: service.name, name: containerName(desired, service, last + added) });
   }
-  if (anew) context.recreated.add(service.name);
+  if (isRecreated) context.recreated.add(service.name);
 }
 
 function chooseReplicas(context: ServiceContext, service: DesiredService, known: readonly ObservedContainer[]) {
-  const score = (one: ObservedContainer): number =>
-    (RUNNING.has(one.state) ? 4 : 0) +
-    (hashEquals(service, one) ? 2 : 0) +
-    (one.name === containerName(context.desired, service, one.number) ? 1 : 0);
+  const score = (container: ObservedContainer): number =>
+    (RUNNING.has(container.state) ? 4 : 0) +
+    (hashEquals(service, container) ? 2 : 0) +
+    (container.name === containerName(context.desired, service, container.number) ? 1 : 0);
   const byNumber = new Map<number, ObservedContainer>();
   const leftovers: ObservedContainer[] = [];
-  for (const one of [...known].sort((a, b) => score(b) - score(a))) {
-    if (byNumber.has(one.number)) leftovers.push(one);
-    else byNumber.set(one.number, one);
+  for (const container of [...known].sort((a, b) => score(b) - score(a))) {
+    if (byNumber.has(container.number)) leftovers.push(container);
+    else byNumber.set(container.number, container);
   }
   const ordered = [...byNumber.values()].sort((a, b) => a.number - b.number);
   return {
@@ -383,38 +413,39 @@ export function containerName(desired: Desired, service: DesiredService, number:
 
 function hashEquals(service: DesiredService, container: ObservedContainer): boolean {
   if (service.parents.length > 0) {
-    // Compose hashes the ids of the parents' containers: compare our own label, the parents are compared by themselves.
+    // Compose's hash includes the parents' container IDs, so use our definition label. The parents are checked
+    // separately.
     const label = container.labels[LABELS.definition];
     return service.definition === null ? true : label === service.definition;
   }
   return container.configHash === service.hash;
 }
 
-const editedMounts = ({ mounts }: DesiredService, edited: readonly string[]): readonly MountedContent[] =>
+const findEditedMounts = ({ mounts }: DesiredService, edited: readonly string[]): readonly MountedContent[] =>
   mounts.filter(
     ({ source, onChange }) =>
       onChange.kind !== 'ignore' && edited.some((path) => path === source || path.startsWith(`${source}/`)),
   );
 
-function recreateReason(
+function findRecreateReason(
   context: ServiceContext,
   service: DesiredService,
   container: ObservedContainer,
   before: DesiredService | undefined,
 ): { cause: Cause; detail?: string; fields?: readonly FieldChange[] } | null {
-  const { applied, desired, index, network, recreated, edited } = context;
+  const { applied, desired, index, network: networkDiff, recreated, edited } = context;
   if (!hashEquals(service, container)) {
     const fields = before ? fieldChanges(before, service) : [];
-    // Same words under another recipe or Compose version, and the container is what was made then: re-baseline, do not recreate.
-    const reworded =
+    // If only the hash recipe or Compose version changed, a container that matches the applied hash is still current.
+    const isRehashed =
       applied !== null &&
       before !== undefined &&
       container.configHash === before.hash &&
-      sameInOtherWords(applied.desired, desired);
-    if (!reworded) {
+      isOnlyRehashed(applied.desired, desired);
+    if (!isRehashed) {
       if (before?.build && service.build && before.build.digest !== service.build.digest)
         return { cause: 'build-changed', detail: service.build.context, fields };
-      const files = changedMounts(before, service);
+      const files = findChangedMounts(before, service);
       if (before && fields.length === 0 && files.length > 0)
         return { cause: 'content-changed', detail: files.join(', ') };
       if (before && fields.length > 0)
@@ -422,75 +453,81 @@ function recreateReason(
       return { cause: 'definition-foreign' };
     }
   }
-  const touched = editedMounts(service, edited);
+  const touched = findEditedMounts(service, edited);
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
-  const named = imageNamed(index, service.image);
-  if (named && named.id !== container.imageId)
-    return { cause: 'image-moved', detail: `${shortId(container.imageId)} → ${shortId(named.id)}` };
+  const image = imageNamed(index, service.image);
+  if (image && image.id !== container.imageId)
+    return { cause: 'image-moved', detail: `${shortId(container.imageId)} → ${shortId(image.id)}` };
   if (service.parents.length > 0 && !isFinished(context, service, container, before)) {
     const parent = service.parents.find((name) => recreated.has(name));
     if (parent) return { cause: 'parent-recreated', detail: parent };
-    const gone = service.parents.find((name) => isCutOff(context, container, name));
-    if (gone) return { cause: 'parent-gone', detail: gone };
+    const removedParent = service.parents.find((name) => hasLostParent(context, container, name));
+    if (removedParent) return { cause: 'parent-gone', detail: removedParent };
   }
-  const stranger = service.strangers?.find((name) => isLeftBy(index, container, name));
-  if (stranger && !isFinished(context, service, container, before))
-    return { cause: 'stranger-replaced', detail: stranger };
-  const changedNetwork = service.networks.find((one) => network.changed.has(one.name));
+  const external = service.strangers?.find((name) => isExternalReplaced(index, container, name));
+  if (external && !isFinished(context, service, container, before))
+    return { cause: 'stranger-replaced', detail: external };
+  const changedNetwork = service.networks.find((network) => networkDiff.changed.has(network.name));
   if (changedNetwork) return { cause: 'network-changed', detail: changedNetwork.name };
-  const altered = service.networks.find((one) => network.altered.has(one.name));
+  const altered = service.networks.find((network) => networkDiff.altered.has(network.name));
   if (altered && !isFinished(context, service, container, before))
     return { cause: 'network-altered', detail: altered.name };
-  const lost = service.networks.find((one) => !network.idOf.has(one.name));
+  const lost = service.networks.find((network) => !networkDiff.idByName.has(network.name));
   if (lost && !isFinished(context, service, container, before)) return { cause: 'network-missing', detail: lost.name };
   const mounted = new Set(container.mounts.filter((mount) => mount.kind === 'volume').map((mount) => mount.name));
   const volume = service.volumes.find((name) => !mounted.has(name));
   if (volume) return { cause: 'volume-missing', detail: volume };
   const detail = container.detail;
   if (detail) {
-    const unlimited = cannotBeUndone(service.resources, detail.resources);
+    const unlimited = findUnremovableLimit(service.resources, detail.resources);
     if (unlimited) return { cause: 'resources-changed', detail: unlimited };
   }
   return null;
 }
 
-/** Was it made to share with a container that is none of that service any more? The engine goes on without a word. */
-function isCutOff({ kept }: ServiceContext, { detail }: ObservedContainer, parent: string): boolean {
-  const there = kept.get(parent) ?? [];
-  if (!detail || there.length === 0) return false;
-  return !there.some((one) => detail.shares.some(({ id }) => id === one.id));
+/** Whether the container still refers to a removed container of its parent service. The engine does not report this. */
+function hasLostParent({ kept }: ServiceContext, { detail }: ObservedContainer, parent: string): boolean {
+  const existing = kept.get(parent) ?? [];
+  if (!detail || existing.length === 0) return false;
+  return !existing.some((container) => detail.shares.some(({ id }) => id === container.id));
 }
 
-/** A Compose file may give the id of a container, also a short one, in the place of its name. */
+/** A Compose file may refer to a container by its full or short ID instead of its name. */
 export const isIdOf = (name: string, id: string): boolean => name.length >= 12 && id.startsWith(name);
 
-/** Who bears the name of a container that is not of the stack. */
-const strangerNamed = ({ observed }: ObservedIndex, name: string): ObservedContainer | undefined =>
-  observed.containers.find((one) => one.name === name) ?? observed.containers.find((one) => isIdOf(name, one.id));
+/** Finds a container outside the stack by name or ID. */
+const findExternalContainer = ({ observed }: ObservedIndex, name: string): ObservedContainer | undefined =>
+  observed.containers.find((container) => container.name === name) ??
+  observed.containers.find((container) => isIdOf(name, container.id));
 
-/** Was it made to share with a container that bore this name, which another one bears now? While none does, there is nothing to join. */
-function isLeftBy(index: ObservedIndex, { detail }: ObservedContainer, name: string): boolean {
-  const there = strangerNamed(index, name);
-  return there !== undefined && detail !== null && !detail.shares.some(({ id }) => id === there.id);
+/**
+ * Whether `name` now refers to a different container than the one that was joined. False while no container has the
+ * name.
+ */
+function isExternalReplaced(index: ObservedIndex, { detail }: ObservedContainer, name: string): boolean {
+  const existing = findExternalContainer(index, name);
+  return existing !== undefined && detail !== null && !detail.shares.some(({ id }) => id === existing.id);
 }
 
-/** The parent whose start ended the namespace that this container is in: a namespace lives as long as the process that it was made for. */
-function lostNamespace(
-  { index, kept, anew }: ServiceContext,
+/** Finds the parent whose restart invalidates a namespace of this container. A restarted parent gets new namespaces. */
+function findLostNamespace(
+  { index, kept, started }: ServiceContext,
   service: DesiredService,
   { detail }: ObservedContainer,
 ): string | undefined {
   const shared = new Set(detail?.shares.flatMap(({ what, id }) => (what === 'volumes' ? [] : [id])));
-  const isLost = (one: ObservedContainer | undefined): boolean =>
-    one?.state === 'running' && shared.has(one.id) && isLater(one.detail?.startedAt, detail?.startedAt);
+  const isLost = (container: ObservedContainer | undefined): boolean =>
+    container?.state === 'running' &&
+    shared.has(container.id) &&
+    isLater(container.detail?.startedAt, detail?.startedAt);
   return (
     service.parents.find((name) =>
-      kept.get(name)?.some((one) => isLost(one) || (anew.has(name) && shared.has(one.id))),
-    ) ?? service.strangers?.find((name) => isLost(strangerNamed(index, name)))
+      kept.get(name)?.some((container) => isLost(container) || (started.has(name) && shared.has(container.id))),
+    ) ?? service.strangers?.find((name) => isLost(findExternalContainer(index, name)))
   );
 }
 
-/** Of two times as the engine writes them: with as many digits of a second as it takes. */
+/** Compares two engine timestamps, whose number of fractional digits varies. */
 function isLater(time: string | undefined, than: string | undefined): boolean {
   if (!time || !than) return false;
   const digits = (text: string): string =>
@@ -501,25 +538,29 @@ function isLater(time: string | undefined, than: string | undefined): boolean {
   return digits(time) > digits(than);
 }
 
-/** As Compose does it: who depends with restart is started anew with what is made anew, not with what died and was started again. */
+/**
+ * Applies `depends_on.restart` as Compose does: after a recreate or restart, but not after starting a stopped
+ * dependency.
+ */
 function restartDependents({ desired, kept, add }: ServiceContext, changes: readonly Change[]): void {
   const touched = new Set(
     changes.filter(({ repair }) => /^(create|recreate|start|restart)$/.test(repair)).map(({ service }) => service),
   );
-  const remade = new Set(
+  const restarted = new Set(
     changes.filter(({ repair }) => repair === 'recreate' || repair === 'restart').map(({ service }) => service),
   );
   for (const service of desired.services) {
-    const rule = service.dependsOn.find((one) => one.restart && remade.has(one.service));
+    const rule = service.dependsOn.find((dependency) => dependency.restart && restarted.has(dependency.service));
     if (!rule || touched.has(service.name)) continue;
     for (const container of kept.get(service.name) ?? [])
-      if (RUNNING.has(container.state)) add('restart', 'dependency-anew', { ...of(container), detail: rule.service });
+      if (RUNNING.has(container.state))
+        add('restart', 'dependency-anew', { ...identifyContainer(container), detail: rule.service });
   }
 }
 
 const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12);
 
-function changedMounts(before: DesiredService | undefined, after: DesiredService): string[] {
+function findChangedMounts(before: DesiredService | undefined, after: DesiredService): string[] {
   if (!before) return [];
   const old = new Map(before.mounts.map((mount) => [mount.target, mount.digest]));
   return after.mounts
@@ -529,18 +570,18 @@ function changedMounts(before: DesiredService | undefined, after: DesiredService
 
 export function fieldChanges(before: DesiredService, after: DesiredService): FieldChange[] {
   const changes: FieldChange[] = [];
-  const shown = (value: string | undefined): string | null =>
+  const display = (value: string | undefined): string | null =>
     value === undefined ? null : value.startsWith('~') ? '(secret)' : value;
   for (const path of [...new Set([...Object.keys(before.fields), ...Object.keys(after.fields)])].sort()) {
     if (path === 'deploy.replicas') continue;
     if (before.fields[path] !== after.fields[path])
-      changes.push({ path, before: shown(before.fields[path]), after: shown(after.fields[path]) });
+      changes.push({ path, before: display(before.fields[path]), after: display(after.fields[path]) });
   }
   return changes;
 }
 
-/** Limits that the engine can only raise or set, never take away: then a new container is the repair. */
-function cannotBeUndone(want: Resources, have: Resources): string | null {
+/** The engine can change these limits but cannot unset them, so the container has to be recreated. */
+function findUnremovableLimit(want: Resources, have: Resources): string | null {
   if (want.memoryBytes === 0 && have.memoryBytes !== 0) return `memory ${have.memoryBytes} → unlimited`;
   if (want.memoryReservationBytes === 0 && have.memoryReservationBytes !== 0)
     return `memory reservation ${have.memoryReservationBytes} → none`;
@@ -551,13 +592,13 @@ function cannotBeUndone(want: Resources, have: Resources): string | null {
   return null;
 }
 
-function resourceChanges(want: Resources, have: Resources): string[] {
+function diffResources(want: Resources, have: Resources): string[] {
   return (Object.keys(want) as (keyof Resources)[])
     .filter((key) => want[key] !== have[key])
     .map((key) => `${key} ${have[key]} → ${want[key]}`);
 }
 
-/** Has this one-shot (or a sidecar that ends by itself) done its work? Ordered: first sentence that holds. */
+/** Whether a one-shot service, or a sidecar that exits by itself, has completed. The first matching rule decides. */
 export function isFinished(
   context: Pick<DiffInput, 'applied'>,
   service: DesiredService,
@@ -570,83 +611,90 @@ export function isFinished(
   if (container.stoppedByHand) return false;
   if (service.fields['restart'] === 'no') return true;
   if (before && before.hash === service.hash && context.applied?.roles[service.name] === 'completed') return true;
-  // Not told anywhere, and nobody was seen stopping it: what ended well by itself without a restart policy is done.
+  // Without other evidence, a clean exit counts as completion unless the service was running after the last deploy.
   return context.applied?.roles[service.name] !== 'running';
 }
 
-function repair(
+function repairContainer(
   context: ServiceContext,
   service: DesiredService,
   container: ObservedContainer,
   before: DesiredService | undefined,
 ): void {
-  const { desired, network } = context;
-  const add: Add = (kind, cause, rest) => {
-    if (kind === 'start' || kind === 'restart') context.anew.add(service.name);
+  const { desired, network: networkDiff } = context;
+  const add: AddChange = (kind, cause, rest) => {
+    if (kind === 'start' || kind === 'restart') context.started.add(service.name);
     context.add(kind, cause, rest);
   };
-  const it = of(container);
+  const subject = identifyContainer(container);
   const name = containerName(desired, service, container.number);
   if (container.name !== name)
-    add('rename', 'renamed', { ...it, detail: `${container.name} → ${name}`, argument: name });
+    add('rename', 'renamed', { ...subject, detail: `${container.name} → ${name}`, argument: name });
 
   const finished = isFinished(context, service, container, before);
-  if (container.state === 'paused') add('unpause', 'paused', it);
+  if (container.state === 'paused') add('unpause', 'paused', subject);
   if (!finished) {
-    for (const one of service.networks) {
-      const id = network.idOf.get(one.name);
-      if (!container.networks.some((net) => net.name === one.name && (net.id === id || net.id === '')))
-        add('connect', 'disconnected', { ...it, detail: one.name, argument: one.name, aliases: one.aliases });
+    for (const network of service.networks) {
+      const id = networkDiff.idByName.get(network.name);
+      if (!container.networks.some((net) => net.name === network.name && (net.id === id || net.id === '')))
+        add('connect', 'disconnected', {
+          ...subject,
+          detail: network.name,
+          argument: network.name,
+          aliases: network.aliases,
+        });
     }
     if (service.networks.length > 0)
       for (const net of container.networks)
-        if (!service.networks.some((one) => one.name === net.name))
-          add('disconnect', 'connected', { ...it, detail: net.name, argument: net.id || net.name });
+        if (!service.networks.some((network) => network.name === net.name))
+          add('disconnect', 'connected', { ...subject, detail: net.name, argument: net.id || net.name });
   }
   const detail = container.detail;
   if (detail && !finished) {
-    for (const one of service.networks) {
-      const aliases = detail.aliases[one.name];
-      if (!aliases || !container.networks.some((net) => net.name === one.name)) continue;
-      const lost = one.aliases.filter((alias) => !aliases.includes(alias));
+    for (const network of service.networks) {
+      const aliases = detail.aliases[network.name];
+      if (!aliases || !container.networks.some((net) => net.name === network.name)) continue;
+      const lost = network.aliases.filter((alias) => !aliases.includes(alias));
       if (lost.length > 0)
         add('connect', 'alias-lost', {
-          ...it,
-          detail: `${lost.join(', ')} on ${one.name}`,
-          argument: one.name,
-          aliases: one.aliases,
+          ...subject,
+          detail: `${lost.join(', ')} on ${network.name}`,
+          argument: network.name,
+          aliases: network.aliases,
         });
     }
-    const differing = resourceChanges(service.resources, detail.resources);
-    if (differing.length > 0) add('update', 'resources-changed', { ...it, detail: differing.join(', ') });
+    const differing = diffResources(service.resources, detail.resources);
+    if (differing.length > 0) add('update', 'resources-changed', { ...subject, detail: differing.join(', ') });
   }
-  // One that the engine itself starts again joins anew.
+  // A container that the engine is restarting rejoins the namespace by itself.
   const lost =
     container.state === 'running' || container.state === 'paused'
-      ? lostNamespace(context, service, container)
+      ? findLostNamespace(context, service, container)
       : undefined;
-  // What it is to join is not there: the engine would refuse, and a warning says so.
-  const isAlone = service.strangers?.some((one) => strangerNamed(context.index, one) === undefined) ?? false;
-  if (isAlone && !RUNNING.has(container.state)) return;
+  // The engine would refuse the start while the external container is missing. `diffService` warns about it.
+  const lacksExternal =
+    service.strangers?.some((external) => findExternalContainer(context.index, external) === undefined) ?? false;
+  if (lacksExternal && !RUNNING.has(container.state)) return;
   if ((container.state === 'exited' || container.state === 'dead') && !finished) {
     const failedOneShot = service.oneShot === true && container.exitCode !== 0;
     add('start', failedOneShot ? 'one-shot-failed' : 'stopped', {
-      ...it,
+      ...subject,
       detail: `exit code ${container.exitCode ?? '?'}`,
     });
-  } else if (container.state === 'created') add('start', 'never-started', it);
+  } else if (container.state === 'created') add('start', 'never-started', subject);
   else if (container.deafPorts.length > 0)
-    add('restart', 'port-deaf', { ...it, detail: container.deafPorts.join(', ') });
-  else if (lost !== undefined) add('restart', 'namespace-lost', { ...it, detail: lost });
+    add('restart', 'port-deaf', { ...subject, detail: container.deafPorts.join(', ') });
+  else if (lost !== undefined) add('restart', 'namespace-lost', { ...subject, detail: lost });
   else if (before && before.hash === service.hash) {
     const known = context.reloaded?.[service.name] ?? before.mounts;
     const changed = service.mounts.filter(
       (mount) =>
-        reloads(mount) && !known.some(({ target, digest }) => target === mount.target && digest === mount.digest),
+        triggersReload(mount) &&
+        !known.some(({ target, digest }) => target === mount.target && digest === mount.digest),
     );
     const onChange = changed[0]?.onChange;
-    const told = { ...it, detail: changed.map(({ target }) => target).join(', ') };
-    if (onChange?.kind === 'restart') add('restart', 'content-changed', told);
-    if (onChange?.kind === 'signal') add('signal', 'content-changed', { ...told, argument: onChange.signal });
+    const reload = { ...subject, detail: changed.map(({ target }) => target).join(', ') };
+    if (onChange?.kind === 'restart') add('restart', 'content-changed', reload);
+    if (onChange?.kind === 'signal') add('signal', 'content-changed', { ...reload, argument: onChange.signal });
   }
 }

@@ -1,4 +1,4 @@
-// One look at the engine, indexed by project and by image tag, so that a thousand stacks are compared without searching.
+// Indexes the observed state by project, name and image tag, so that diffing many stacks needs no linear searches.
 import type { Observed, ObservedContainer, ObservedImage, ObservedNetwork, ObservedVolume } from '../state/observed.ts';
 
 export interface ObservedIndex {
@@ -21,7 +21,9 @@ function group<T>(items: readonly T[], key: (item: T) => string): Map<string, T[
   return groups;
 }
 
-/** `busybox` and `docker.io/library/busybox:latest` name the same image for the engine; beside a digest it forgets the tag. */
+/**
+ * The engine treats `busybox` and `docker.io/library/busybox:latest` as one image, and ignores a tag next to a digest.
+ */
 export function normalTag(image: string): string {
   const name = image.replace(/^(?:index\.)?docker\.io\//, '').replace(/^library\//, '');
   if (name.includes('@')) return name.replace(/:[^:/@]+@/, '@');
@@ -45,7 +47,7 @@ export function indexObserved(observed: Observed): ObservedIndex {
   };
 }
 
-/** The image that a reference names on this engine now, by tag, digest or id. */
+/** Finds a local image by tag, digest or ID. */
 export function imageNamed(index: ObservedIndex, reference: string): ObservedImage | undefined {
   return (
     index.images.get(normalTag(reference)) ?? index.images.get(reference) ?? index.images.get(`sha256:${reference}`)

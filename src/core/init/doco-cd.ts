@@ -66,10 +66,10 @@ const FIELD_HELP = new Map([
 /** `isRepositoryWide` means that a file in the root lists the deployments, so doco-cd deploys no other project. */
 export function importDocoCd(compose: ComposeFiles): DocoImport & { readonly isRepositoryWide: boolean } {
   const result: DocoImport = { projects: [], destroyed: [], unsupported: [], errors: [] };
-  const depthOf = (path: string): number => (path === '' ? 0 : path.split('/').length);
+  const getDepth = (path: string): number => (path === '' ? 0 : path.split('/').length);
   const paths = [...compose.paths];
   const pending = new Set(
-    paths.filter((path) => /^\.doco-cd(\..+)?\.ya?ml$/.test(basename(path))).sort((a, b) => depthOf(a) - depthOf(b)),
+    paths.filter((path) => /^\.doco-cd(\..+)?\.ya?ml$/.test(basename(path))).sort((a, b) => getDepth(a) - getDepth(b)),
   );
   const folders = [...new Set(paths.filter((path) => DEFAULT_FILES.includes(basename(path))).map(dirname))];
   const findConfig = (folder: string): string | undefined =>
@@ -95,7 +95,7 @@ export function importDocoCd(compose: ComposeFiles): DocoImport & { readonly isR
       else {
         const depth = Number(asMap(discovery).depth ?? asMap(config.auto_discover_opts).depth) || Infinity;
         for (const folder of folders) {
-          if (!isBelow(folder, root) || depthOf(folder) - depthOf(root) > depth) continue;
+          if (!isBelow(folder, root) || getDepth(folder) - getDepth(root) > depth) continue;
           const nestedFile = findConfig(folder) ?? file;
           const [nested] = nestedFile === file ? [] : readConfigs(compose, nestedFile, result);
           pending.delete(nestedFile);

@@ -1,7 +1,7 @@
 // The files that `windlass init` writes into a repository without Compose projects.
 
 export const STARTER_FILES: Readonly<Record<string, string>> = {
-  'fleet.yaml': `# Where the stacks are, and what holds for all of them. \`windlass schema Fleet\` prints all keys.
+  'fleet.yaml': `# Stack discovery and the defaults for all stacks. \`windlass schema Fleet\` prints all keys.
 apiVersion: windlass/v1
 kind: Fleet
 `,

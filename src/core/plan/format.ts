@@ -1,4 +1,4 @@
-// How changes and plans read for people. Plain text; colour is the view's.
+// Formats changes and diffs as plain text. The CLI views add colour.
 import { CAUSES, type Change, type FieldChange, type Situation, type StackDiff } from '../diff/change.ts';
 
 const VERBS: Record<Change['repair'], string> = {
@@ -17,21 +17,22 @@ const VERBS: Record<Change['repair'], string> = {
   'remove-network': 'remove network',
 };
 
-const LONG = 60;
-const cut = (text: string): string => (text.length > LONG ? `${text.slice(0, LONG - 1)}…` : text);
+const MAX_VALUE_LENGTH = 60;
+const truncate = (text: string): string =>
+  text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH - 1)}…` : text;
 
 export function formatField(field: FieldChange): string {
-  if (field.before === null) return `${field.path}: + ${cut(field.after ?? '')}`;
-  if (field.after === null) return `${field.path}: - ${cut(field.before)}`;
-  return `${field.path}: ${cut(field.before)} → ${cut(field.after)}`;
+  if (field.before === null) return `${field.path}: + ${truncate(field.after ?? '')}`;
+  if (field.after === null) return `${field.path}: - ${truncate(field.before)}`;
+  return `${field.path}: ${truncate(field.before)} → ${truncate(field.after)}`;
 }
 
-/** One change in one line, for example `recreate web (shop-web-1): its definition changed (image: a:1 → a:2)`. */
+/** Formats a change as one line, such as `recreate web (shop-web-1): its definition changed (image: a:1 → a:2)`. */
 export function formatChange(change: Change): string {
   const subject = change.service === '' ? change.name : `${change.service} (${change.name})`;
-  const why = [change.detail, ...change.fields.slice(0, 3).map(formatField)].filter((part) => part !== '');
+  const details = [change.detail, ...change.fields.slice(0, 3).map(formatField)].filter((part) => part !== '');
   const more = change.fields.length > 3 ? `, ${change.fields.length - 3} more` : '';
-  return `${VERBS[change.repair]} ${subject}: ${CAUSES[change.cause]}${why.length > 0 ? ` (${why.join(', ')}${more})` : ''}`;
+  return `${VERBS[change.repair]} ${subject}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
 }
 
 export const SITUATIONS: Record<Situation, string> = {
@@ -42,7 +43,7 @@ export const SITUATIONS: Record<Situation, string> = {
   same: 'in sync',
 };
 
-/** A stack's part of a preview: a headline, one line a change, what stays. `mark` prefixes each change: + ~ - !. */
+/** Formats a stack's section of a plan: a heading, the changes marked with + ~ - or !, and the untouched services. */
 export function formatStackDiff(diff: StackDiff): string[] {
   if (diff.changes.length === 0)
     return [`${diff.stack}: ${SITUATIONS.same}`, ...diff.warnings.map((warning) => `  ! ${warning}`)];

@@ -1,9 +1,8 @@
-// Config hash: the labels that Compose will write, computed from the exact text of `docker compose config --format json`.
-// It never goes through JSON.parse: key order and the spelling of scalars are part of what Compose hashes.
+// Computes Compose's config-hash labels from the output of `docker compose config --format json`.
 import { createHash } from 'node:crypto';
 import { Fault } from '../fault.ts';
 
-/** Raised when a hash changes for the same text; a new number re-baselines what was applied, it does not deploy. */
+/** Increase this when the same text hashes differently. The applied state is then updated without a deploy. */
 export const HASH_RECIPE = 1;
 
 export interface RawEntry {
@@ -13,18 +12,18 @@ export interface RawEntry {
   readonly value: RawValue;
 }
 
-/** JSON with its spelling kept: entries in the order of the text, scalars as written. */
+/** A JSON value that keeps the key order and the source text of scalars. */
 export type RawValue =
   | { readonly kind: 'object'; readonly entries: readonly RawEntry[] }
   | { readonly kind: 'array'; readonly items: readonly RawValue[] }
   | { readonly kind: 'scalar'; readonly raw: string };
 
 export interface ServiceHash {
-  /** Without container ids: the label itself unless `needsIds`. */
+  /** The hash without container IDs. It equals the label unless `needsIds` is set. */
   readonly hash: string;
-  /** What is hashed: compact, without the fields that Compose leaves out, `$$` turned back into `$`. */
+  /** The hashed text: compact JSON without the fields that Compose omits, and with `$$` unescaped. */
   readonly text: string;
-  /** The label holds ids of the parents' containers: ask `hashWithIds`. */
+  /** The label depends on the parents' container IDs, so it must be computed with `hashWithIds`. */
   readonly needsIds: boolean;
   /** Services whose containers this one shares a namespace or volumes with. */
   readonly parents: readonly string[];
@@ -32,63 +31,63 @@ export interface ServiceHash {
 
 export interface Hashes {
   readonly services: ReadonlyMap<string, ServiceHash>;
-  /** By key; '' for an external one, which has no label. */
+  /** Hashes by Compose key. An external network has no label, so its hash is empty. */
   readonly networks: ReadonlyMap<string, string>;
   readonly volumes: ReadonlyMap<string, string>;
 }
 
-// Deeper than any Compose file; keeps a hostile text from exhausting the stack.
-const deepestLevel = 200;
+// No real Compose file is this deep. The limit keeps malicious input from overflowing the stack.
+const MAX_DEPTH = 200;
 
-const unhashedFields = new Set(['build', 'pull_policy', 'scale', 'depends_on', 'profiles']);
+const UNHASHED_FIELDS = new Set(['build', 'pull_policy', 'scale', 'depends_on', 'profiles']);
 const NO_IDS: ReadonlyMap<string, string> = new Map();
-const sharedNamespaces = new Set(['network_mode', 'ipc', 'pid']);
+const NAMESPACE_FIELDS = new Set(['network_mode', 'ipc', 'pid']);
 
 /** Throws COMPOSE_FAILED when the text is not one JSON value. */
 export function readRaw(text: string): RawValue {
-  let at = 0;
+  let offset = 0;
 
   const fail = (): never => {
-    throw new Fault('COMPOSE_FAILED', `the output of docker compose config is not JSON at character ${at}`);
+    throw new Fault('COMPOSE_FAILED', `the output of docker compose config is not JSON at character ${offset}`);
   };
   const skipSpace = (): void => {
     for (;;) {
-      const code = text.charCodeAt(at);
+      const code = text.charCodeAt(offset);
       if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return;
-      at += 1;
+      offset += 1;
     }
   };
   const expect = (character: string): void => {
-    if (text[at] !== character) fail();
-    at += 1;
+    if (text[offset] !== character) fail();
+    offset += 1;
   };
   const readMatch = (pattern: RegExp): string => {
-    pattern.lastIndex = at;
+    pattern.lastIndex = offset;
     const found = pattern.exec(text)?.[0];
     if (found === undefined) return fail();
-    at += found.length;
+    offset += found.length;
     return found;
   };
   const readString = (): string => {
-    const start = at;
+    const start = offset;
     expect('"');
     for (;;) {
-      const code = text.charCodeAt(at);
+      const code = text.charCodeAt(offset);
       if (Number.isNaN(code) || code < 0x20) return fail();
-      at += code === 0x5c ? 2 : 1;
-      if (code === 0x22) return text.slice(start, at);
+      offset += code === 0x5c ? 2 : 1;
+      if (code === 0x22) return text.slice(start, offset);
     }
   };
   const readValue = (level: number): RawValue => {
-    if (level > deepestLevel) return fail();
+    if (level > MAX_DEPTH) return fail();
     skipSpace();
-    const first = text[at];
+    const first = text[offset];
     if (first === '{') {
-      at += 1;
+      offset += 1;
       const entries: RawEntry[] = [];
       skipSpace();
-      if (text[at] === '}') {
-        at += 1;
+      if (text[offset] === '}') {
+        offset += 1;
         return { kind: 'object', entries };
       }
       for (;;) {
@@ -97,10 +96,10 @@ export function readRaw(text: string): RawValue {
         skipSpace();
         expect(':');
         const value = readValue(level + 1);
-        entries.push({ key: decode(rawKey, fail), rawKey, value });
+        entries.push({ key: decodeKey(rawKey, fail), rawKey, value });
         skipSpace();
-        if (text[at] === ',') {
-          at += 1;
+        if (text[offset] === ',') {
+          offset += 1;
           continue;
         }
         expect('}');
@@ -108,18 +107,18 @@ export function readRaw(text: string): RawValue {
       }
     }
     if (first === '[') {
-      at += 1;
+      offset += 1;
       const items: RawValue[] = [];
       skipSpace();
-      if (text[at] === ']') {
-        at += 1;
+      if (text[offset] === ']') {
+        offset += 1;
         return { kind: 'array', items };
       }
       for (;;) {
         items.push(readValue(level + 1));
         skipSpace();
-        if (text[at] === ',') {
-          at += 1;
+        if (text[offset] === ',') {
+          offset += 1;
           continue;
         }
         expect(']');
@@ -132,11 +131,11 @@ export function readRaw(text: string): RawValue {
 
   const value = readValue(0);
   skipSpace();
-  if (at !== text.length) fail();
+  if (offset !== text.length) fail();
   return value;
 }
 
-/** The value as JavaScript would have it; key order and number spelling are lost here. */
+/** Converts to a plain JavaScript value, which loses key order and number formatting. */
 export function toJs(value: RawValue): unknown {
   switch (value.kind) {
     case 'object':
@@ -148,7 +147,7 @@ export function toJs(value: RawValue): unknown {
   }
 }
 
-/** Compact text, keys and scalars spelled as they were read. */
+/** Writes compact JSON with the original text of keys and scalars. */
 export function writeRaw(value: RawValue): string {
   switch (value.kind) {
     case 'object':
@@ -160,12 +159,12 @@ export function writeRaw(value: RawValue): string {
   }
 }
 
-/** The value under `key`, or undefined when there is none or `value` is no object. */
+/** Returns undefined if the key is absent or `value` is not an object. */
 export function fieldOf(value: RawValue | undefined, key: string): RawValue | undefined {
   return entriesOf(value).find((entry) => entry.key === key)?.value;
 }
 
-/** Entries of an object, nothing for anything else. */
+/** Returns an empty list if `value` is not an object. */
 export function entriesOf(value: RawValue | undefined): readonly RawEntry[] {
   return value?.kind === 'object' ? value.entries : [];
 }
@@ -180,36 +179,36 @@ export function hashesOfRaw(project: RawValue): Hashes {
     throw new Fault('COMPOSE_FAILED', 'the output of docker compose config is not a JSON object');
   }
   const services = new Map<string, ServiceHash>();
-  for (const { key, value } of entriesOf(fieldOf(project, 'services'))) services.set(key, serviceHash(value));
+  for (const { key, value } of entriesOf(fieldOf(project, 'services'))) services.set(key, hashService(value));
   const networks = new Map<string, string>();
-  for (const { key, value } of entriesOf(fieldOf(project, 'networks'))) networks.set(key, networkHash(value));
+  for (const { key, value } of entriesOf(fieldOf(project, 'networks'))) networks.set(key, hashNetwork(value));
   const volumes = new Map<string, string>();
-  for (const { key, value } of entriesOf(fieldOf(project, 'volumes'))) volumes.set(key, volumeHash(value));
+  for (const { key, value } of entriesOf(fieldOf(project, 'volumes'))) volumes.set(key, hashVolume(value));
   return { services, networks, volumes };
 }
 
 /**
- * The label of a service that shares something with its parents, once those have containers: of each parent the id of
- * the one whose name sorts first. Null while a parent has none.
+ * Computes the label of a service that shares namespaces or volumes with other services. `ids` maps each parent to the
+ * ID of its first container by name. Returns null while a parent has no container.
  */
 export function hashWithIds(service: ServiceHash, ids: ReadonlyMap<string, string>): string | null {
   if (!service.needsIds) return service.hash;
   let complete = true;
-  const idOf = (name: string): string => {
+  const getId = (name: string): string => {
     const id = ids.get(name);
     if (id === undefined) complete = false;
     return id ?? '';
   };
   const substituted = entriesOf(readRaw(service.text)).map((entry): RawEntry => {
-    if (sharedNamespaces.has(entry.key)) {
-      const parent = parentOfNamespace(entry.value);
-      return parent === null ? entry : { ...entry, value: scalar(`container:${idOf(parent)}`) };
+    if (NAMESPACE_FIELDS.has(entry.key)) {
+      const parent = parseNamespaceParent(entry.value);
+      return parent === null ? entry : { ...entry, value: rawString(`container:${getId(parent)}`) };
     }
     if (entry.key === 'volumes_from' && entry.value.kind === 'array') {
       const items = entry.value.items.map((item) => {
-        const source = volumesFrom(item);
+        const source = parseVolumesFrom(item);
         if (source === null) return item;
-        return scalar(source.kind === 'service' ? idOf(source.name) : source.name);
+        return rawString(source.kind === 'service' ? getId(source.name) : source.name);
       });
       return { ...entry, value: { kind: 'array', items } };
     }
@@ -218,26 +217,26 @@ export function hashWithIds(service: ServiceHash, ids: ReadonlyMap<string, strin
   return complete ? sha256(writeRaw({ kind: 'object', entries: substituted })) : null;
 }
 
-function serviceHash(service: RawValue): ServiceHash {
+function hashService(service: RawValue): ServiceHash {
   const entries: RawEntry[] = [];
   const parents = new Set<string>();
   let needsIds = false;
   for (const entry of entriesOf(service)) {
-    if (unhashedFields.has(entry.key)) continue;
+    if (UNHASHED_FIELDS.has(entry.key)) continue;
     if (entry.key === 'deploy' && entry.value.kind === 'object') {
       const kept = entry.value.entries.filter((inner) => inner.key !== 'replicas');
       entries.push({ ...entry, value: { kind: 'object', entries: kept } });
       continue;
     }
-    if (sharedNamespaces.has(entry.key)) {
-      const parent = parentOfNamespace(entry.value);
+    if (NAMESPACE_FIELDS.has(entry.key)) {
+      const parent = parseNamespaceParent(entry.value);
       if (parent !== null) parents.add(parent);
     }
     if (entry.key === 'volumes_from' && entry.value.kind === 'array') {
       for (const item of entry.value.items) {
-        const source = volumesFrom(item);
+        const source = parseVolumesFrom(item);
         if (source?.kind === 'service') parents.add(source.name);
-        // Even a foreign container is written into the label without its access mode.
+        // Compose also drops the access mode of an external container before it hashes.
         if (source !== null) needsIds = true;
       }
     }
@@ -245,18 +244,18 @@ function serviceHash(service: RawValue): ServiceHash {
   }
   const text = unescapeDollars(writeRaw({ kind: 'object', entries }));
   const found = { hash: sha256(text), text, needsIds: needsIds || parents.size > 0, parents: [...parents] };
-  // Of a foreign container Compose writes the name, which is known now.
+  // Compose hashes an external container by name, so no IDs are needed.
   return needsIds && parents.size === 0
     ? { ...found, hash: hashWithIds(found, NO_IDS) ?? found.hash, needsIds: false }
     : found;
 }
 
-function networkHash(network: RawValue): string {
+function hashNetwork(network: RawValue): string {
   return isExternal(network) ? '' : sha256(unescapeDollars(writeRaw(network)));
 }
 
 // Compose fills in the default driver before it hashes, and the driver is written right after the name.
-function volumeHash(volume: RawValue): string {
+function hashVolume(volume: RawValue): string {
   if (isExternal(volume)) return '';
   const entries = entriesOf(volume);
   const driver = fieldOf(volume, 'driver');
@@ -267,7 +266,7 @@ function volumeHash(volume: RawValue): string {
   const after = rest.findIndex((entry) => entry.key === 'name') + 1;
   const filled = [
     ...rest.slice(0, after),
-    { key: 'driver', rawKey: '"driver"', value: scalar('local') },
+    { key: 'driver', rawKey: '"driver"', value: rawString('local') },
     ...rest.slice(after),
   ];
   return sha256(unescapeDollars(writeRaw({ kind: 'object', entries: filled })));
@@ -278,32 +277,32 @@ function isExternal(value: RawValue): boolean {
   return external?.kind === 'scalar' && external.raw === 'true';
 }
 
-function parentOfNamespace(value: RawValue): string | null {
-  const mode = stringOf(value);
+function parseNamespaceParent(value: RawValue): string | null {
+  const mode = asString(value);
   return mode?.startsWith('service:') ? mode.slice('service:'.length) : null;
 }
 
 // `service`, `service:ro` or `container:name:ro`; the access mode is not part of the label.
-function volumesFrom(value: RawValue): { readonly kind: 'service' | 'container'; readonly name: string } | null {
-  const parts = stringOf(value)?.split(':');
+function parseVolumesFrom(value: RawValue): { readonly kind: 'service' | 'container'; readonly name: string } | null {
+  const parts = asString(value)?.split(':');
   if (parts?.[0] === undefined) return null;
   return parts[0] === 'container' ? { kind: 'container', name: parts[1] ?? '' } : { kind: 'service', name: parts[0] };
 }
 
-function stringOf(value: RawValue): string | null {
+function asString(value: RawValue): string | null {
   return value.kind === 'scalar' && value.raw.startsWith('"') ? JSON.parse(value.raw) : null;
 }
 
-function scalar(value: string): RawValue {
+function rawString(value: string): RawValue {
   return { kind: 'scalar', raw: JSON.stringify(value) };
 }
 
-// `config` doubles every `$` so that its output can be read again; the hash is made of the value itself.
+// `config` doubles every `$` so that its output can be parsed again, but Compose hashes the unescaped value.
 function unescapeDollars(text: string): string {
   return text.replace(/\$\$/g, () => '$');
 }
 
-function decode(rawKey: string, fail: () => never): string {
+function decodeKey(rawKey: string, fail: () => never): string {
   try {
     return JSON.parse(rawKey);
   } catch {

@@ -1,21 +1,21 @@
-// Context: what a template of a stack can see: stack, app, vars, plugs, version. Secrets stay closed: they are tokens here.
+// Builds the values that an app template can use: stack, app, vars, plugs and version. Secrets appear only as tokens.
 import type { App } from '../spec/app.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import { isSecretScheme, type MintPolicy, parseMint, parseRef } from '../spec/ref.ts';
 import { renderTemplate, type TemplateResult } from './template.ts';
 import { encodeToken } from './token.ts';
 
-/** A closed secret of a render: where its value is, and how it is made when there is none. */
+/** A secret that a rendered stack uses: where to look it up, and how to generate it if it is missing. */
 export interface SecretRef {
-  /** As the token holds it. */
+  /** The reference that is encoded in the token. */
   readonly ref: string;
   /** The stack on whose behalf it is looked up. */
   readonly stack: string;
   readonly scheme: string;
-  /** For the vault: the key, and the scopes in the order of lookup. */
+  /** The vault key, which is looked up in `scopes` in order. For other schemes it is the reference's path. */
   readonly key: string;
   readonly scopes: readonly (`stack/${string}` | `group/${string}` | 'fleet')[];
-  /** Null: it must be there. */
+  /** Null if the secret must already exist. */
   readonly policy: MintPolicy | null;
 }
 
@@ -27,26 +27,29 @@ export interface Closing {
 
 export type Fleet = ReadonlyMap<string, LoadedStack>;
 
-/** More providers behind each other than any fleet has; cycles are refused at load. */
-const MOST_PROVIDERS = 50;
+/** A safety limit on chains of providers. The loader already rejects cycles. */
+const MAX_PROVIDER_DEPTH = 50;
 
-/** A text that is a secret as a whole, closed; null when it is none. `of` is the stack that says it, `reader` the one that is rendered. */
+/**
+ * Returns a token if the whole text is a secret reference, and null otherwise. `owner` declares the value and `reader`
+ * is the stack being rendered.
+ */
 export function closeText(
   text: string,
   name: string,
-  of: LoadedStack,
+  owner: LoadedStack,
   reader: LoadedStack,
-  closing: Closing,
+  tokenizer: Closing,
 ): string | null {
   const mint = parseMint(text);
   if (mint && !('wrong' in mint)) {
-    const ref = `ref+vault://stack/${of.name}/${name}`;
-    closing.secrets.set(ref, {
+    const ref = `ref+vault://stack/${owner.name}/${name}`;
+    tokenizer.secrets.set(ref, {
       ref,
-      stack: of.name,
+      stack: owner.name,
       scheme: 'vault',
       key: name,
-      scopes: [`stack/${of.name}`],
+      scopes: [`stack/${owner.name}`],
       policy: mint,
     });
     return encodeToken(ref);
@@ -55,43 +58,45 @@ export function closeText(
   if (!parsed || !isSecretScheme(parsed.scheme) || parsed.path === '') return null;
   const { scheme, path } = parsed;
   if (scheme !== 'vault') {
-    closing.secrets.set(text, { ref: text, stack: of.name, scheme, key: path, scopes: [], policy: null });
+    tokenizer.secrets.set(text, { ref: text, stack: owner.name, scheme, key: path, scopes: [], policy: null });
     return encodeToken(text);
   }
   const scoped = /^(?:stack\/[^/]+|group\/[^/]+|fleet)\//.exec(path)?.[0];
-  // A bare key means another thing for another stack, so that a provider's is spelled with the provider.
-  const ref = scoped !== undefined || of.name === reader.name ? text : `ref+vault://of/${of.name}/${path}`;
-  const known = closing.secrets.get(ref);
+  // An unscoped key resolves differently for each stack, so a provider's key is qualified with the provider's name.
+  const ref = scoped !== undefined || owner.name === reader.name ? text : `ref+vault://of/${owner.name}/${path}`;
+  const known = tokenizer.secrets.get(ref);
   if (!known)
-    closing.secrets.set(ref, {
+    tokenizer.secrets.set(ref, {
       ref,
-      stack: of.name,
+      stack: owner.name,
       scheme,
       key: scoped === undefined ? path : path.slice(scoped.length),
       scopes:
         scoped === undefined
-          ? [`stack/${of.name}`, ...(of.group === null ? [] : [`group/${of.group}` as const]), 'fleet']
+          ? [`stack/${owner.name}`, ...(owner.group === null ? [] : [`group/${owner.group}` as const]), 'fleet']
           : [scoped.slice(0, -1) as 'fleet'],
       policy: null,
     });
   return encodeToken(ref);
 }
 
-/** A value with its secrets closed. */
+/** Replaces the secret references in a value with tokens, recursively. */
 export function closeValue(
   value: unknown,
   name: string,
-  of: LoadedStack,
+  owner: LoadedStack,
   reader: LoadedStack,
-  closing: Closing,
+  tokenizer: Closing,
 ): unknown {
   if (typeof value === 'string')
-    return closeText(value, name, of, reader, closing) ?? (closing.forCompose ? value.replaceAll('$', '$$$$') : value);
+    return (
+      closeText(value, name, owner, reader, tokenizer) ?? (tokenizer.forCompose ? value.replaceAll('$', '$$$$') : value)
+    );
   if (Array.isArray(value))
-    return value.map((item, index) => closeValue(item, `${name}.${index}`, of, reader, closing));
+    return value.map((item, index) => closeValue(item, `${name}.${index}`, owner, reader, tokenizer));
   if (typeof value === 'object' && value !== null)
     return Object.fromEntries(
-      Object.entries(value).map(([key, item]) => [key, closeValue(item, `${name}.${key}`, of, reader, closing)]),
+      Object.entries(value).map(([key, item]) => [key, closeValue(item, `${name}.${key}`, owner, reader, tokenizer)]),
     );
   return value;
 }
@@ -102,12 +107,15 @@ export interface ContextMistake {
   readonly stack: string;
 }
 
-/** The context of `stack`, as seen while `reader` is rendered. */
+/**
+ * Builds the template context of `stack`. `reader` is the stack being rendered, which differs when `stack` is its
+ * provider.
+ */
 export function contextOf(
   stack: LoadedStack,
   fleet: Fleet,
-  closing: Closing,
-  mistakes: ContextMistake[],
+  tokenizer: Closing,
+  errors: ContextMistake[],
   reader: LoadedStack = stack,
   depth = 0,
 ): Record<string, unknown> {
@@ -115,16 +123,16 @@ export function contextOf(
   const { app } = stack.layout;
   const spec = app.spec as unknown as App;
   const vars = Object.fromEntries(
-    Object.entries(stack.vars).map(([name, value]) => [name, closeValue(value, name, stack, reader, closing)]),
+    Object.entries(stack.vars).map(([name, value]) => [name, closeValue(value, name, stack, reader, tokenizer)]),
   );
   const plugs: Record<string, unknown> = {};
-  for (const [plug, wanted] of Object.entries(spec.plugs ?? {})) {
+  for (const [plug, declaration] of Object.entries(spec.plugs ?? {})) {
     const provider = stack.integrate[plug];
-    // An optional plug that is not integrated is there as nothing, so that `{% if plugs.x %}` can ask.
+    // An unconnected optional plug is null rather than undefined, so that `{% if plugs.x %}` works in strict mode.
     plugs[plug] =
       provider === undefined
         ? null
-        : providedBy(provider, wanted.interface, stack, fleet, closing, mistakes, reader, depth);
+        : renderProvidedValues(provider, declaration.interface, stack, fleet, tokenizer, errors, reader, depth);
   }
   return {
     stack: { name: stack.name, node: stack.node, group: stack.group, replicas: stack.replicas },
@@ -135,30 +143,30 @@ export function contextOf(
   };
 }
 
-function providedBy(
+function renderProvidedValues(
   name: string,
-  wanted: string,
+  interfaceName: string,
   consumer: LoadedStack,
   fleet: Fleet,
-  closing: Closing,
-  mistakes: ContextMistake[],
+  tokenizer: Closing,
+  errors: ContextMistake[],
   reader: LoadedStack,
   depth: number,
 ): Record<string, unknown> | null {
   const provider = fleet.get(name);
   const provides = provider?.layout.kind === 'app' ? (provider.layout.app.spec as unknown as App).provides : undefined;
-  const values = provides?.[wanted];
-  if (!provider || !values || depth >= MOST_PROVIDERS) {
-    mistakes.push({
+  const values = provides?.[interfaceName];
+  if (!provider || !values || depth >= MAX_PROVIDER_DEPTH) {
+    errors.push({
       stack: consumer.name,
       summary: provider
-        ? `the stack \`${name}\` does not provide \`${wanted}\``
+        ? `the stack \`${name}\` does not provide \`${interfaceName}\``
         : `the stack \`${name}\` cannot be read`,
       detail: `\`${consumer.name}\` integrates it`,
     });
     return null;
   }
-  const context = contextOf(provider, fleet, closing, mistakes, reader, depth + 1);
+  const context = contextOf(provider, fleet, tokenizer, errors, reader, depth + 1);
   const result: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(values)) {
     if (typeof value !== 'string') {
@@ -167,16 +175,17 @@ function providedBy(
     }
     const rendered: TemplateResult = value.includes('{')
       ? renderTemplate(value, context)
-      : { text: closing.forCompose ? value.replaceAll('$', '$$$$') : value };
-    if ('wrong' in rendered) {
-      mistakes.push({
+      : { text: tokenizer.forCompose ? value.replaceAll('$', '$$$$') : value };
+    if ('error' in rendered) {
+      errors.push({
         stack: provider.name,
-        summary: `the app of \`${name}\` cannot provide \`${wanted}.${key}\`: ${rendered.wrong}`,
+        summary: `the app of \`${name}\` cannot provide \`${interfaceName}.${key}\`: ${rendered.error}`,
         detail: `in ${value}`,
       });
       continue;
     }
-    result[key] = closeText(rendered.text, `provides.${wanted}.${key}`, provider, reader, closing) ?? rendered.text;
+    result[key] =
+      closeText(rendered.text, `provides.${interfaceName}.${key}`, provider, reader, tokenizer) ?? rendered.text;
   }
   return { ...result, stack: provider.name, network: `${provider.name}_default` };
 }

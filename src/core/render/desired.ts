@@ -1,5 +1,4 @@
-// Desired from a resolved Compose project: pure reading of `docker compose config --format json`, hashed the way Compose labels containers.
-// Two passes: `overrideFor` says which labels must be added (content of mounted files, build inputs), `desiredOf` reads the final text.
+// Builds a stack's desired state from the output of `docker compose config --format json`.
 import { createHash } from 'node:crypto';
 import type {
   Desired,
@@ -19,7 +18,7 @@ import { secretValuesOf } from './secret-values.ts';
 import { findTokens, replaceTokens, spelledByGo } from './token.ts';
 import { withLabels } from './variant.ts';
 
-/** `x-windlass` of one service. */
+/** The `x-windlass` settings of a service. */
 export interface ServiceExtension {
   readonly onFileChange?: OnFileChange;
   readonly oneShot?: boolean;
@@ -33,36 +32,39 @@ export interface ProjectContext {
   readonly stack: string;
   readonly revision: string;
   readonly project: string;
-  /** Root of the stack's stable tree; repository paths lie below it. */
+  /** The stack's directory on the host that corresponds to the repository root. It is the same for all revisions. */
   readonly treeDir: string;
   readonly projectDir: string;
   readonly inputDigest: string;
   readonly composeVersion: string;
   readonly files: readonly TreeEntry[];
   readonly decrypted?: Desired['decrypted'];
-  /** By absolute mount source. */
+  /** The content of overlay mounts, by absolute source path. */
   readonly overlayContent?: ReadonlyMap<string, OverlayContent>;
   readonly extensions: Readonly<Record<string, ServiceExtension>>;
   /** Owners of volumes by their key in the Compose file. */
   readonly owners: readonly VolumeOwner[];
-  /** What `environment:` of configs and secrets names: Compose puts only the name into the text. Closed or open as the text is. */
+  /**
+   * The variables that configs and secrets name in `environment:`; Compose outputs only their names. The values contain
+   * secret tokens whenever the project text does.
+   */
   readonly environment: Readonly<Record<string, string>>;
-  /** Values of opened secrets: whatever holds one is masked. */
+  /** The resolved secret values. A field that contains one is masked. */
   readonly opened?: readonly string[];
-  /** Makes digests of maybe-secret values useless elsewhere. */
+  /** Salts the digests of possibly secret values, so that they cannot be guessed without the state directory. */
   readonly salt: string;
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: Compose's own output, read defensively below
-type Loose = any;
+type ComposeJson = any;
 
-const sha = (...parts: readonly string[]): string => {
+const digestParts = (...parts: readonly string[]): string => {
   const hash = createHash('sha256');
   for (const part of parts) hash.update(part).update('\0');
   return hash.digest('hex');
 };
 
-/** Digest of what lies at an absolute path of the stable tree; null when it is not from the repository. */
+/** Digests the file or folder at an absolute host path. Returns null if Windlass does not track its content. */
 export function contentDigest(
   context: Pick<ProjectContext, 'treeDir' | 'files' | 'salt' | 'decrypted' | 'overlayContent'>,
   path: string,
@@ -73,27 +75,30 @@ export function contentDigest(
   const overlay = context.overlayContent?.get(path);
   if (overlay)
     return 'version' in overlay
-      ? sha(context.salt, overlay.version)
+      ? digestParts(context.salt, overlay.version)
       : contentDigest(context, root + overlay.trackedPath);
   if (path !== context.treeDir && !path.startsWith(root)) return null;
   const inside = path === context.treeDir ? '' : path.slice(root.length).replace(/\/+$/, '');
   const under: string[] = [];
   for (const entry of context.files) {
-    if (entry.path === inside) return sha(entry.mode, entry.oid);
+    if (entry.path === inside) return digestParts(entry.mode, entry.oid);
     if (inside === '' || entry.path.startsWith(`${inside}/`)) under.push(entry.path, entry.mode, entry.oid);
   }
-  return under.length === 0 ? null : sha(...under);
+  return under.length === 0 ? null : digestParts(...under);
 }
 
-/** What Compose writes into a container when it makes it. Digested with the salt only: it may be a secret. */
-function injectedOf(context: ProjectContext, definition: Loose): readonly (string | null)[] {
+/**
+ * Returns the inline content that Compose copies into a new container. It may be secret, so digest it only with the
+ * salt.
+ */
+function getInjectedContent(context: ProjectContext, definition: ComposeJson): readonly (string | null)[] {
   const { content = null, environment = null } = definition;
   if (environment === null) return [content, null];
   const isSet = Object.hasOwn(context.environment, environment);
   return [content, environment, isSet ? (context.environment[environment] ?? null) : null];
 }
 
-function mountsOf(context: ProjectContext, model: Loose, name: string): MountedContent[] {
+function listMountedContent(context: ProjectContext, model: ComposeJson, name: string): MountedContent[] {
   const service = model.services[name];
   const onChange = context.extensions[name]?.onFileChange ?? { kind: 'recreate' };
   const mounts: MountedContent[] = [];
@@ -109,8 +114,8 @@ function mountsOf(context: ProjectContext, model: Loose, name: string): MountedC
       const target = use.target ?? (kind === 'config' ? `/${use.source}` : `/run/secrets/${use.source}`);
       const digest = definition.file
         ? contentDigest(context, definition.file)
-        : sha(context.salt, JSON.stringify(injectedOf(context, definition)));
-      // Content that Compose injects at creation cannot be refreshed in place, whatever onFileChange says.
+        : digestParts(context.salt, JSON.stringify(getInjectedContent(context, definition)));
+      // Content that Compose injects at creation cannot be refreshed in place, regardless of onFileChange.
       const injected = !definition.file;
       if (digest)
         mounts.push({
@@ -125,105 +130,118 @@ function mountsOf(context: ProjectContext, model: Loose, name: string): MountedC
   return mounts;
 }
 
-function buildOf(context: ProjectContext, service: Loose): DesiredService['build'] {
+function digestBuild(context: ProjectContext, service: ComposeJson): DesiredService['build'] {
   const build = service.build;
   if (!build) return null;
   const content = contentDigest(context, build.context) ?? '';
   const extra = Object.values(build.additional_contexts ?? {}).map(
     (path) => contentDigest(context, String(path)) ?? '',
   );
-  const { labels: _ours, ...inputs } = build;
-  return { context: build.context, digest: sha(content, ...extra, JSON.stringify(inputs)) };
+  const { labels: _labels, ...inputs } = build;
+  return { context: build.context, digest: digestParts(content, ...extra, JSON.stringify(inputs)) };
 }
 
-const recreating = (mounts: readonly MountedContent[]): readonly MountedContent[] =>
+const filterRecreating = (mounts: readonly MountedContent[]): readonly MountedContent[] =>
   mounts.filter((mount) => mount.onChange.kind === 'recreate');
 
-/** The override file (JSON text) that carries our labels, or null when none is needed. */
+/** Builds the Compose override, as JSON, that adds Windlass's labels. Returns null if no service needs one. */
 export function overrideFor(context: ProjectContext, text: string): string | null {
-  const model: Loose = JSON.parse(text);
+  const model: ComposeJson = JSON.parse(text);
   const services: Record<string, unknown> = {};
   const { services: hashes } = hashesOf(text);
   for (const name of Object.keys(model.services ?? {})) {
     const labels: Record<string, string> = {};
-    const mounts = recreating(mountsOf(context, model, name));
-    if (mounts.length > 0) labels[LABELS.content] = sha(...mounts.flatMap((mount) => [mount.target, mount.digest]));
-    const build = buildOf(context, model.services[name]);
+    const mounts = filterRecreating(listMountedContent(context, model, name));
+    if (mounts.length > 0)
+      labels[LABELS.content] = digestParts(...mounts.flatMap((mount) => [mount.target, mount.digest]));
+    const build = digestBuild(context, model.services[name]);
     if (build) labels[LABELS.build] = build.digest;
     const hash = hashes.get(name);
-    if (hash?.needsIds) labels[LABELS.definition] = sha(hash.hash, JSON.stringify(labels));
+    if (hash?.needsIds) labels[LABELS.definition] = digestParts(hash.hash, JSON.stringify(labels));
     if (Object.keys(labels).length === 0) continue;
     services[name] = build ? { labels, build: { labels: { [LABELS.build]: build.digest } } } : { labels };
   }
   if (Object.keys(services).length === 0) return null;
-  const asked = environmentAsked(model);
-  return JSON.stringify({ services, ...(Object.keys(asked).length > 0 ? { [ENVIRONMENT]: asked } : {}) });
+  const variables = buildEnvironmentQuery(model);
+  return JSON.stringify({ services, ...(Object.keys(variables).length > 0 ? { [ENVIRONMENT_KEY]: variables } : {}) });
 }
 
-/** Top-level key under which the override lets Compose say what the variables hold that configs and secrets name. */
-const ENVIRONMENT = 'x-windlass-environment';
+/** Under this top-level key, the override makes Compose interpolate the variables that configs and secrets name. */
+const ENVIRONMENT_KEY = 'x-windlass-environment';
 const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
-function environmentAsked(model: Loose): Readonly<Record<string, string>> {
-  const definitions = [...Object.values<Loose>(model.configs ?? {}), ...Object.values<Loose>(model.secrets ?? {})];
-  const names = definitions.map((one) => one?.environment).filter((name) => VARIABLE.test(name ?? ''));
+function buildEnvironmentQuery(model: ComposeJson): Readonly<Record<string, string>> {
+  const definitions = [
+    ...Object.values<ComposeJson>(model.configs ?? {}),
+    ...Object.values<ComposeJson>(model.secrets ?? {}),
+  ];
+  const names = definitions.map((definition) => definition?.environment).filter((name) => VARIABLE.test(name ?? ''));
   return Object.fromEntries(names.map((name) => [name, `\${${name}-}`]));
 }
 
-/** Takes the answer out of the text again: it is no part of the project. */
+/** Extracts the variables that the override had Compose interpolate, and removes their key from the project. */
 export function takeEnvironment(text: string): { text: string; environment: Readonly<Record<string, string>> } {
   const project = readRaw(text);
-  const asked = fieldOf(project, ENVIRONMENT);
-  if (asked === undefined) return { text, environment: {} };
-  const rest = entriesOf(project).filter(({ key }) => key !== ENVIRONMENT);
+  const variables = fieldOf(project, ENVIRONMENT_KEY);
+  if (variables === undefined) return { text, environment: {} };
+  const rest = entriesOf(project).filter(({ key }) => key !== ENVIRONMENT_KEY);
   return {
     text: writeRaw({ kind: 'object', entries: rest }),
-    environment: toJs(asked) as Readonly<Record<string, string>>,
+    environment: toJs(variables) as Readonly<Record<string, string>>,
   };
 }
 
 /**
- * The closed text with its secrets opened as Compose spells them. What a container bears for what is written into it was made from names
- * and refs: it moves with the values too, or Compose would see no difference when one of them changes.
+ * Replaces secret tokens with their values. The content labels were computed from names and references only, so they
+ * are updated too. Otherwise Compose would not recreate a container when a value changes.
  */
-export function openText(context: ProjectContext, closed: string, open: (ref: string) => string): string {
-  // As Compose writes it, `$` doubled: the model is read as a Compose file again, and what is hashed is the spelling.
-  const opened = (text: string) => replaceTokens(text, (ref) => spelledByGo(open(ref)).replaceAll('$', '$$$$'));
-  const labels = labelsByValue(context, closed, open);
-  return opened(labels.size === 0 ? closed : withLabels(closed, labels));
+export function openText(context: ProjectContext, tokenized: string, resolveSecret: (ref: string) => string): string {
+  // Escape values as Compose does, with `$` doubled: the model is parsed as a Compose file again and its text is
+  // hashed.
+  const substitute = (text: string) =>
+    replaceTokens(text, (ref) => spelledByGo(resolveSecret(ref)).replaceAll('$', '$$$$'));
+  const labels = rehashLabels(context, tokenized, resolveSecret);
+  return substitute(labels.size === 0 ? tokenized : withLabels(tokenized, labels));
 }
 
-/** By service: its labels that stand for a secret or for what a variable holds. Salted: a label is seen by whoever sees the container. */
-function labelsByValue(
+/**
+ * Recomputes, by service, the labels that depend on secrets or variables. They are salted because `docker inspect`
+ * shows them.
+ */
+function rehashLabels(
   context: ProjectContext,
-  closed: string,
-  open: (ref: string) => string,
+  tokenized: string,
+  resolveSecret: (ref: string) => string,
 ): ReadonlyMap<string, Readonly<Record<string, string>>> {
-  const model: Loose = JSON.parse(closed);
-  const found = new Map<string, Readonly<Record<string, string>>>();
-  for (const [name, service] of Object.entries<Loose>(model.services ?? {})) {
+  const model: ComposeJson = JSON.parse(tokenized);
+  const byService = new Map<string, Readonly<Record<string, string>>>();
+  for (const [name, service] of Object.entries<ComposeJson>(model.services ?? {})) {
     const injected = (['configs', 'secrets'] as const).flatMap((kind) =>
-      (service[kind] ?? []).map((use: Loose) => injectedOf(context, model[kind]?.[use.source] ?? {})),
+      (service[kind] ?? []).map((use: ComposeJson) => getInjectedContent(context, model[kind]?.[use.source] ?? {})),
     );
     const values = injected.filter(([, variable]) => variable !== null);
-    const moved: Record<string, string> = {};
-    const move = (label: string, held: string): void => {
+    const updated: Record<string, string> = {};
+    const rehash = (label: string, content: string): void => {
       const before = service.labels?.[label];
-      const refs = findTokens(held);
+      const refs = findTokens(content);
       if (before === undefined || refs.length + values.length === 0) return;
-      moved[label] = sha(context.salt, before, JSON.stringify([values, refs.map((ref) => [ref, open(ref)])]));
+      updated[label] = digestParts(
+        context.salt,
+        before,
+        JSON.stringify([values, refs.map((ref) => [ref, resolveSecret(ref)])]),
+      );
     };
-    move(LABELS.content, JSON.stringify(injected));
-    // Of a service that nothing else tells apart: whatever of it holds secrets.
-    move(LABELS.definition, JSON.stringify([injected, service]));
-    if (Object.keys(moved).length > 0) found.set(name, moved);
+    rehash(LABELS.content, JSON.stringify(injected));
+    // The definition label replaces Compose's hash in the diff, so it must cover every secret of the service.
+    rehash(LABELS.definition, JSON.stringify([injected, service]));
+    if (Object.keys(updated).length > 0) byService.set(name, updated);
   }
-  return found;
+  return byService;
 }
 
-const bytes = (value: unknown): number => Number(value ?? 0) || 0;
+const toNumber = (value: unknown): number => Number(value ?? 0) || 0;
 
-function restartOf(service: Loose): string {
+function readRestartPolicy(service: ComposeJson): string {
   const policy = service.deploy?.restart_policy;
   if (policy) {
     const condition = {
@@ -238,26 +256,33 @@ function restartOf(service: Loose): string {
   return service.restart || 'no';
 }
 
-function resourcesOf(service: Loose): Resources {
+function readResources(service: ComposeJson): Resources {
   const limits = service.deploy?.resources?.limits ?? {};
   const reservations = service.deploy?.resources?.reservations ?? {};
   return {
-    memoryBytes: bytes(limits.memory) || bytes(service.mem_limit),
-    memoryReservationBytes: bytes(reservations.memory) || bytes(service.mem_reservation),
+    memoryBytes: toNumber(limits.memory) || toNumber(service.mem_limit),
+    memoryReservationBytes: toNumber(reservations.memory) || toNumber(service.mem_reservation),
     nanoCpus: Math.round((Number(limits.cpus ?? 0) || Number(service.cpus ?? 0) || 0) * 1e9),
-    cpuShares: bytes(service.cpu_shares),
+    cpuShares: toNumber(service.cpu_shares),
     cpuset: service.cpuset ?? '',
-    pidsLimit: Math.max(0, bytes(limits.pids) || bytes(service.pids_limit)),
-    restart: restartOf(service),
+    pidsLimit: Math.max(0, toNumber(limits.pids) || toNumber(service.pids_limit)),
+    restart: readRestartPolicy(service),
   };
 }
 
 const SECRET_NAME = /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i;
 
-/** `path → value`, so that a preview can say which key changed. Values that may be secret become salted digests. */
-export function fieldsOf(service: Loose, salt: string, known: readonly string[] = []): Record<string, string> {
+/**
+ * Flattens a service to `path → value`, so that a plan can show which key changed. Possible secrets become salted
+ * digests.
+ */
+export function fieldsOf(
+  service: ComposeJson,
+  salt: string,
+  secretValues: readonly string[] = [],
+): Record<string, string> {
   const fields: Record<string, string> = {};
-  const mask = (text: string) => `~${sha(salt, text).slice(0, 12)}`;
+  const mask = (text: string) => `~${digestParts(salt, text).slice(0, 12)}`;
   const walk = (value: unknown, path: string, secret: boolean): void => {
     if (value === null || value === undefined) return;
     if (typeof value === 'object') {
@@ -271,7 +296,7 @@ export function fieldsOf(service: Loose, salt: string, known: readonly string[] 
       secret ||
       findTokens(text).length > 0 ||
       /:\/\/[^/\s]*:[^/\s]*@/.test(text) ||
-      known.some((value) => text.includes(value))
+      secretValues.some((value) => text.includes(value))
         ? mask(text)
         : text.slice(0, 400);
   };
@@ -281,7 +306,7 @@ export function fieldsOf(service: Loose, salt: string, known: readonly string[] 
   return fields;
 }
 
-function portsOf(service: Loose): PublishedPort[] {
+function readPorts(service: ComposeJson): PublishedPort[] {
   const ports: PublishedPort[] = [];
   for (const port of service.ports ?? []) {
     const [from, to] = String(port.published ?? '').split('-');
@@ -297,8 +322,8 @@ function portsOf(service: Loose): PublishedPort[] {
   return ports;
 }
 
-function oneShotOf(model: Loose, name: string, extension: ServiceExtension | undefined): boolean | null {
-  for (const other of Object.values<Loose>(model.services))
+function detectOneShot(model: ComposeJson, name: string, extension: ServiceExtension | undefined): boolean | null {
+  for (const other of Object.values<ComposeJson>(model.services))
     if (other.depends_on?.[name]?.condition === 'service_completed_successfully') return true;
   if (extension?.oneShot !== undefined) return extension.oneShot;
   const service = model.services[name];
@@ -306,10 +331,10 @@ function oneShotOf(model: Loose, name: string, extension: ServiceExtension | und
   return null;
 }
 
-const namesOf = (definitions: Loose, key: string, project: string): string =>
+const getResourceName = (definitions: ComposeJson, key: string, project: string): string =>
   definitions?.[key]?.name ?? `${project}_${key}`;
 
-function strangersOf(service: Loose): Pick<DesiredService, 'strangers'> {
+function readExternalContainers(service: ComposeJson): Pick<DesiredService, 'strangers'> {
   const modes: readonly unknown[] = [service.network_mode, service.pid, service.ipc];
   const names = modes.flatMap((mode) =>
     typeof mode === 'string' && /^container:./.test(mode) ? [mode.slice(10)] : [],
@@ -317,16 +342,21 @@ function strangersOf(service: Loose): Pick<DesiredService, 'strangers'> {
   return names.length === 0 ? {} : { strangers: [...new Set(names)] };
 }
 
-function imageOf(project: string, name: string, service: Loose): string {
+function getImageName(project: string, name: string, service: ComposeJson): string {
   return service.image ?? `${project}-${name}`;
 }
 
-/** Reads the final text (paths of the stable tree, secrets opened). Pure; throws only on text that is not Compose's. */
+/**
+ * `text` must be final: labels added, host paths in place and secrets resolved. Throws only if it is not Compose
+ * output.
+ */
 export function desiredOf(context: ProjectContext, text: string): Desired {
-  const model: Loose = JSON.parse(text);
+  const model: ComposeJson = JSON.parse(text);
   const hashes = hashesOf(text);
   const project = context.project;
-  const known = [...new Set([...secretValuesOf(model), ...(context.opened ?? [])])].filter((one) => one.length >= 4);
+  const secretValues = [...new Set([...secretValuesOf(model), ...(context.opened ?? [])])].filter(
+    (value) => value.length >= 4,
+  );
   const services: DesiredService[] = Object.keys(model.services ?? {})
     .sort()
     .map((name) => {
@@ -335,12 +365,12 @@ export function desiredOf(context: ProjectContext, text: string): Desired {
       if (!hash) throw new Error(`no hash for service ${name}`);
       const labels: Record<string, string> = service.labels ?? {};
       const named: [string, string][] = (service.volumes ?? [])
-        .filter((volume: Loose) => volume.type === 'volume' && volume.source)
-        .map((volume: Loose) => [volume.target, namesOf(model.volumes, volume.source, project)]);
+        .filter((volume: ComposeJson) => volume.type === 'volume' && volume.source)
+        .map((volume: ComposeJson) => [volume.target, getResourceName(model.volumes, volume.source, project)]);
       const networks = service.network_mode
         ? []
-        : Object.entries<Loose>(service.networks ?? { default: null }).map(([key, use]) => ({
-            name: namesOf(model.networks, key, project),
+        : Object.entries<ComposeJson>(service.networks ?? { default: null }).map(([key, use]) => ({
+            name: getResourceName(model.networks, key, project),
             aliases: [name, ...((use?.aliases ?? []) as string[])],
           }));
       return {
@@ -348,44 +378,47 @@ export function desiredOf(context: ProjectContext, text: string): Desired {
         hash: hash.hash,
         definition: hash.needsIds ? (labels[LABELS.definition] ?? null) : null,
         parents: hash.parents,
-        ...strangersOf(service),
-        image: imageOf(project, name, service),
-        pullPolicy: pullPolicyOf(service),
+        ...readExternalContainers(service),
+        image: getImageName(project, name, service),
+        pullPolicy: readPullPolicy(service),
         build: service.build ? { context: service.build.context, digest: labels[LABELS.build] ?? '' } : null,
         replicas: service.scale ?? service.deploy?.replicas ?? 1,
         containerName: service.container_name ?? null,
-        resources: resourcesOf(service),
+        resources: readResources(service),
         hasHealthcheck: Boolean(service.healthcheck && !service.healthcheck.disable),
-        oneShot: oneShotOf(model, name, context.extensions[name]),
+        oneShot: detectOneShot(model, name, context.extensions[name]),
         networks,
         volumes: named.map(([, volume]) => volume),
         volumeAt: Object.fromEntries(named),
-        mounts: mountsOf(context, model, name),
-        ports: portsOf(service),
-        dependsOn: Object.entries<Loose>(service.depends_on ?? {}).map(([other, rule]) => ({
+        mounts: listMountedContent(context, model, name),
+        ports: readPorts(service),
+        dependsOn: Object.entries<ComposeJson>(service.depends_on ?? {}).map(([other, rule]) => ({
           service: other,
           condition: rule?.condition ?? 'service_started',
           ...(rule?.restart === true ? { restart: true as const } : {}),
         })),
-        fields: fieldsOf(service, context.salt, known),
+        fields: fieldsOf(service, context.salt, secretValues),
       } satisfies DesiredService;
     });
-  const networks: DesiredNetwork[] = Object.entries<Loose>(model.networks ?? {}).map(([key, network]) => ({
+  const networks: DesiredNetwork[] = Object.entries<ComposeJson>(model.networks ?? {}).map(([key, network]) => ({
     key,
     name: network?.name ?? `${project}_${key}`,
     external: Boolean(network?.external),
     hash: network?.external ? '' : (hashes.networks.get(key) ?? ''),
     internal: Boolean(network?.internal),
   }));
-  const volumes: DesiredVolume[] = Object.entries<Loose>(model.volumes ?? {}).map(([key, volume]) => ({
+  const volumes: DesiredVolume[] = Object.entries<ComposeJson>(model.volumes ?? {}).map(([key, volume]) => ({
     key,
     name: volume?.name ?? `${project}_${key}`,
     external: Boolean(volume?.external),
     hash: volume?.external ? '' : (hashes.volumes.get(key) ?? ''),
   }));
-  const owners = context.owners.map((owner) => ({ ...owner, volume: namesOf(model.volumes, owner.volume, project) }));
+  const owners = context.owners.map((owner) => ({
+    ...owner,
+    volume: getResourceName(model.volumes, owner.volume, project),
+  }));
   const identity = (scaled: boolean) =>
-    sha(
+    digestParts(
       JSON.stringify([
         project,
         services.map((service) => [
@@ -419,7 +452,7 @@ export function desiredOf(context: ProjectContext, text: string): Desired {
   };
 }
 
-function pullPolicyOf(service: Loose): DesiredService['pullPolicy'] {
+function readPullPolicy(service: ComposeJson): DesiredService['pullPolicy'] {
   const policy = service.pull_policy;
   if (policy === 'always' || policy === 'never' || policy === 'build') return policy;
   return 'missing';

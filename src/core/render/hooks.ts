@@ -1,5 +1,5 @@
-// Hooks of a stack, rendered: one phase's declared actions and jobs → the sequence that runs, secrets closed, runtime refs left as they are.
-// Texts of an app are templates where a value is expected (environment, image, http); scripts and commands are taken as they are written.
+// Renders the actions of a hook phase. Secrets become tokens, and runtime refs stay unresolved.
+// In an app, `environment`, `image` and `http` values are templates. Scripts and commands are used verbatim.
 import { flattened, type HookAction } from '../hook/action.ts';
 import { type HttpCall, type JobSpec, jobOf } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
@@ -18,67 +18,68 @@ import { replaceTokens } from './token.ts';
 export interface RenderedHooks {
   /** Empty when there are errors. */
   readonly actions: readonly HookAction[];
-  /** The refs whose tokens stand in the actions. */
+  /** The secrets whose tokens appear in the actions. */
   readonly secrets: readonly SecretRef[];
   readonly diagnostics: readonly Diagnostic[];
 }
 
-type Loose = Readonly<Record<string, unknown>>;
-type Fill = (text: string, name: string) => string;
+type YamlMap = Readonly<Record<string, unknown>>;
+type RenderValue = (text: string, name: string) => string;
 
-const isMap = (value: unknown): value is Loose => typeof value === 'object' && value !== null && !Array.isArray(value);
+const isMap = (value: unknown): value is YamlMap =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** What is declared for a phase, in the order of the documents: of the app, of the stack, and what stands in for it. */
+/** Lists the actions of a phase in order: the app's, the stack's, then those implied by backup.yaml. */
 export function declaredActions(
   stack: LoadedStack,
   phase: HookPhase,
 ): { readonly listed: readonly Action[]; readonly diagnostics: readonly Diagnostic[] } {
-  // The jobs that backup.yaml calls `dump` stand behind what is declared for the phase before a backup.
+  // The `dump` jobs of backup.yaml run after the declared pre_backup actions.
   const backup = phase === 'pre_backup' && stack.layout.kind === 'app' ? backupOf(stack.layout.app) : null;
   if (backup?.value === null) return { listed: [], diagnostics: backup.diagnostics };
   const dumps = (backup?.value.dump ?? []).map((job) => ({ job }));
   return { listed: [...((stack.hooks[phase] ?? []) as readonly Action[]), ...dumps], diagnostics: [] };
 }
 
-/** What is wrong in the hooks of any phase; what several have in common, such as a job, is told once. */
+/** Renders all phases and returns their diagnostics. An error that several phases share is reported once. */
 export const renderMistakes = (stack: LoadedStack, fleet: Fleet): readonly Diagnostic[] =>
   sorted((Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) => renderHooks(stack, fleet, phase).diagnostics));
 
-const placeOfJob = ({ layout }: LoadedStack, job: string): Place => {
+const locateJobFile = ({ layout }: LoadedStack, job: string): Place => {
   const directory = layout.kind === 'app' ? layout.app.directory : layout.directory;
   return { file: join(directory, `${job}.job.yaml`), line: 0, column: 0 };
 };
 
 export function renderHooks(stack: LoadedStack, fleet: Fleet, phase: HookPhase): RenderedHooks {
-  const { listed, diagnostics: unread } = declaredActions(stack, phase);
-  if (listed.length === 0) return { actions: [], secrets: [], diagnostics: unread };
-  const closing: Closing = { secrets: new Map(), forCompose: false };
+  const { listed, diagnostics: readErrors } = declaredActions(stack, phase);
+  if (listed.length === 0) return { actions: [], secrets: [], diagnostics: readErrors };
+  const tokenizer: Closing = { secrets: new Map(), forCompose: false };
   const diagnostics: Diagnostic[] = [];
-  const wrong = (code: string, summary: string, detail: string, place: Place = stack.place): void => {
+  const reportError = (code: string, summary: string, detail: string, place: Place = stack.place): void => {
     diagnostics.push({ severity: 'error', code, summary, detail, place, stack: stack.name });
   };
-  let context: Loose | null = null;
+  let context: YamlMap | null = null;
   if (stack.layout.kind === 'app') {
-    const mistakes: ContextMistake[] = [];
-    context = contextOf(stack, fleet, closing, mistakes);
-    for (const one of mistakes) wrong('PROVIDER_INVALID', one.summary, one.detail);
+    const errors: ContextMistake[] = [];
+    context = contextOf(stack, fleet, tokenizer, errors);
+    for (const error of errors) reportError('PROVIDER_INVALID', error.summary, error.detail);
   }
-  const fillOf =
-    (where: string, place?: Place): Fill =>
+  const createRenderer =
+    (where: string, place?: Place): RenderValue =>
     (text, name) => {
       let value = text;
       if (context !== null && /\{[{%]/.test(text)) {
         const rendered = renderTemplate(text, context);
-        if ('wrong' in rendered)
-          wrong('TEMPLATE_FAILED', `${where}: ${rendered.wrong}`, `in ${name}: ${text.slice(0, 200)}`, place);
+        if ('error' in rendered)
+          reportError('TEMPLATE_FAILED', `${where}: ${rendered.error}`, `in ${name}: ${text.slice(0, 200)}`, place);
         else value = rendered.text;
       }
-      return closeText(value, name, stack, stack, closing) ?? value;
+      return closeText(value, name, stack, stack, tokenizer) ?? value;
     };
   const jobs = new Map<string, JobSpec>();
   for (const [name, job] of Object.entries(stack.jobs))
-    jobs.set(name, jobOf(name, filledJob(job, fillOf(`job ${name}`, placeOfJob(stack, name)))));
-  const declared = listed.map((action, index) => filledAction(action, fillOf(`${phase}, action ${index + 1}`)));
+    jobs.set(name, jobOf(name, renderJob(job, createRenderer(`job ${name}`, locateJobFile(stack, name)))));
+  const declared = listed.map((action, index) => renderAction(action, createRenderer(`${phase}, action ${index + 1}`)));
   if (diagnostics.length > 0) return { actions: [], secrets: [], diagnostics };
   const actions = planActions({ phase, lists: [declared as ActionLists['lists'][number]], jobs });
   for (const action of flattened(actions)) {
@@ -88,60 +89,63 @@ export function renderHooks(stack: LoadedStack, fleet: Fleet, phase: HookPhase):
         : action.kind === 'job' && action.job.context === 'http'
           ? action.job.call
           : null;
-    const why = call === null ? null : callMistake(call);
-    if (why !== null) wrong('HOOK_CALL_INVALID', `${phase}, action ${action.id}: nobody can be asked so`, why);
+    const problem = call === null ? null : checkHttpCall(call);
+    if (problem !== null)
+      reportError('HOOK_CALL_INVALID', `${phase}, action ${action.id}: invalid HTTP request`, problem);
   }
   if (diagnostics.length > 0) return { actions: [], secrets: [], diagnostics };
-  return { actions, secrets: [...closing.secrets.values()], diagnostics };
+  return { actions, secrets: [...tokenizer.secrets.values()], diagnostics };
 }
 
-const MAX_URL = 4_000;
+const MAX_URL_LENGTH = 4_000;
 
-/** What templates made of a request is judged as what stands in a document is. Secrets are closed still. */
-function callMistake({ url, headers }: HttpCall): string | null {
+/** Validates a rendered HTTP request by the same rules as a literal one. Secrets are still tokens at this point. */
+function checkHttpCall({ url, headers }: HttpCall): string | null {
   const text = replaceTokens(url, () => 'x');
-  if (text.length > MAX_URL) return `expected a URL of at most ${MAX_URL} characters`;
-  const why = urlMistake(text);
-  if (why !== null) return `${why}; found ${JSON.stringify(replaceTokens(url, (ref) => ref).slice(0, 200))}`;
+  if (text.length > MAX_URL_LENGTH) return `expected a URL of at most ${MAX_URL_LENGTH} characters`;
+  const problem = urlMistake(text);
+  if (problem !== null) return `${problem}; found ${JSON.stringify(replaceTokens(url, (ref) => ref).slice(0, 200))}`;
   const header = Object.keys(headers).find((name) => !new RegExp(WITHOUT_CONTROLS, 'u').test(headers[name] ?? ''));
   return header === undefined ? null : `expected one line without control characters in the header ${header}`;
 }
 
-function filledJob(job: Job, fill: Fill): Job {
+function renderJob(job: Job, renderValue: RenderValue): Job {
   return {
     ...job,
-    ...(job.environment ? { environment: filledMap(job.environment, fill) as NonNullable<Job['environment']> } : {}),
-    ...(job.image === undefined ? {} : { image: fill(job.image, 'image') }),
-    ...(job.http ? { http: filledCall(job.http, fill) as NonNullable<Job['http']> } : {}),
+    ...(job.environment
+      ? { environment: renderMap(job.environment, renderValue) as NonNullable<Job['environment']> }
+      : {}),
+    ...(job.image === undefined ? {} : { image: renderValue(job.image, 'image') }),
+    ...(job.http ? { http: renderCall(job.http, renderValue) as NonNullable<Job['http']> } : {}),
   };
 }
 
-function filledAction(action: unknown, fill: Fill): unknown {
+function renderAction(action: unknown, renderValue: RenderValue): unknown {
   if (!isMap(action)) return action;
   const list = (value: unknown): unknown =>
-    Array.isArray(value) ? value.map((one) => filledAction(one, fill)) : value;
+    Array.isArray(value) ? value.map((nested) => renderAction(nested, renderValue)) : value;
   const { exec, http } = action;
   return {
     ...action,
     ...(isMap(exec) && isMap(exec['environment'])
-      ? { exec: { ...exec, environment: filledMap(exec['environment'], fill) } }
+      ? { exec: { ...exec, environment: renderMap(exec['environment'], renderValue) } }
       : {}),
-    ...(isMap(http) ? { http: filledCall(http, fill) } : {}),
+    ...(isMap(http) ? { http: renderCall(http, renderValue) } : {}),
     ...Object.fromEntries(['then', 'else'].filter((key) => key in action).map((key) => [key, list(action[key])])),
   };
 }
 
-function filledCall(call: Loose, fill: Fill): Loose {
+function renderCall(call: YamlMap, renderValue: RenderValue): YamlMap {
   return {
     ...call,
-    ...(typeof call['url'] === 'string' ? { url: fill(call['url'], 'url') } : {}),
-    ...(typeof call['body'] === 'string' ? { body: fill(call['body'], 'body') } : {}),
-    ...(isMap(call['headers']) ? { headers: filledMap(call['headers'], fill) } : {}),
+    ...(typeof call['url'] === 'string' ? { url: renderValue(call['url'], 'url') } : {}),
+    ...(typeof call['body'] === 'string' ? { body: renderValue(call['body'], 'body') } : {}),
+    ...(isMap(call['headers']) ? { headers: renderMap(call['headers'], renderValue) } : {}),
   };
 }
 
-function filledMap(map: Loose, fill: Fill): Loose {
+function renderMap(map: YamlMap, renderValue: RenderValue): YamlMap {
   return Object.fromEntries(
-    Object.entries(map).map(([name, value]) => [name, typeof value === 'string' ? fill(value, name) : value]),
+    Object.entries(map).map(([name, value]) => [name, typeof value === 'string' ? renderValue(value, name) : value]),
   );
 }

@@ -1,21 +1,21 @@
-// Integrate: the order that `integrate` edges put between stacks, and the cycles that forbid one.
+// Sorts stacks into layers by their dependencies, and finds dependency cycles.
 
-/** Stack → the stacks that provide for it. Names that are no keys are ignored. */
+/** Maps each stack to the stacks that it depends on. Dependencies that are not keys of the map are ignored. */
 export type Edges = ReadonlyMap<string, readonly string[]>;
 
-/** The shortest way from `name` back to itself along the edges, `name` first; null when there is none. */
+/** Returns the shortest cycle that starts at `name`, or null if there is none. */
 export function cycleThrough(name: string, edges: Edges): readonly string[] | null {
   const cameFrom = new Map<string, string>();
-  let round = [name];
-  while (round.length > 0) {
+  let frontier = [name];
+  while (frontier.length > 0) {
     const next: string[] = [];
-    for (const from of round)
+    for (const from of frontier)
       for (const to of [...(edges.get(from) ?? [])].sort()) {
         if (to === name) {
           const cycle = [from];
-          for (let at = from; at !== name; ) {
-            at = cameFrom.get(at) ?? name;
-            cycle.unshift(at);
+          for (let current = from; current !== name; ) {
+            current = cameFrom.get(current) ?? name;
+            cycle.unshift(current);
           }
           return cycle;
         }
@@ -23,32 +23,32 @@ export function cycleThrough(name: string, edges: Edges): readonly string[] | nu
         cameFrom.set(to, from);
         next.push(to);
       }
-    round = next;
+    frontier = next;
   }
   return null;
 }
 
 export interface Layering {
-  /** Providers before their consumers; names of one layer do not depend on each other. */
+  /** Providers come before their consumers. The stacks of one layer do not depend on each other. */
   readonly layers: readonly (readonly string[])[];
-  /** Member of a cycle → the cycle, member first. Members are in no layer. */
+  /** Maps each stack in a cycle to that cycle, starting with the stack. These stacks are not in any layer. */
   readonly cycles: ReadonlyMap<string, readonly string[]>;
 }
 
 export function layersOf(edges: Edges): Layering {
-  const first = peel(edges);
-  if (first.left.length === 0) return { layers: first.layers, cycles: new Map() };
-  // Left over are the members of cycles and all that depends on them.
+  const first = sortTopologically(edges);
+  if (first.unsorted.length === 0) return { layers: first.layers, cycles: new Map() };
+  // The unsorted stacks are the members of cycles and their dependents.
   const cycles = new Map<string, readonly string[]>();
-  for (const name of first.left) {
+  for (const name of first.unsorted) {
     const cycle = cycleThrough(name, edges);
     if (cycle) cycles.set(name, cycle);
   }
-  const sound = new Map([...edges].filter(([name]) => !cycles.has(name)));
-  return { layers: peel(sound).layers, cycles };
+  const acyclic = new Map([...edges].filter(([name]) => !cycles.has(name)));
+  return { layers: sortTopologically(acyclic).layers, cycles };
 }
 
-function peel(edges: Edges): { readonly layers: string[][]; readonly left: readonly string[] } {
+function sortTopologically(edges: Edges): { readonly layers: string[][]; readonly unsorted: readonly string[] } {
   const waiting = new Map<string, number>();
   const consumers = new Map<string, string[]>();
   for (const [name, providers] of edges) {
@@ -75,8 +75,8 @@ function peel(edges: Edges): { readonly layers: string[][]; readonly left: reado
     }
     layer = next;
   }
-  return { layers, left: [...waiting.keys()].sort() };
+  return { layers, unsorted: [...waiting.keys()].sort() };
 }
 
-/** `a → b → a`. */
+/** Formats a cycle as `a → b → a`. */
 export const formatCycle = (cycle: readonly string[]): string => [...cycle, cycle[0] ?? ''].join(' → ');

@@ -1,5 +1,5 @@
-// Mount targets: what the services of a resolved project mount, and where. One at what is no path in a container Compose lets pass, and the
-// engine refuses it when the container is made.
+// Lists the mounts of a resolved project and validates their targets. Compose accepts a relative target, which the
+// engine would reject only when it creates the container.
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import { findTokens } from './token.ts';
 
@@ -12,15 +12,15 @@ export interface DeclaredMount {
   readonly isReadOnly: boolean;
 }
 
-type Written = Partial<DeclaredMount> & { readonly read_only?: boolean };
+type ComposeMount = Partial<DeclaredMount> & { readonly read_only?: boolean };
 
-/** `text`: what `docker compose config --format json` says. */
+/** `text` is the output of `docker compose config --format json`. */
 export function declaredMounts(text: string): readonly DeclaredMount[] {
   const { services = {} } = JSON.parse(text) as {
-    services?: Readonly<Record<string, { readonly volumes?: readonly Written[] | null } | null>>;
+    services?: Readonly<Record<string, { readonly volumes?: readonly ComposeMount[] | null } | null>>;
   };
-  return Object.entries(services).flatMap(([service, said]) =>
-    (said?.volumes ?? []).map(({ type = '', source = '', target = '', read_only: isReadOnly = false }) => ({
+  return Object.entries(services).flatMap(([service, definition]) =>
+    (definition?.volumes ?? []).map(({ type = '', source = '', target = '', read_only: isReadOnly = false }) => ({
       service,
       type,
       source,
@@ -35,13 +35,13 @@ const DRIVE = /^[a-z]:[\\/]/i;
 export function mountMistakes(text: string): readonly Pick<Diagnostic, 'code' | 'summary' | 'help'>[] {
   return declaredMounts(text).flatMap(({ service, type, source, target }) => {
     if (target.startsWith('/') || type === 'npipe' || findTokens(target).length > 0) return [];
-    const help = [source, target].some((one) => DRIVE.test(one))
-      ? 'Compose takes one letter before `:/` for a drive of Windows: give the volume a longer key, or write the mount with `type`, `source` and `target`'
-      : 'write the path in the container from its root on, as in `/data`';
+    const help = [source, target].some((path) => DRIVE.test(path))
+      ? 'Compose reads a single letter before `:/` as a Windows drive; use a longer volume name, or the long syntax with `type`, `source` and `target`'
+      : 'use an absolute container path, such as `/data`';
     return [
       {
         code: 'COMPOSE_MOUNT_TARGET',
-        summary: `service "${service}" mounts something at ${JSON.stringify(target)}, which is no absolute path`,
+        summary: `service "${service}" has the mount target ${JSON.stringify(target)}, which is not an absolute path`,
         help,
       },
     ];

@@ -1,4 +1,4 @@
-// Render: an app × a stack → one Compose file, with secrets closed and owners taken out. Pure; mistakes are diagnostics.
+// Renders an app stack into one Compose file. Secrets become tokens, and errors are returned as diagnostics.
 
 import type { App } from '../spec/app.ts';
 import { backupMistakes } from '../spec/backup.ts';
@@ -27,28 +27,29 @@ export type { SecretRef } from './context.ts';
 
 export interface RenderInput {
   readonly stack: LoadedStack;
-  /** By name; holds the providers. */
+  /** All stacks by name, for looking up providers. */
   readonly fleet: Fleet;
 }
 
 export interface Rendered {
   /** A Compose file in YAML; '' when there are errors. */
   readonly text: string;
-  /** By volume key of the Compose file. */
+  /** The volume owners, which refer to volumes by their key in the Compose file. */
   readonly owners: readonly VolumeOwner[];
-  /** The refs whose tokens stand in `text`. */
+  /** The secrets whose tokens appear in `text`. */
   readonly secrets: readonly SecretRef[];
-  /** `x-windlass` of the services. */
+  /** The `x-windlass` settings, by service. */
   readonly extensions: Readonly<Record<string, Extension>>;
   readonly diagnostics: readonly Diagnostic[];
 }
 
-type Loose = Record<string, unknown>;
+type YamlMap = Record<string, unknown>;
 
-const isMap = (value: unknown): value is Loose => typeof value === 'object' && value !== null && !Array.isArray(value);
+const isMap = (value: unknown): value is YamlMap =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Collects diagnostics about one stack. */
-class Findings {
+class DiagnosticCollector {
   readonly all: Diagnostic[] = [];
   readonly #stack: string;
   constructor(stack: string) {
@@ -73,54 +74,54 @@ class Findings {
 export function render({ stack, fleet }: RenderInput): Rendered {
   if (stack.layout.kind !== 'app') throw new Error(`the stack ${stack.name} is a plain project: Compose renders it`);
   const { app } = stack.layout;
-  const found = new Findings(stack.name);
-  const closing: Closing = { secrets: new Map(), forCompose: true };
-  const mistakes: ContextMistake[] = [];
-  const context = contextOf(stack, fleet, closing, mistakes);
-  for (const wrong of mistakes) found.error('PROVIDER_INVALID', stack.place, wrong.summary, wrong.detail);
+  const collector = new DiagnosticCollector(stack.name);
+  const tokenizer: Closing = { secrets: new Map(), forCompose: true };
+  const contextErrors: ContextMistake[] = [];
+  const context = contextOf(stack, fleet, tokenizer, contextErrors);
+  for (const error of contextErrors) collector.error('PROVIDER_INVALID', stack.place, error.summary, error.detail);
   const template: Place = { file: app.template.path, line: 0, column: 0 };
   const failed = (): Rendered => ({
     text: '',
     owners: [],
     secrets: [],
     extensions: {},
-    diagnostics: sorted(found.all),
+    diagnostics: sorted(collector.all),
   });
-  if (hasErrors(found.all)) return failed();
+  if (hasErrors(collector.all)) return failed();
 
   const rendered = renderTemplate(app.template.text, context);
-  if ('wrong' in rendered) {
+  if ('error' in rendered) {
     const line = app.template.text.split('\n')[rendered.line - 1]?.trim() ?? '';
-    found.error(
+    collector.error(
       'TEMPLATE_FAILED',
       { ...template, line: rendered.line, column: rendered.line > 0 ? 1 : 0 },
-      `the template cannot be rendered: ${rendered.wrong}`,
+      `the template cannot be rendered: ${rendered.error}`,
       line === '' ? 'see the template' : `in: ${line.slice(0, 200)}`,
-      rendered.wrong === 'undefined value' ? { help: `there are ${listed(namesOf(context))}` } : {},
+      rendered.error === 'undefined value' ? { help: `use one of ${listed(listContextNames(context))}` } : {},
     );
     return failed();
   }
   const { parsed, diagnostics } = parseDocument(app.template.path, rendered.text);
   if (!parsed) {
     const lines = rendered.text.split('\n');
-    for (const wrong of diagnostics) {
-      const at = wrong.place?.line ?? 0;
-      found.error(
+    for (const error of diagnostics) {
+      const line = error.place?.line ?? 0;
+      collector.error(
         'TEMPLATE_RESULT_INVALID',
         template,
-        `the template gives no valid YAML: ${wrong.summary}`,
-        at === 0 ? (wrong.detail ?? '') : `line ${at} of the result: ${(lines[at - 1] ?? '').slice(0, 200)}`,
-        { help: 'write values as `{{ value | tojson }}` where they may hold quotes, colons or line ends' },
+        `the rendered template is not valid YAML: ${error.summary}`,
+        line === 0 ? (error.detail ?? '') : `line ${line} of the result: ${(lines[line - 1] ?? '').slice(0, 200)}`,
+        { help: 'use `{{ value | tojson }}` for values that may contain quotes, colons or newlines' },
       );
     }
     return failed();
   }
   const project = parsed.value;
   if (!isMap(project) || !isMap(project.services)) {
-    found.error(
+    collector.error(
       'TEMPLATE_RESULT_INVALID',
       template,
-      'the template gives no Compose file',
+      'the rendered template is not a Compose file',
       'expected a map with `services`',
     );
     return failed();
@@ -129,116 +130,122 @@ export function render({ stack, fleet }: RenderInput): Rendered {
   const names = Object.keys(services);
   const owners: VolumeOwner[] = [];
   const extensions: Record<string, Extension> = {};
-  const done: Loose = {};
+  const renderedServices: YamlMap = {};
   for (const [name, value] of Object.entries(services)) {
     if (!isMap(value)) {
-      found.error(
+      collector.error(
         'TEMPLATE_RESULT_INVALID',
         template,
-        `the service \`${name}\` is no map`,
+        `the service \`${name}\` is not a map`,
         'expected a map with `image`',
       );
       continue;
     }
-    const { 'x-windlass': said, ...service } = value;
-    if (said !== undefined) {
-      const extension = extensionOf(said, () => template);
-      found.all.push(...extension.diagnostics.map((one) => ({ ...one, stack: stack.name })));
+    const { 'x-windlass': settings, ...service } = value;
+    if (settings !== undefined) {
+      const extension = extensionOf(settings, () => template);
+      collector.all.push(...extension.diagnostics.map((diagnostic) => ({ ...diagnostic, stack: stack.name })));
       extensions[name] = extension.value;
     }
     if (Array.isArray(service.volumes)) {
-      const disowned = disown(name, service.volumes);
-      service.volumes = disowned.volumes;
-      owners.push(...disowned.owners);
-      for (const wrong of disowned.mistakes) found.error('OWNER_INVALID', template, wrong.summary, wrong.detail);
+      const extracted = disown(name, service.volumes);
+      service.volumes = extracted.volumes;
+      owners.push(...extracted.owners);
+      for (const error of extracted.errors) collector.error('OWNER_INVALID', template, error.summary, error.detail);
     }
-    done[name] = service;
+    renderedServices[name] = service;
   }
   const merged = mergeOwners(owners);
-  for (const wrong of merged.mistakes) found.error('OWNER_INVALID', template, wrong.summary, wrong.detail);
+  for (const error of merged.errors) collector.error('OWNER_INVALID', template, error.summary, error.detail);
   const spec = app.spec as unknown as App;
   const appFile: Place = { file: `${app.directory}/app.yaml`, line: 0, column: 0 };
-  found.services(appFile, Object.keys(spec.ports ?? {}), names, '`ports`');
-  found.services(stack.place, Object.keys(stack.ports), names, '`ports`');
-  found.services(stack.place, Object.keys(stack.replicas), names, '`replicas`');
+  collector.services(appFile, Object.keys(spec.ports ?? {}), names, '`ports`');
+  collector.services(stack.place, Object.keys(stack.ports), names, '`ports`');
+  collector.services(stack.place, Object.keys(stack.replicas), names, '`replicas`');
   const backup = backupOf(app);
   if (backup?.value)
-    for (const wrong of backupMistakes(backup.value, { jobs: null, services: names }, backup.place))
-      found.all.push({ ...wrong, stack: stack.name });
-  if (hasErrors(found.all)) return failed();
+    for (const error of backupMistakes(backup.value, { jobs: null, services: names }, backup.place))
+      collector.all.push({ ...error, stack: stack.name });
+  if (hasErrors(collector.all)) return failed();
 
   for (const ports of [spec.ports ?? {}, stack.ports])
     for (const [name, published] of Object.entries(ports)) {
-      const service = done[name] as Loose;
+      const service = renderedServices[name] as YamlMap;
       service.ports = [...(Array.isArray(service.ports) ? service.ports : []), ...published];
     }
   for (const [name, count] of Object.entries(stack.replicas)) {
-    const service = done[name] as Loose;
+    const service = renderedServices[name] as YamlMap;
     service.deploy = { ...(isMap(service.deploy) ? service.deploy : {}), replicas: count };
     if (service.scale !== undefined) service.scale = count;
   }
   const { name: _project, ...rest } = project;
-  const text = stringifyDocument(closeTexts({ ...rest, services: done }, stack, closing));
+  const text = stringifyDocument(tokenizeLiteralRefs({ ...rest, services: renderedServices }, stack, tokenizer));
   const used = new Set(findTokens(text));
   return {
     text,
     owners: merged.owners,
-    secrets: [...closing.secrets.values()].filter((secret) => used.has(secret.ref)),
+    secrets: [...tokenizer.secrets.values()].filter((secret) => used.has(secret.ref)),
     extensions,
-    diagnostics: sorted(found.all),
+    diagnostics: sorted(collector.all),
   };
 }
 
 const backups = new WeakMap<LoadedApp, Checked<'Backup'> | null>();
 
-/** What the app says of its own backup; null when it says nothing. Read once an app: many stacks may be of the same one. */
+/**
+ * Parses the app's backup.yaml, or returns null if it has none. The result is cached, because stacks can share an app.
+ */
 export function backupOf(app: LoadedApp): Checked<'Backup'> | null {
-  const known = backups.get(app);
-  if (known !== undefined) return known;
+  const cached = backups.get(app);
+  if (cached !== undefined) return cached;
   const text = app.texts['backup.yaml'];
-  const read = text === undefined ? null : checkText('Backup', `${app.directory}/backup.yaml`, text);
-  backups.set(app, read);
-  return read;
+  const checked = text === undefined ? null : checkText('Backup', `${app.directory}/backup.yaml`, text);
+  backups.set(app, checked);
+  return checked;
 }
 
-/** Secret refs that stand in the template itself, as a whole value or behind `NAME=`. */
-function closeTexts(value: unknown, stack: LoadedStack, closing: Closing): unknown {
+/** Tokenizes the secret references that the template contains literally, as a whole value or after `NAME=`. */
+function tokenizeLiteralRefs(value: unknown, stack: LoadedStack, tokenizer: Closing): unknown {
   if (typeof value === 'string') {
     const assigned = /^([A-Za-z_][A-Za-z0-9_]*=)(ref\+.+)$/s.exec(value);
-    if (assigned) return `${assigned[1]}${closeText(assigned[2] ?? '', '', stack, stack, closing) ?? assigned[2]}`;
-    return value.startsWith('ref+') ? (closeText(value, '', stack, stack, closing) ?? value) : value;
+    if (assigned) return `${assigned[1]}${closeText(assigned[2] ?? '', '', stack, stack, tokenizer) ?? assigned[2]}`;
+    return value.startsWith('ref+') ? (closeText(value, '', stack, stack, tokenizer) ?? value) : value;
   }
-  if (Array.isArray(value)) return value.map((item) => closeTexts(item, stack, closing));
+  if (Array.isArray(value)) return value.map((item) => tokenizeLiteralRefs(item, stack, tokenizer));
   if (isMap(value))
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, closeTexts(item, stack, closing)]));
+    return Object.fromEntries(
+      Object.entries(value).map(([key, item]) => [key, tokenizeLiteralRefs(item, stack, tokenizer)]),
+    );
   return value;
 }
 
-function namesOf(context: Readonly<Record<string, unknown>>): string[] {
+function listContextNames(context: Readonly<Record<string, unknown>>): string[] {
   return Object.entries(context).flatMap(([name, value]) =>
     isMap(value) ? Object.keys(value).map((key) => `${name}.${key}`) : [name],
   );
 }
 
-/** What a Stack document adds to a plain project, as a Compose override in JSON; null when it adds nothing. */
+/**
+ * Builds a Compose override, as JSON, with the ports and replicas of a Stack document. Returns null if it sets neither.
+ */
 export function overlayOf(stack: LoadedStack): string | null {
   if (stack.layout.kind !== 'compose') return null;
-  const services: Record<string, Loose> = {};
+  const services: Record<string, YamlMap> = {};
   for (const [name, ports] of Object.entries(stack.ports)) services[name] = { ports };
   for (const [name, count] of Object.entries(stack.replicas))
     services[name] = { ...services[name], scale: count, deploy: { replicas: count } };
   return Object.keys(services).length === 0 ? null : JSON.stringify({ services });
 }
 
-/** The variables that a plain project is interpolated with, secrets closed. */
+/** Returns the variables for interpolating a plain Compose project, with tokens in place of secrets. */
 export function variablesOf(stack: LoadedStack): {
   readonly variables: Readonly<Record<string, string>>;
   readonly secrets: readonly SecretRef[];
 } {
-  const closing: Closing = { secrets: new Map(), forCompose: false };
+  const tokenizer: Closing = { secrets: new Map(), forCompose: false };
   const variables: Record<string, string> = {};
   for (const [name, value] of Object.entries(stack.vars))
     if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean')
-      variables[name] = String(closeValue(value, name, stack, stack, closing));
-  return { variables, secrets: [...closing.secrets.values()] };
+      variables[name] = String(closeValue(value, name, stack, stack, tokenizer));
+  return { variables, secrets: [...tokenizer.secrets.values()] };
 }

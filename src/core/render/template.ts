@@ -1,44 +1,44 @@
-// Template: text × context → text, in a sandbox: no access to the host, undefined names are errors, work and output are bounded.
+// Renders Jinja templates in a sandbox: no host access, undefined names are errors, and work and output are limited.
 import { Environment } from 'minijinja-js';
 
-/** Instructions of the template engine; a large Compose template takes some thousands. */
+/** The instruction limit of the template engine. A large Compose template needs a few thousand. */
 const FUEL = 200_000;
 const MAX_TEMPLATE_BYTES = 1024 * 1024;
 export const MAX_OUTPUT_BYTES = 4 * 1024 * 1024;
 
 export type TemplateResult =
   | { readonly text: string }
-  /** `line` is of the template; 0 when it is not known. */
-  | { readonly wrong: string; readonly line: number };
+  /** `line` refers to the template, and is 0 if unknown. */
+  | { readonly error: string; readonly line: number };
 
-/** Renders one template. No escaping: `{{ value | tojson }}` writes any value as YAML understands it. */
+/** Values are not escaped. Templates use `{{ value | tojson }}` to write any value as valid YAML. */
 export function renderTemplate(template: string, context: Readonly<Record<string, unknown>>): TemplateResult {
   if (Buffer.byteLength(template) > MAX_TEMPLATE_BYTES)
-    return { wrong: `the template is larger than ${MAX_TEMPLATE_BYTES} bytes`, line: 0 };
-  // A fresh one each time: nothing is shared, and one that panicked is never used again.
+    return { error: `the template is larger than ${MAX_TEMPLATE_BYTES} bytes`, line: 0 };
+  // A new environment per call shares no state, and is never reused after a panic.
   const environment = new Environment();
   environment.undefinedBehavior = 'strict';
   environment.fuel = FUEL;
   environment.keepTrailingNewline = true;
   try {
-    // The name has no ending, so that the engine does not escape for one.
+    // The name has no file extension, because an extension would turn on auto-escaping.
     const text = environment.renderNamedStr('template', template, context);
     environment.free();
     if (text.length > MAX_OUTPUT_BYTES)
-      return { wrong: `the result is larger than ${MAX_OUTPUT_BYTES} bytes`, line: 0 };
+      return { error: `the result is larger than ${MAX_OUTPUT_BYTES} bytes`, line: 0 };
     return { text };
   } catch (error) {
     const isPanic = error instanceof Error && error.name === 'RuntimeError';
-    // One that panicked cannot be freed; its memory stays.
+    // An environment that panicked cannot be freed, so its memory leaks.
     if (!isPanic) environment.free();
-    if (isPanic) return { wrong: 'the template needs too much memory', line: 0 };
-    const words = error instanceof Error ? error.message : String(error);
-    const first = words.split('\n')[0] ?? words;
-    const at = /\(in template:(\d+)\)/.exec(first);
-    const wrong = first.replace(/ ?\(in template:\d+\)/, '');
+    if (isPanic) return { error: 'the template needs too much memory', line: 0 };
+    const message = error instanceof Error ? error.message : String(error);
+    const firstLine = message.split('\n')[0] ?? message;
+    const position = /\(in template:(\d+)\)/.exec(firstLine);
+    const reason = firstLine.replace(/ ?\(in template:\d+\)/, '');
     return {
-      wrong: wrong === 'engine ran out of fuel' ? 'the template takes too long' : wrong,
-      line: Number(at?.[1] ?? 0),
+      error: reason === 'engine ran out of fuel' ? 'the template takes too long' : reason,
+      line: Number(position?.[1] ?? 0),
     };
   }
 }

@@ -7,10 +7,10 @@ export interface UsedPath {
   readonly path: string;
   /** For messages, such as `service "web"`. */
   readonly user: string;
-  /** Of a bind: the path in the container, or the key of a volume whose `device` it is. */
+  /** For a bind mount, the path in the container, or the key of the volume that uses the path as its `device`. */
   readonly target?: string;
   readonly isWritable?: boolean;
-  /** Of a build context. */
+  /** For a build context, the path of its Dockerfile. */
   readonly dockerfile?: string;
 }
 

@@ -1,64 +1,75 @@
-// Variant: how a resolved project differs from what its files say: volumes and folders of another generation, other published ports, none at
-// all. Works on the text of `docker compose config`, spelling kept, so that it is hashed as Compose will hash it.
+// Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
+// It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
 import { entriesOf, fieldOf, type RawEntry, type RawValue, readRaw, toJs, writeRaw } from './config-hash.ts';
 
-/** Where the data of a stack lies since it was last restored; what is not named lies where its files say. */
+/**
+ * Where a stack's data is since its last restore. Volumes and folders that are not listed stay where Compose puts them.
+ */
 export interface Generation {
-  /** Key of the volume → its name in the engine. */
+  /** Maps a volume's Compose key to its name on the engine. */
   readonly volumes: Readonly<Record<string, string>>;
-  /** Path of a mounted folder below the stack's tree → the path that is mounted in its place, below the tree too unless it is absolute. */
+  /**
+   * Maps a mounted folder to its replacement. Relative paths start at the stack's tree; a replacement may be absolute.
+   */
   readonly folders: Readonly<Record<string, string>>;
 }
 
 export interface Variant {
-  /** Service → its published ports in the place of those that its files publish. A number alone is another host port for the one that they
-   * publish, at its address. */
+  /**
+   * Replaces the published ports, by service. A single number changes only the host port of the service's one mapping.
+   */
   readonly ports?: Readonly<Record<string, readonly string[]>>;
-  /** Nothing is published and no container has a name of its own, so that it can run beside the original. */
+  /** Drops published ports and container names, so that the project can run next to the original. */
   readonly isolated?: boolean;
-  /** Nothing outside notices it, and it reaches nothing outside: networks of its own without a way out, volumes of its own, no folder of the
-   * host. Networks of these projects stay, for providers that are enclosed as well. */
+  /**
+   * Sandboxes the project with private internal networks, private volumes and no host folders. It keeps the networks of
+   * the listed projects, which are its sandboxed providers.
+   */
   readonly enclosed?: readonly string[];
-  /** In the place of the one on record. */
+  /** Overrides the stored generation. */
   readonly generation?: Generation;
 }
 
-/** Null when nothing is to be changed before ports are put in. */
+/**
+ * Removes the ports and container names that the variant replaces or drops. Returns null if the variant affects
+ * neither.
+ */
 export function withoutPorts(text: string, { ports = {}, isolated = false }: Variant): string | null {
   const services = new Set(Object.keys(ports));
   if (services.size === 0 && !isolated) return null;
-  const dropped = (key: string, service: string): boolean =>
+  const isDropped = (key: string, service: string): boolean =>
     (key === 'ports' && (isolated || services.has(service))) || (key === 'container_name' && isolated);
   const project = mapField(readRaw(text), 'services', (all) =>
     mapEntries(all, (service) => ({
       ...service,
       value: {
         kind: 'object',
-        entries: entriesOf(service.value).filter(({ key }) => !dropped(key, service.key)),
+        entries: entriesOf(service.value).filter(({ key }) => !isDropped(key, service.key)),
       },
     })),
   );
   return writeRaw(project);
 }
 
-/** What lets others find a container, or lets it act on others: names and labels that routers watch, logs that are shipped, the host's own. */
-const OPENINGS = new Set([
+/** Service keys that expose a container or let it affect others: names, proxy labels, log shipping and host access. */
+const UNSAFE_SERVICE_KEYS = new Set([
   ...['ports', 'container_name', 'labels', 'logging', 'external_links', 'volumes_from', 'mac_address', 'annotations'],
   ...['pid', 'ipc', 'uts', 'userns_mode', 'cgroup', 'cgroup_parent', 'privileged', 'devices', 'device_cgroup_rules'],
   ...['gpus', 'use_api_socket', 'provider'],
 ]);
-const OWN_NETWORK_MODES = /^(?:none$|service:)/;
+const SAFE_NETWORK_MODES = /^(?:none$|service:)/;
 
-/** `directory`: of the project's files, in this very text. */
+/** Applies `Variant.enclosed`. `directory` is the folder of the project's files, as it appears in `text`. */
 export function enclose(text: string, projects: readonly string[], directory: string): string {
   let project = readRaw(text);
-  const nameOf = (entry: RawEntry): string => {
+  const getName = (entry: RawEntry): string => {
     const name = fieldOf(entry.value, 'name');
     return name ? String(toJs(name)) : entry.key;
   };
-  const own = fieldOf(project, 'name');
-  const prefix = own ? String(toJs(own)) : '';
-  const isTheirs = (entry: RawEntry): boolean => projects.some((one) => nameOf(entry).startsWith(`${one}_`));
+  const projectName = fieldOf(project, 'name');
+  const prefix = projectName ? String(toJs(projectName)) : '';
+  const isProviderNetwork = (entry: RawEntry): boolean =>
+    projects.some((provider) => getName(entry).startsWith(`${provider}_`));
   const object = (fields: Readonly<Record<string, RawValue>>): RawValue => ({
     kind: 'object',
     entries: Object.entries(fields).map(([key, value]) => ({ key, rawKey: JSON.stringify(key), value })),
@@ -66,18 +77,20 @@ export function enclose(text: string, projects: readonly string[], directory: st
   const network = (key: string): RawEntry => ({
     key,
     rawKey: JSON.stringify(key),
-    value: object({ name: scalar(`${prefix}_${key}`), internal: { kind: 'scalar', raw: 'true' } }),
+    value: object({ name: rawString(`${prefix}_${key}`), internal: { kind: 'scalar', raw: 'true' } }),
   });
-  const networks = entriesOf(fieldOf(project, 'networks')).map((one) => (isTheirs(one) ? one : network(one.key)));
-  // Compose makes it for whoever names none, and would give it a way out.
-  if (!networks.some((one) => one.key === 'default')) networks.push(network('default'));
+  const networks = entriesOf(fieldOf(project, 'networks')).map((entry) =>
+    isProviderNetwork(entry) ? entry : network(entry.key),
+  );
+  // Otherwise Compose would create a default network with outside access for services that list none.
+  if (!networks.some((entry) => entry.key === 'default')) networks.push(network('default'));
   const rest = entriesOf(project).filter(({ key }) => key !== 'networks');
   project = {
     kind: 'object',
     entries: [...rest, { key: 'networks', rawKey: '"networks"', value: { kind: 'object', entries: networks } }],
   };
   project = mapField(project, 'volumes', (all) =>
-    mapEntries(all, (volume) => ({ ...volume, value: object({ name: scalar(`${prefix}_${volume.key}`) }) })),
+    mapEntries(all, (volume) => ({ ...volume, value: object({ name: rawString(`${prefix}_${volume.key}`) }) })),
   );
   const isInside = (mount: RawValue): boolean => {
     const field = (key: string): string => {
@@ -93,23 +106,23 @@ export function enclose(text: string, projects: readonly string[], directory: st
       const isBuilt = fieldOf(service.value, 'build') !== undefined;
       const entries = entriesOf(service.value).filter(
         ({ key, value }) =>
-          !OPENINGS.has(key) &&
-          !(key === 'network_mode' && !OWN_NETWORK_MODES.test(String(toJs(value)))) &&
-          // Under a name of its own: what is built is never taken for the image of the original.
+          !UNSAFE_SERVICE_KEYS.has(key) &&
+          !(key === 'network_mode' && !SAFE_NETWORK_MODES.test(String(toJs(value)))) &&
+          // Build under the sandbox's default image name, so that the original's image is not overwritten.
           !(key === 'image' && isBuilt),
       );
       let value: RawValue = { kind: 'object', entries };
       value = mapField(value, 'volumes', (mounts) =>
         mounts.kind !== 'array' ? mounts : { kind: 'array', items: mounts.items.filter(isInside) },
       );
-      // No address of its own: the original has it.
+      // Drop static addresses, which the original still uses.
       value = mapField(value, 'networks', (networks) =>
-        mapEntries(networks, (one) => ({
-          ...one,
+        mapEntries(networks, (entry) => ({
+          ...entry,
           value:
-            one.value.kind === 'object'
-              ? { kind: 'object', entries: entriesOf(one.value).filter(({ key }) => key === 'aliases') }
-              : one.value,
+            entry.value.kind === 'object'
+              ? { kind: 'object', entries: entriesOf(entry.value).filter(({ key }) => key === 'aliases') }
+              : entry.value,
         })),
       );
       return { ...service, value };
@@ -118,32 +131,35 @@ export function enclose(text: string, projects: readonly string[], directory: st
   return writeRaw(project);
 }
 
-/** The override that puts ports in; null when there are none. `text`: of the project with the ports that its files publish. */
+/**
+ * Builds the override that adds the variant's ports, or returns null if it has none. `text` must still have the
+ * declared ports.
+ */
 export function portsOverride(text: string, { ports = {}, isolated = false, enclosed }: Variant): string | null {
   if (isolated || enclosed || Object.keys(ports).length === 0) return null;
   const services = fieldOf(readRaw(text), 'services');
-  const own = (service: string): readonly Readonly<Record<string, unknown>>[] => {
+  const listDeclaredPorts = (service: string): readonly Readonly<Record<string, unknown>>[] => {
     const found = entriesOf(services).find(({ key }) => key === service);
     const list = found && fieldOf(found.value, 'ports');
     return list ? (toJs(list) as readonly Readonly<Record<string, unknown>>[]) : [];
   };
-  const placed = (service: string, published: readonly string[]): readonly unknown[] => {
-    const [only, ...others] = own(service);
+  const buildPorts = (service: string, published: readonly string[]): readonly unknown[] => {
+    const [only, ...others] = listDeclaredPorts(service);
     if (!isHostPort(published) || only === undefined || others.length > 0) return published;
     return [{ ...only, published: published[0] }];
   };
   return JSON.stringify({
     services: Object.fromEntries(
-      Object.entries(ports).map(([service, published]) => [service, { ports: placed(service, published) }]),
+      Object.entries(ports).map(([service, published]) => [service, { ports: buildPorts(service, published) }]),
     ),
   });
 }
 
-/** Another host port, and nothing said of the rest. */
+/** Whether the list is a single host port rather than full port mappings. */
 export const isHostPort = (published: readonly string[]): boolean =>
   published.length === 1 && /^[0-9]+$/.test(published[0] ?? '');
 
-/** The same project on the volumes and folders of a generation. */
+/** Points the project at the volumes and folders of a generation. */
 export function withGeneration(text: string, generation: Generation, treeDir: string): string {
   const { volumes, folders } = generation;
   if (Object.keys(volumes).length + Object.keys(folders).length === 0) return text;
@@ -153,30 +169,32 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
   let project = mapField(readRaw(text), 'volumes', (all) =>
     mapEntries(all, (volume) => {
       const name = Object.hasOwn(volumes, volume.key) ? volumes[volume.key] : undefined;
-      return name === undefined ? volume : { ...volume, value: mapField(volume.value, 'name', () => scalar(name)) };
+      return name === undefined ? volume : { ...volume, value: mapField(volume.value, 'name', () => rawString(name)) };
     }),
   );
   project = mapField(project, 'services', (all) =>
     mapEntries(all, (service) => ({
       ...service,
       value: mapField(service.value, 'volumes', (mounts) =>
-        mounts.kind !== 'array' ? mounts : { kind: 'array', items: mounts.items.map((mount) => moved(mount, sources)) },
+        mounts.kind !== 'array'
+          ? mounts
+          : { kind: 'array', items: mounts.items.map((mount) => relocateBind(mount, sources)) },
       ),
     })),
   );
   return writeRaw(project);
 }
 
-/** The same project with other values of labels that its services have. */
+/** Changes the values of existing service labels. It adds no labels. */
 export function withLabels(text: string, labels: ReadonlyMap<string, Readonly<Record<string, string>>>): string {
   const project = mapField(readRaw(text), 'services', (all) =>
     mapEntries(all, (service) => {
-      const own = labels.get(service.key);
-      if (!own) return service;
+      const replacements = labels.get(service.key);
+      if (!replacements) return service;
       const value = mapField(service.value, 'labels', (found) =>
         mapEntries(found, (label) => {
-          const other = Object.hasOwn(own, label.key) ? own[label.key] : undefined;
-          return other === undefined ? label : { ...label, value: scalar(other) };
+          const replacement = Object.hasOwn(replacements, label.key) ? replacements[label.key] : undefined;
+          return replacement === undefined ? label : { ...label, value: rawString(replacement) };
         }),
       );
       return { ...service, value };
@@ -185,15 +203,15 @@ export function withLabels(text: string, labels: ReadonlyMap<string, Readonly<Re
   return writeRaw(project);
 }
 
-function moved(mount: RawValue, sources: ReadonlyMap<string, string>): RawValue {
+function relocateBind(mount: RawValue, sources: ReadonlyMap<string, string>): RawValue {
   const type = fieldOf(mount, 'type');
   const source = fieldOf(mount, 'source');
   if (!type || !source || toJs(type) !== 'bind') return mount;
   const to = sources.get(String(toJs(source)));
-  return to === undefined ? mount : mapField(mount, 'source', () => scalar(to));
+  return to === undefined ? mount : mapField(mount, 'source', () => rawString(to));
 }
 
-const scalar = (value: string): RawValue => ({ kind: 'scalar', raw: JSON.stringify(value) });
+const rawString = (value: string): RawValue => ({ kind: 'scalar', raw: JSON.stringify(value) });
 
 export function mapEntries(value: RawValue, change: (entry: RawEntry) => RawEntry): RawValue {
   return value.kind === 'object' ? { kind: 'object', entries: value.entries.map(change) } : value;

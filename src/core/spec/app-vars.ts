@@ -1,20 +1,11 @@
-// App vars: the values that a stack gives, against what its app declares. Says nothing of secrets' values, which are not known here.
+// Validates a stack's variables against its app's declarations. Secret references are not resolved, so they are
+// skipped.
 import type { Var } from './app.ts';
 import { shown } from './check.ts';
 import type { Path } from './document.ts';
 import { parseMint, parseRef } from './ref.ts';
 
-export interface VarMistake {
-  /** Below `vars`. */
-  readonly path: Path;
-  readonly of: 'key' | 'value';
-  readonly severity: 'error' | 'warning';
-  readonly summary: string;
-  readonly detail: string;
-  readonly help?: string;
-}
-
-const TYPE_WORDS: Readonly<Record<string, string>> = {
+const TYPE_LABELS: Readonly<Record<string, string>> = {
   string: 'a string',
   integer: 'an integer',
   number: 'a number',
@@ -40,11 +31,11 @@ function hasType(value: unknown, type: string): boolean {
   }
 }
 
-/** A value that stands for another one: a ref or `@secret!`. */
+/** Whether the value is a reference or `@secret!` rather than a literal. */
 export const isIndirect = (value: unknown): boolean =>
   typeof value === 'string' && (parseRef(value) !== null || parseMint(value) !== null);
 
-/** What is wrong with one value; null when nothing is. */
+/** Returns the first problem with a value, or null if it is valid. */
 export function valueMistake(
   name: string,
   declared: Var,
@@ -52,16 +43,16 @@ export function valueMistake(
 ): { readonly summary: string; readonly detail: string; readonly help?: string } | null {
   if (isIndirect(value)) return null;
   const type = declared.type ?? 'string';
-  const found = declared.secret ? 'found something else' : `found ${shown(value)}`;
+  const found = declared.secret ? 'the value is secret and not shown' : `found ${shown(value)}`;
   if (!hasType(value, type)) {
     const quote = type === 'string' && (typeof value === 'number' || typeof value === 'boolean');
     return {
       summary: `wrong type for the variable \`${name}\``,
-      detail: `expected ${TYPE_WORDS[type] ?? type}; ${found}`,
+      detail: `expected ${TYPE_LABELS[type] ?? type}; ${found}`,
       ...(quote && !declared.secret ? { help: `write it in quotes: "${String(value)}"` } : {}),
     };
   }
-  if (declared.enum && !declared.enum.some((one) => one === value))
+  if (declared.enum && !declared.enum.some((allowed) => allowed === value))
     return {
       summary: `wrong value for the variable \`${name}\``,
       detail: `expected one of ${declared.enum.map(String).join(', ')}; ${found}`,
@@ -90,33 +81,35 @@ export function valueMistake(
   return null;
 }
 
-/** Mistakes in the declarations themselves, by variable. */
+/** Validates the patterns and defaults of an app's variable declarations. */
 export function declarationMistakes(
   vars: Readonly<Record<string, Var>>,
 ): readonly { readonly path: Path; readonly summary: string; readonly detail: string }[] {
-  const mistakes: { path: Path; summary: string; detail: string }[] = [];
+  const errors: { path: Path; summary: string; detail: string }[] = [];
   for (const [name, declared] of Object.entries(vars)) {
     if (declared.pattern !== undefined) {
       try {
         new RegExp(`^(?:${declared.pattern})$`, 'u');
       } catch {
-        mistakes.push({
+        errors.push({
           path: [name, 'pattern'],
-          summary: `the pattern of \`${name}\` is no regular expression`,
+          summary: `the pattern of \`${name}\` is not a valid regular expression`,
           detail: `expected a regular expression; found ${shown(declared.pattern)}`,
         });
         continue;
       }
     }
     if (declared.default === undefined) continue;
-    const wrong = valueMistake(name, declared, declared.default);
-    if (wrong)
-      mistakes.push({ path: [name, 'default'], summary: `${wrong.summary}, in its default`, detail: wrong.detail });
+    const problem = valueMistake(name, declared, declared.default);
+    if (problem)
+      errors.push({ path: [name, 'default'], summary: `${problem.summary}, in its default`, detail: problem.detail });
   }
-  return mistakes;
+  return errors;
 }
 
-/** The value that holds: the stack's, the default, a minted secret, or nothing. */
+/**
+ * Chooses the stack's value, then the default, then a generated secret for an optional secret variable, or else null.
+ */
 export function effectiveVar(declared: Var, given: unknown): unknown {
   if (given !== undefined && given !== null) return given;
   if (declared.default !== undefined && declared.default !== null) return declared.default;

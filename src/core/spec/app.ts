@@ -1,4 +1,4 @@
-// App: a catalog entry that stacks instantiate: variables, plugs, what it provides, hooks.
+// The schema of app.yaml: a catalog entry with its variables, plugs, provided interfaces and hooks.
 import { type Static, Type } from 'typebox';
 import { actionDefinition, Hooks } from './hooks.ts';
 import { head, Identifier, mapOf, Name, oneOf, Plain, Port, Service, strict } from './scalar.ts';
@@ -8,11 +8,12 @@ export const VAR_TYPES = ['string', 'integer', 'number', 'boolean', 'list', 'map
 const Var = Type.Object(
   {
     type: Type.Optional(oneOf(VAR_TYPES, { description: `a type: ${VAR_TYPES.join(', ')}`, default: 'string' })),
-    default: Type.Optional(Type.Unknown({ description: 'its value when the stack gives none' })),
+    default: Type.Optional(Type.Unknown({ description: 'the value to use if the stack sets none' })),
     required: Type.Optional(Type.Boolean({ description: 'true or false', default: false })),
     secret: Type.Optional(
       Type.Boolean({
-        description: 'true or false: kept in the vault; without a value and a default it is minted',
+        description:
+          'true or false: whether the value is kept in the vault; it is generated if there is no value or default',
         default: false,
       }),
     ),
@@ -34,7 +35,7 @@ const Plug = Type.Object(
     optional: Type.Optional(Type.Boolean({ description: 'true or false', default: false })),
     description: Type.Optional(Type.String()),
   },
-  { ...strict, description: 'a plug: the interface that it needs of another stack' },
+  { ...strict, description: 'a plug: an interface that another stack must provide' },
 );
 
 const Version = Type.String({
@@ -49,12 +50,14 @@ export const App = Type.Object(
     version: Version,
     description: Type.Optional(Type.String()),
     vars: Type.Optional(mapOf(Identifier, Var, 'variables of the app')),
-    plugs: Type.Optional(mapOf(Identifier, Plug, 'what the app needs of other stacks')),
+    plugs: Type.Optional(mapOf(Identifier, Plug, 'the interfaces that the app needs from other stacks')),
     provides: Type.Optional(
-      mapOf(Name, mapOf(Identifier, Plain, 'values of the interface; templates are allowed'), 'interface → its values'),
+      mapOf(Name, mapOf(Identifier, Plain, 'a map of interface names to their values'), 'interface → its values'),
     ),
     hooks: Type.Optional(Hooks),
-    ports: Type.Optional(mapOf(Service, Type.Array(Port), 'service → ports that are published by default')),
+    ports: Type.Optional(
+      mapOf(Service, Type.Array(Port), 'a map of services to the ports that they publish by default'),
+    ),
     files: Type.Optional(
       Type.Array(
         Type.String({ pattern: '^files/[^\\\\\\u0000-\\u001f]{0,200}$', description: 'a glob below files/' }),

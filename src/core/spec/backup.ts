@@ -1,5 +1,4 @@
-// Backup: what an app says of its own backup, in backup.yaml: how services are brought to rest, what is captured, which jobs dump and
-// replay, how many archives are kept. Decides which volumes are meant and how often a restored stack boots; captures nothing itself.
+// The schema of an app's backup.yaml, its validation, and how it merges with a stack's backup settings.
 import { type Static, Type } from 'typebox';
 import { problemOfSchedule } from '../status/schedule.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
@@ -22,92 +21,97 @@ export const Backup = Type.Object(
       Type.Object(
         {
           singleBoot: Type.Boolean({
-            description: 'true or false: is a restored stack right at its first boot; false = booted twice',
+            description: 'true or false: whether a restored stack needs only one boot instead of two',
           }),
         },
-        { ...strict, description: 'how a restored stack is booted, when the jobs do not tell' },
+        {
+          ...strict,
+          description: 'overrides the number of boots after a restore, which is otherwise inferred from the jobs',
+        },
       ),
     ),
     ...BackupSettings.properties,
   },
-  { ...strict, title: 'Windlass Backup', description: 'What an app says of its own backup (backup.yaml).' },
+  { ...strict, title: 'Windlass Backup', description: 'The backup settings of an app (backup.yaml).' },
 );
 export type Backup = Static<typeof Backup>;
 
-/** What an app and a stack may both say. */
+/** The backup settings that both an app and a stack can set. */
 export type Settings = Static<typeof BackupSettings>;
 
-/** What a glob of volumes and folders may mean. */
+/** A volume or mounted folder that a backup glob can match. */
 export type Holder =
-  /** By its key. */
+  /** `name` is the volume's key in the Compose file. */
   | { readonly kind: 'volume'; readonly name: string }
-  /** By its path below the tree, as the files of the stack say it whichever generation is mounted; `written`: as seen from the folder of
-   * the Compose file, without the leading `./`. */
+  /**
+   * `name` is the declared path relative to the stack's tree, even if a restore has relocated the folder. `written` is
+   * relative to the Compose file's folder, without the leading `./`.
+   */
   | { readonly kind: 'bind'; readonly name: string; readonly written: string };
 
-/** `./x` is the folder x beside the Compose file, as that writes it. */
-const isWritten = (glob: string): boolean => /^\.\.?(?:\/|$)/.test(glob);
+/** A glob that starts with `./` or `../` is relative to the Compose file, like a bind mount source. */
+const isRelativeToCompose = (glob: string): boolean => /^\.\.?(?:\/|$)/.test(glob);
 
-const means = (glob: string, one: Holder): boolean =>
-  one.kind === 'volume'
-    ? !isWritten(glob) && matchGlob(glob, one.name)
-    : matchGlob(glob, one.name) || (isWritten(glob) && matchGlob(glob, one.written));
+const matchesSource = (glob: string, source: Holder): boolean =>
+  source.kind === 'volume'
+    ? !isRelativeToCompose(glob) && matchGlob(glob, source.name)
+    : matchGlob(glob, source.name) || (isRelativeToCompose(glob) && matchGlob(glob, source.written));
 
-/** Everything is captured, unless the app says otherwise. */
-export function captures(backup: Settings | null, one: Holder): boolean {
+/** Everything is backed up unless `volumes.include` or `volumes.exclude` restricts it. */
+export function captures(backup: Settings | null, source: Holder): boolean {
   const { include, exclude } = backup?.volumes ?? {};
-  const isNamed = (globs: readonly string[]): boolean => globs.some((glob) => means(glob, one));
+  const isNamed = (globs: readonly string[]): boolean => globs.some((glob) => matchesSource(glob, source));
   return (include === undefined || isNamed(include)) && !(exclude !== undefined && isNamed(exclude));
 }
 
-/** What is left out of it, below its root. */
-export const leftOut = (backup: Settings | null, one: Holder): readonly string[] =>
-  Object.entries(backup?.exclude ?? {}).flatMap(([glob, paths]) => (means(glob, one) ? paths : []));
+/** Lists the globs that are excluded inside a volume or folder, relative to its root. */
+export const leftOut = (backup: Settings | null, source: Holder): readonly string[] =>
+  Object.entries(backup?.exclude ?? {}).flatMap(([glob, paths]) => (matchesSource(glob, source) ? paths : []));
 
-/** Does it lie in the restic repository? */
-export const isForRestic = (settings: Pick<Settings, 'restic'>, one: Holder): boolean =>
-  (settings.restic ?? []).some((glob) => means(glob, one));
+/** Whether the data is stored in the restic repository. */
+export const isForRestic = (settings: Pick<Settings, 'restic'>, source: Holder): boolean =>
+  (settings.restic ?? []).some((glob) => matchesSource(glob, source));
 
 export interface IdleGlob {
   readonly glob: string;
   readonly path: readonly (string | number)[];
 }
 
-/** Globs that mean none of what there is: mistyped, or left behind. What only says `all` is none. */
+/** Finds mistyped or outdated globs, which match no volume or folder. Catch-all globs such as `**` are not reported. */
 export function idleGlobs(
   backup: Pick<Backup, 'volumes' | 'exclude' | 'restic'>,
-  all: readonly Holder[],
+  sources: readonly Holder[],
 ): readonly IdleGlob[] {
-  const listOf = (globs: readonly string[] = [], path: readonly string[]): readonly IdleGlob[] =>
+  const withPaths = (globs: readonly string[] = [], path: readonly string[]): readonly IdleGlob[] =>
     globs.map((glob, index) => ({ glob, path: [...path, index] }));
   return [
-    ...listOf(backup.volumes?.include, ['volumes', 'include']),
-    ...listOf(backup.volumes?.exclude, ['volumes', 'exclude']),
+    ...withPaths(backup.volumes?.include, ['volumes', 'include']),
+    ...withPaths(backup.volumes?.exclude, ['volumes', 'exclude']),
     ...Object.keys(backup.exclude ?? {}).map((glob) => ({ glob, path: ['exclude', glob] })),
-    ...listOf(backup.restic, ['restic']),
-  ].filter(({ glob }) => !/^(?:\.\/)?[*/]+$/.test(glob) && !all.some((one) => means(glob, one)));
+    ...withPaths(backup.restic, ['restic']),
+  ].filter(({ glob }) => !/^(?:\.\/)?[*/]+$/.test(glob) && !sources.some((source) => matchesSource(glob, source)));
 }
 
-/** As it would be written in a glob. */
-export const globOf = (one: Holder): string =>
-  one.kind === 'volume' ? one.name : isWritten(one.written) ? one.written : `./${one.written}`;
+/** Returns the glob that selects this volume or folder. */
+export const globOf = (source: Holder): string =>
+  source.kind === 'volume' ? source.name : isRelativeToCompose(source.written) ? source.written : `./${source.written}`;
 
 export const BOOTS = ['single', 'double'] as const;
 export type BootKind = (typeof BOOTS)[number];
 
 export interface Boot {
   readonly kind: BootKind;
-  /** Why, as the plan prints it. */
+  /** The reason that plans print. It is stored in the manifest and hashed into restore digests. */
   readonly why: string;
 }
 
 interface BootFacts {
   readonly backup: Backup | null;
-  /** Does a `pre_restore` hook run a job or a command: it may rebuild data. */
+  /** Whether the stack has a `pre_restore` hook, which may rebuild data. */
   readonly hasRestoreHook: boolean;
 }
 
-/** First match wins. A database that is rebuilt from a dump must boot afresh on what was rebuilt; in doubt twice. */
+/** The first match wins. A database rebuilt from a dump needs a second, clean boot, so unclear cases boot twice. */
 const BOOT_RULES: readonly {
   readonly when: (facts: BootFacts) => boolean;
   readonly kind: BootKind;
@@ -146,10 +150,13 @@ export function bootOf(facts: BootFacts): Boot {
   return { kind, why };
 }
 
-/** Which volumes its jobs need only the app knows: an archive without the dump could not be restored. */
+/**
+ * A stack cannot override the volumes of an app with dump or restore jobs: an archive without the dump is not
+ * restorable.
+ */
 export const fixesVolumes = (app: Backup | null): boolean => (app?.dump ?? app?.restore) !== undefined;
 
-/** What the stack says wins over what its app says: key by key, and in `quiesce` and `exclude` entry by entry. */
+/** The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. */
 export function effectiveSettings(app: Backup | null, stack: Settings | null): Settings {
   const merged = (key: 'quiesce' | 'exclude') => (app?.[key] ?? stack?.[key]) && { ...app?.[key], ...stack?.[key] };
   const all = {
@@ -164,36 +171,36 @@ export function effectiveSettings(app: Backup | null, stack: Settings | null): S
   );
 }
 
-/** Schedules that croner cannot read, or that never come. */
+/** Reports cron schedules that cannot be parsed or never fire. */
 export function scheduleMistakes(
   settings: Settings,
   place: (path: readonly (string | number)[]) => Place,
 ): readonly Diagnostic[] {
-  const found: Diagnostic[] = [];
-  const look = (schedule: string | undefined, path: readonly string[]): void => {
+  const diagnostics: Diagnostic[] = [];
+  const checkSchedule = (schedule: string | undefined, path: readonly string[]): void => {
     const problem = schedule === undefined ? null : problemOfSchedule(schedule);
     if (problem !== null)
-      found.push({
+      diagnostics.push({
         severity: 'error',
         code: 'SPEC_INVALID',
         summary: `wrong value for \`${path.join('.')}\``,
         detail: `${problem}; found ${schedule}`,
-        help: 'five fields: minute, hour, day, month, weekday; times are those of UTC',
+        help: 'use five fields in UTC: minute, hour, day, month and weekday',
         place: place(path),
       });
   };
-  look(settings.schedule, ['schedule']);
-  look(settings.drill?.schedule, ['drill', 'schedule']);
-  return found;
+  checkSchedule(settings.schedule, ['schedule']);
+  checkSchedule(settings.drill?.schedule, ['drill', 'schedule']);
+  return diagnostics;
 }
 
-/** What the schema cannot say: jobs and services that there are not, and jobs that cannot work in their place. */
+/** Checks what the schema cannot express: valid schedules, and that the named jobs and services exist. */
 export function backupMistakes(
   backup: Partial<Backup>,
   known: {
-    /** Null when they, and the schedules, have been judged. */
+    /** Null skips the checks of jobs and schedules, for callers that have already run them. */
     readonly jobs: readonly string[] | null;
-    /** Null while the services are not known: before the template is rendered. */
+    /** Null until the template is rendered, which skips the check of services. */
     readonly services: readonly string[] | null;
   },
   place: (path: readonly (string | number)[], of?: 'key' | 'value') => Place,
@@ -210,7 +217,7 @@ export function backupMistakes(
             summary: `unknown job \`${job}\``,
             detail:
               jobs.length === 0
-                ? `expected a file ${job}.job.yaml beside it; there are no jobs`
+                ? `expected a file ${job}.job.yaml in the same folder; no jobs are defined`
                 : `expected one of ${listed([...jobs].sort())}`,
             ...didYouMean(job, jobs),
             place: place([list, index]),

@@ -1,4 +1,4 @@
-// Catalog: apps by name, the repository's own before the bundled ones. A broken app is told by its diagnostics, never left out.
+// Reads apps from the repository and from the bundled catalog. An invalid app is returned with its diagnostics.
 import { isPre } from '../hook/phase.ts';
 import type { TreeEntry } from '../state/listing.ts';
 import type { App } from './app.ts';
@@ -30,10 +30,10 @@ import type { Tree } from './tree.ts';
 
 export interface CatalogApp {
   readonly name: string;
-  /** Null when it is broken. */
+  /** Null if the app has errors. */
   readonly app: LoadedApp | null;
   readonly spec: App | null;
-  /** Below files/, to go into the project folder. */
+  /** The entries under files/ that are copied into the project folder. */
   readonly files: readonly TreeEntry[];
   readonly jobs: ReadonlyMap<string, Job>;
   readonly diagnostics: readonly Diagnostic[];
@@ -43,7 +43,7 @@ export type CheckDocument = <K extends Kind>(kind: K, file: string, text: string
 
 const JOB_SUFFIX = '.job.yaml';
 
-/** `name.job.yaml` → the job it declares. */
+/** Parses each `NAME.job.yaml` in `texts` and returns the jobs by name. */
 export function readJobs(
   texts: ReadonlyMap<string, string>,
   check: CheckDocument,
@@ -62,7 +62,7 @@ export function readJobs(
   return { jobs, diagnostics };
 }
 
-/** A job is called as its file is: hooks name it so. */
+/** A job's name must match its file name, because hooks refer to jobs by file name. */
 export const jobNameMistakes = (
   name: string,
   job: Job,
@@ -74,85 +74,85 @@ export const jobNameMistakes = (
         {
           severity: 'error',
           code: 'NAME_MISMATCH',
-          summary: `the job in ${name}${JOB_SUFFIX} calls itself \`${job.name}\``,
-          detail: `expected \`${name}\`, as the file is named`,
+          summary: `the job name \`${job.name}\` does not match its file ${name}${JOB_SUFFIX}`,
+          detail: `expected \`${name}\``,
           place: checked.place(['name']),
         },
       ];
 
-/** Hooks against what there is: named jobs, and phases in which an action can work. */
+/** Checks that hook actions name existing jobs and services, and that each action can run in its phase. */
 export function hookMistakes(
   hooks: Readonly<Partial<Record<HookPhase, readonly Action[]>>> | undefined,
   jobs: ReadonlySet<string>,
   contexts: ReadonlyMap<string, Job>,
   checked: Pick<Checked<'App'>, 'place'>,
-  /** Null where they are not known: a template is not rendered yet, or another file may add some. */
+  /** Null if the services are unknown, because the template is not rendered yet or an unread file may add some. */
   services: readonly string[] | null = null,
 ): readonly Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
   const visit = (phase: HookPhase, actions: readonly Action[], path: readonly (string | number)[]): void => {
     for (const [index, action] of actions.entries()) {
-      const at = [...path, index];
+      const actionPath = [...path, index];
       const verb = verbOf(action);
       const job = 'job' in action ? action.job : null;
       if (job !== null && !jobs.has(job)) {
-        const near = nearest(job, jobs);
+        const suggestion = nearest(job, jobs);
         diagnostics.push({
           severity: 'error',
           code: 'JOB_UNKNOWN',
           summary: `unknown job \`${job}\``,
           detail:
             jobs.size === 0
-              ? `expected a file ${job}${JOB_SUFFIX} beside it; there are no jobs`
+              ? `expected a file ${job}${JOB_SUFFIX} in the same folder; no jobs are defined`
               : `expected one of ${listed([...jobs].sort())}`,
-          help: near === null ? `write ${job}${JOB_SUFFIX}` : `did you mean \`${near}\`?`,
-          place: checked.place([...at, 'job']),
+          help: suggestion === null ? `write ${job}${JOB_SUFFIX}` : `did you mean \`${suggestion}\`?`,
+          place: checked.place([...actionPath, 'job']),
         });
       }
       const context = job === null ? null : (contexts.get(job)?.context ?? 'container');
-      const why = misplaced(phase, verb, context);
-      if (why !== null)
+      const phaseError = misplaced(phase, verb, context);
+      if (phaseError !== null)
         diagnostics.push({
           severity: 'error',
           code: 'HOOK_MISPLACED',
-          summary: `\`${verb}\` cannot work in ${phase}`,
-          detail: why,
+          summary: `\`${verb}\` is not allowed in ${phase}`,
+          detail: phaseError,
           help:
             verb === 'exec' || context === 'exec' ? 'use a job with `context: container`' : 'move it to a later phase',
-          place: checked.place([...at, verb], 'key'),
+          place: checked.place([...actionPath, verb], 'key'),
         });
-      for (const { service, path: inside } of services === null ? [] : servicesOf(action))
+      for (const { service, path: servicePath } of services === null ? [] : servicesOf(action))
         if (!services?.includes(service))
           diagnostics.push(
             unknownService(
               service,
               services ?? [],
-              checked.place([...at, ...inside], verb === 'scale' ? 'key' : 'value'),
-              // What runs before a change runs beside what is deployed, which may have had it.
+              checked.place([...actionPath, ...servicePath], verb === 'scale' ? 'key' : 'value'),
+              // Pre hooks run against the deployed version, which may still have the service.
               isPre(phase) ? 'warning' : 'error',
             ),
           );
-      const unrun = 'exec' in action ? commandMistake(action.exec.command) : null;
-      if (unrun !== null)
+      const commandError = 'exec' in action ? commandMistake(action.exec.command) : null;
+      if (commandError !== null)
         diagnostics.push({
           severity: 'error',
           code: 'SPEC_INVALID',
-          summary: 'this command cannot be run',
-          detail: unrun,
-          place: checked.place([...at, 'exec', 'command']),
+          summary: '`exec.command` is not a valid command',
+          detail: commandError,
+          place: checked.place([...actionPath, 'exec', 'command']),
         });
-      const unasked = 'http' in action && !hasTemplate(action.http.url) ? urlMistake(action.http.url) : null;
-      if (unasked !== null)
+      const urlError = 'http' in action && !hasTemplate(action.http.url) ? urlMistake(action.http.url) : null;
+      if (urlError !== null)
         diagnostics.push({
           severity: 'error',
           code: 'SPEC_INVALID',
-          summary: 'nobody can be asked at this URL',
-          detail: unasked,
-          place: checked.place([...at, 'http', 'url']),
+          summary: '`http.url` is not a valid URL',
+          detail: urlError,
+          place: checked.place([...actionPath, 'http', 'url']),
         });
       if ('if' in action) {
-        visit(phase, action.then, [...at, 'then']);
-        if (action.else) visit(phase, action.else, [...at, 'else']);
+        visit(phase, action.then, [...actionPath, 'then']);
+        if (action.else) visit(phase, action.else, [...actionPath, 'else']);
       }
     }
   };
@@ -183,18 +183,18 @@ interface Sources {
   readonly directory: string;
   readonly spec: string;
   readonly template: { readonly path: string; readonly text: string } | null;
-  /** By path below the app's folder. */
+  /** File contents by path, relative to the app's folder. */
   readonly texts: Readonly<Record<string, string>>;
   readonly entries: readonly TreeEntry[];
   readonly diagnostics: readonly Diagnostic[];
 }
 
-function assemble(sources: Sources, check: CheckDocument): CatalogApp {
+function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
   const { name, directory } = sources;
   const file = join(directory, 'app.yaml');
   const checked = check('App', file, sources.spec);
   const jobTexts = new Map(Object.entries(sources.texts).map(([path, text]) => [join(directory, path), text]));
-  const { jobs, diagnostics: jobMistakes } = readJobs(jobTexts, check);
+  const { jobs, diagnostics: jobErrors } = readJobs(jobTexts, check);
   const declared = new Set(
     Object.keys(sources.texts)
       .filter((path) => path.endsWith(JOB_SUFFIX))
@@ -203,7 +203,7 @@ function assemble(sources: Sources, check: CheckDocument): CatalogApp {
   const diagnostics: Diagnostic[] = [
     ...sources.diagnostics,
     ...checked.diagnostics,
-    ...jobMistakes,
+    ...jobErrors,
     ...readBackup(sources, [...declared], check),
   ];
   const spec = checked.value;
@@ -212,17 +212,17 @@ function assemble(sources: Sources, check: CheckDocument): CatalogApp {
       diagnostics.push({
         severity: 'error',
         code: 'NAME_MISMATCH',
-        summary: `the app in ${directory} calls itself \`${spec.name}\``,
-        detail: `expected \`${name}\`, as its folder is named`,
+        summary: `the app name \`${spec.name}\` does not match its folder ${directory}`,
+        detail: `expected \`${name}\``,
         place: checked.place(['name']),
       });
-    for (const wrong of declarationMistakes(spec.vars ?? {}))
+    for (const error of declarationMistakes(spec.vars ?? {}))
       diagnostics.push({
         severity: 'error',
         code: 'VAR_INVALID',
-        summary: wrong.summary,
-        detail: wrong.detail,
-        place: checked.place(['vars', ...wrong.path]),
+        summary: error.summary,
+        detail: error.detail,
+        place: checked.place(['vars', ...error.path]),
       });
     diagnostics.push(...hookMistakes(spec.hooks, declared, jobs, checked));
   }
@@ -254,7 +254,7 @@ function assemble(sources: Sources, check: CheckDocument): CatalogApp {
   return { name, app, spec, files, jobs, diagnostics: all };
 }
 
-/** Services are known only once the template is rendered; the render refuses those that there are not. */
+/** Service names are checked later, once the template has been rendered. */
 function readBackup(
   { directory, texts }: Pick<Sources, 'directory' | 'texts'>,
   jobs: readonly string[],
@@ -273,7 +273,7 @@ export const fleetAppsOf = (tree: Tree): readonly string[] =>
     .filter((folder) => /^apps\/[^/]+$/.test(folder) && tree.entry(`${folder}/app.yaml`))
     .map(basename);
 
-/** An app of the repository. */
+/** Reads the app in `apps/NAME` of the repository. */
 export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): Reading<CatalogApp> {
   const directory = `apps/${name}`;
   const template = composeFileOf(tree, directory);
@@ -283,7 +283,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
   const paths = [`${directory}/app.yaml`, ...(template === null ? [] : [template]), ...wanted];
   const read: ReadonlyMap<LoadRequest, Text> = yield paths;
   const diagnostics: Diagnostic[] = [];
-  const textOf = (path: string): string | null => {
+  const getText = (path: string): string | null => {
     const entry = tree.entry(path);
     const isFile = entry?.mode === '100644' || entry?.mode === '100755';
     const text: Text = isFile ? (read.get(path) ?? { refused: 'missing' }) : { refused: 'not-a-file' };
@@ -291,11 +291,11 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
     diagnostics.push(unreadable(path, text));
     return null;
   };
-  const spec = textOf(`${directory}/app.yaml`);
-  const templateText = template === null ? null : textOf(template);
+  const spec = getText(`${directory}/app.yaml`);
+  const templateText = template === null ? null : getText(template);
   const texts: Record<string, string> = {};
   for (const path of wanted) {
-    const text = textOf(path);
+    const text = getText(path);
     if (text !== null) texts[path.slice(directory.length + 1)] = text;
   }
   const files = entries.filter((entry) => entry.path.startsWith(`${directory}/files/`));
@@ -305,13 +305,13 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
     diagnostics.push({
       severity: 'error',
       code: 'NAME_INVALID',
-      summary: `${JSON.stringify(name)} is no name for an app`,
+      summary: `${JSON.stringify(name)} is not a valid app name`,
       detail: 'expected lower-case letters, digits, `-` and `_`',
       place: { file: `${directory}/app.yaml`, line: 0, column: 0 },
     });
   if (spec === null)
     return { name, app: null, spec: null, files: [], jobs: new Map(), diagnostics: sorted(diagnostics) };
-  return assemble(
+  return assembleApp(
     {
       name,
       origin: 'fleet',
@@ -329,7 +329,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
 export const bundledAppsOf = (bundled: Readonly<Record<string, string>>): readonly string[] =>
   Object.keys(bundled).flatMap((path) => (/^[^/]+\/app\.yaml$/.test(path) ? [path.slice(0, path.indexOf('/'))] : []));
 
-/** An app that came with Windlass; its files have no object id, so they stay texts. */
+/** Reads an app that ships with Windlass. Its files have no git object IDs, so they are kept as text. */
 export function readBundledApp(
   bundled: Readonly<Record<string, string>>,
   name: string,
@@ -341,7 +341,7 @@ export function readBundledApp(
     if (path.startsWith(`${name}/`) && !/^[^/]+\/(?:app\.yaml|compose\.yaml|README\.md)$/.test(path))
       texts[path.slice(name.length + 1)] = text;
   const template = bundled[`${name}/compose.yaml`];
-  return assemble(
+  return assembleApp(
     {
       name,
       origin: 'bundled',

@@ -1,5 +1,4 @@
-// Check: a parsed document against the schema of its kind. Every mistake becomes one diagnostic at its place, with what was expected,
-// what was found and what was probably meant. All are collected.
+// Validates a document against the schema of its kind, and returns every error as a diagnostic with its position.
 
 import type { ErrorObject, ValidateFunction } from 'ajv/dist/2020.js';
 import type { Diagnostic, Place } from './diagnostic.ts';
@@ -15,18 +14,18 @@ import { compileValidator } from './validator.ts';
 export interface Checked<K extends Kind> {
   /** Null when there are errors. */
   readonly value: Declared[K] | null;
-  /** As it was read, before the check; null when it is no YAML. */
+  /** The parsed value before validation. Null if the text is not valid YAML. */
   readonly raw: unknown;
-  /** The text is parsed again for it, so that a checked document that is kept does not keep its syntax tree. */
-  place(path: Path, of?: 'key' | 'value'): Place;
+  /** Parses the text again on each call, so that cached documents do not retain their syntax trees. */
+  place(path: Path, part?: 'key' | 'value'): Place;
   readonly diagnostics: readonly Diagnostic[];
 }
 
-const MOST_MISTAKES = 100;
+const MAX_ERRORS = 100;
 
 const compiled = new Map<Kind, ValidateFunction>();
 
-function validatorOf(kind: Kind): ValidateFunction {
+function getValidator(kind: Kind): ValidateFunction {
   let validator = compiled.get(kind);
   if (!validator) {
     validator = compileValidator(schemaOf(kind), { allErrors: true, allowUnionTypes: true, verbose: true });
@@ -35,13 +34,13 @@ function validatorOf(kind: Kind): ValidateFunction {
   return validator;
 }
 
-/** A value for people: short, on one line. */
+/** Formats a value as one short line for a message. */
 export function shown(value: unknown): string {
   const text = value === undefined ? 'nothing' : (JSON.stringify(value) ?? String(value));
   return text.length > 60 ? `${text.slice(0, 57)}…` : text;
 }
 
-const typeName = (value: unknown): string => {
+const describeValue = (value: unknown): string => {
   if (value === null) return 'nothing';
   if (Array.isArray(value)) return 'a list';
   if (typeof value === 'object') return 'a map';
@@ -60,7 +59,7 @@ const TYPES: Readonly<Record<string, string>> = {
   null: 'nothing',
 };
 
-function pathOf(pointer: string): (string | number)[] {
+function parsePointer(pointer: string): (string | number)[] {
   if (pointer === '') return [];
   return pointer
     .slice(1)
@@ -68,7 +67,7 @@ function pathOf(pointer: string): (string | number)[] {
     .map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
 
-const dotted = (path: Path): string =>
+const formatPath = (path: Path): string =>
   path
     .map((step) => (/^\d+$/.test(String(step)) ? `[${step}]` : `.${step}`))
     .join('')
@@ -95,61 +94,65 @@ function suggestRename(missingKey: string, data: unknown, { properties = {} }: S
   return misspelled === null ? undefined : `is \`${misspelled}\` meant to be \`${missingKey}\`?`;
 }
 
-/** Keywords by which a branch of a choice shows that it was not meant. */
-const MISFIT: ReadonlySet<string> = new Set(['type', 'required', 'const', 'enum', 'pattern']);
+/** An error with one of these keywords shows that the author did not intend that `anyOf` branch. */
+const MISMATCH_KEYWORDS: ReadonlySet<string> = new Set(['type', 'required', 'const', 'enum', 'pattern']);
 
-/** Errors of each choice (anyOf), folded into those of the branch that was meant, or into one that names the choice. Ajv tells a
- * choice behind all that lies in it, so the inner ones are folded first. */
-function fold(errors: readonly ErrorObject[]): readonly ErrorObject[] {
-  // `via` is where in the schema an error was met; of a folded choice, where the choice stands.
-  let left: { readonly error: ErrorObject; readonly via: string }[] = [];
+/**
+ * Reduces the errors of each `anyOf` to those of the intended branch, or to the `anyOf` error if no branch fits. Ajv
+ * reports an `anyOf` after the errors inside it, so nested ones are reduced first.
+ */
+function reduceAnyOfErrors(errors: readonly ErrorObject[]): readonly ErrorObject[] {
+  // `via` is the error's schema path or, once it is reduced, the path of its `anyOf`.
+  let remaining: { readonly error: ErrorObject; readonly via: string }[] = [];
   for (const error of errors) {
     if (error.keyword !== 'anyOf') {
-      left.push({ error, via: error.schemaPath });
+      remaining.push({ error, via: error.schemaPath });
       continue;
     }
     const { instancePath, schemaPath } = error;
-    const branches = new Map<string, typeof left>();
-    const behindRef: typeof left = [];
-    const others: typeof left = [];
-    for (const one of left) {
-      const isHere = one.error.instancePath === instancePath;
-      const isBelow = isHere || one.error.instancePath.startsWith(`${instancePath}/`);
-      if (isBelow && one.via.startsWith(`${schemaPath}/`)) {
-        const branch = one.via.slice(schemaPath.length + 1).split('/')[0] ?? '';
-        branches.set(branch, [...(branches.get(branch) ?? []), one]);
-      } else if (isBelow && !isHere) behindRef.push(one);
-      else others.push(one);
+    const branches = new Map<string, typeof remaining>();
+    const behindRef: typeof remaining = [];
+    const others: typeof remaining = [];
+    for (const entry of remaining) {
+      const isHere = entry.error.instancePath === instancePath;
+      const isBelow = isHere || entry.error.instancePath.startsWith(`${instancePath}/`);
+      if (isBelow && entry.via.startsWith(`${schemaPath}/`)) {
+        const branch = entry.via.slice(schemaPath.length + 1).split('/')[0] ?? '';
+        branches.set(branch, [...(branches.get(branch) ?? []), entry]);
+      } else if (isBelow && !isHere) behindRef.push(entry);
+      else others.push(entry);
     }
-    const meant = [...branches.values()]
+    const intended = [...branches.values()]
       .filter((branch) =>
-        branch.every((one) => one.error.instancePath !== instancePath || !MISFIT.has(one.error.keyword)),
+        branch.every(
+          (entry) => entry.error.instancePath !== instancePath || !MISMATCH_KEYWORDS.has(entry.error.keyword),
+        ),
       )
       .sort((a, b) => a.length - b.length)[0];
-    // What lies behind a $ref in one of the branches has no branch of its own: it counts unless none was meant.
-    const kept = meant ?? (behindRef.length > 0 && fits(error) ? [] : [{ error, via: schemaPath }]);
-    left = [
+    // Errors behind a $ref cannot be attributed to a branch. They are kept unless no branch fits.
+    const kept = intended ?? (behindRef.length > 0 && hasSingleVerb(error) ? [] : [{ error, via: schemaPath }]);
+    remaining = [
       ...others,
-      ...kept.map((one) => ({ ...one, via: schemaPath })),
+      ...kept.map((entry) => ({ ...entry, via: schemaPath })),
       ...(kept[0]?.error === error ? [] : behindRef),
     ];
   }
-  return left.map((one) => one.error);
+  return remaining.map((entry) => entry.error);
 }
 
-/** Whether a choice of actions failed only in what lies inside the action: it has exactly one verb. */
-function fits(choice: ErrorObject): boolean {
+/** If an action has exactly one verb, its type is clear and the errors must be in its content. */
+function hasSingleVerb(choice: ErrorObject): boolean {
   const { data } = choice;
   if (typeof data !== 'object' || data === null || Array.isArray(data)) return false;
   return Object.keys(data).filter((key) => (ACTIONS as readonly string[]).includes(key)).length === 1;
 }
 
-function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
-  const path = pathOf(error.instancePath);
+function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnostic {
+  const path = parsePointer(error.instancePath);
   const schema = (error.parentSchema ?? {}) as Schema;
-  const at = path.length === 0 ? '' : ` in \`${dotted(path)}\``;
-  const found = `found ${typeName(error.data)}`;
-  const make = (summary: string, detail: string, place: Diagnostic['place'], help?: string): Diagnostic => ({
+  const location = path.length === 0 ? '' : ` in \`${formatPath(path)}\``;
+  const found = `found ${describeValue(error.data)}`;
+  const createError = (summary: string, detail: string, place: Diagnostic['place'], help?: string): Diagnostic => ({
     severity: 'error',
     code: 'SPEC_INVALID',
     summary,
@@ -158,20 +161,20 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
     ...(place ? { place } : {}),
   });
   const expected = schema.description;
-  const name = path.length === 0 ? 'the document' : `\`${dotted(path)}\``;
+  const name = path.length === 0 ? 'the document' : `\`${formatPath(path)}\``;
   switch (error.keyword) {
     case 'additionalProperties': {
       const key = String(error.params.additionalProperty);
       const known = Object.keys(schema.properties ?? {});
       if ((ACTIONS as readonly string[]).includes(key) && isActionSchema(schema))
-        return make(
-          `several actions in one item: \`${key}\` beside \`${ACTIONS.find((verb) => known.includes(verb))}\``,
+        return createError(
+          `several actions in one item: \`${key}\` and \`${ACTIONS.find((verb) => known.includes(verb))}\``,
           'expected one action in each item of the list',
           parsed.place([...path, key], 'key'),
-          'write each as an item of its own',
+          'put each action in its own list item',
         );
-      return make(
-        `unknown key \`${key}\`${at}`,
+      return createError(
+        `unknown key \`${key}\`${location}`,
         `expected one of ${listed(known)}`,
         parsed.place([...path, key], 'key'),
         didYouMean(key, known).help,
@@ -180,30 +183,30 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
     case 'required': {
       const key = String(error.params.missingProperty);
       const property = schema.properties?.[key] as Schema | undefined;
-      return make(
-        `\`${key}\` is missing${at}`,
+      return createError(
+        `\`${key}\` is missing${location}`,
         `expected \`${key}\`${property?.description ? `: ${property.description}` : ''}`,
         parsed.place(path),
         suggestRename(key, error.data, schema),
       );
     }
     case 'propertyNames':
-      return make(
-        `\`${error.params.propertyName}\`${at} is no valid name`,
+      return createError(
+        `\`${error.params.propertyName}\`${location} is not a valid name`,
         `expected ${(error.schema as Schema | undefined)?.description ?? 'another name'}`,
         parsed.place([...path, String(error.params.propertyName)], 'key'),
       );
     case 'enum': {
-      const words = (schema.enum ?? []).map(String);
-      return make(
+      const allowed = (schema.enum ?? []).map(String);
+      return createError(
         `wrong value for ${name}`,
-        `expected one of ${listed(words)}; ${found}`,
+        `expected one of ${listed(allowed)}; ${found}`,
         parsed.place(path),
-        typeof error.data === 'string' ? didYouMean(error.data, words).help : undefined,
+        typeof error.data === 'string' ? didYouMean(error.data, allowed).help : undefined,
       );
     }
     case 'const':
-      return make(
+      return createError(
         `wrong value for ${name}`,
         `expected ${shown(error.params.allowedValue)}; ${found}`,
         parsed.place(path),
@@ -220,7 +223,7 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
         help = 'write `true` or `false`';
       else if (types.includes('array') && typeof error.data === 'string')
         help = `write it as a list: [${shown(error.data)}]`;
-      return make(
+      return createError(
         `wrong type for ${name}`,
         `expected ${wanted}${expected && !expected.startsWith(wanted) ? ` (${expected})` : ''}; ${found}`,
         parsed.place(path),
@@ -230,7 +233,7 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
     case 'pattern':
     case 'minLength':
     case 'maxLength':
-      return make(
+      return createError(
         `wrong value for ${name}`,
         `expected ${expected ?? error.message ?? 'something else'}; ${found}`,
         parsed.place(path),
@@ -239,14 +242,14 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
       const branches = schema.anyOf ?? [];
       const isAction = branches.some(isActionSchema);
       if (isAction && typeof error.data === 'string') {
-        const said = error.data.trim();
-        const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(said));
-        const meant = isQuoted ? said : `job: ${said}`;
-        return make(
-          `a plain string is no action: ${shown(error.data)}`,
-          `expected a map such as \`${meant}\``,
+        const text = error.data.trim();
+        const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(text));
+        const suggestion = isQuoted ? text : `job: ${text}`;
+        return createError(
+          `an action cannot be a plain string: ${shown(error.data)}`,
+          `expected a map such as \`${suggestion}\``,
           parsed.place(path),
-          `a list of plain strings is not accepted; write \`- ${meant}\`${isQuoted ? ', without quotes' : ''}`,
+          `a list of plain strings is not accepted; write \`- ${suggestion}\`${isQuoted ? ', without quotes' : ''}`,
         );
       }
       if (isAction && typeof error.data === 'object' && error.data !== null && !Array.isArray(error.data)) {
@@ -254,46 +257,54 @@ function describe(error: ErrorObject, parsed: Parsed): Diagnostic {
         const known = new Set(branches.flatMap((branch) => Object.keys(branch.properties ?? {})));
         const unknown = keys.find((key) => !known.has(key));
         if (unknown !== undefined)
-          return make(
+          return createError(
             `unknown action \`${unknown}\``,
             `expected one of ${listed([...ACTIONS])}`,
             parsed.place([...path, unknown], 'key'),
             didYouMean(unknown, ACTIONS).help,
           );
-        const verb = ACTIONS.find((one) => one in (error.data as object));
+        const verb = ACTIONS.find((key) => key in (error.data as object));
         const missing = branches
           .find((branch) => verb !== undefined && verb in (branch.properties ?? {}))
           ?.required?.find((key) => !keys.includes(key));
         if (missing !== undefined)
-          return make(
-            `\`${missing}\` is missing beside \`${verb}\``,
+          return createError(
+            `\`${missing}\` is missing in the \`${verb}\` action`,
             `expected \`${missing}\`: a list of actions`,
             parsed.place(path),
           );
-        return make('an item without an action', `expected one of ${listed([...ACTIONS])}`, parsed.place(path));
+        return createError(
+          'the list item has no action',
+          `expected one of ${listed([...ACTIONS])}`,
+          parsed.place(path),
+        );
       }
-      return make(`wrong value for ${name}`, `expected ${expected ?? 'another value'}; ${found}`, parsed.place(path));
+      return createError(
+        `wrong value for ${name}`,
+        `expected ${expected ?? 'another value'}; ${found}`,
+        parsed.place(path),
+      );
     }
     case 'minProperties':
     case 'maxProperties':
     case 'minItems':
     case 'maxItems':
-      return make(
-        `wrong size of ${name}`,
+      return createError(
+        `wrong number of entries in ${name}`,
         `expected ${expected ? `${expected}, ` : ''}${(error.message ?? '').replace(/^must NOT have/, 'not')}`,
         parsed.place(path),
       );
     case 'minimum':
     case 'maximum':
-      return make(
+      return createError(
         `wrong value for ${name}`,
         `expected ${expected ?? 'a number'}, ${(error.message ?? '').replace(/^must be/, 'which is')}; ${found}`,
         parsed.place(path),
       );
     case 'uniqueItems':
-      return make(`an item twice in ${name}`, 'expected each item once', parsed.place(path));
+      return createError(`duplicate item in ${name}`, 'expected each item once', parsed.place(path));
     default:
-      return make(`wrong value for ${name}`, `${error.message ?? error.keyword}; ${found}`, parsed.place(path));
+      return createError(`wrong value for ${name}`, `${error.message ?? error.keyword}; ${found}`, parsed.place(path));
   }
 }
 
@@ -305,14 +316,14 @@ export function eachString(value: unknown, visit: (text: string, path: Path) => 
     for (const [key, item] of Object.entries(value)) eachString(item, visit, [...path, key]);
 }
 
-/** Refs of unknown schemes and wrong `@secret`s, wherever they stand. */
-function refMistakes(parsed: Parsed): Diagnostic[] {
-  const mistakes: Diagnostic[] = [];
+/** Finds invalid references and `@secret` markers anywhere in a document. */
+function checkRefs(parsed: Parsed): Diagnostic[] {
+  const problems: Diagnostic[] = [];
   eachString(parsed.value, (text, path) => {
     const ref = parseRef(text);
     const schemes: readonly string[] = [...SECRET_SCHEMES, ...RUNTIME_SCHEMES];
     if (ref && !schemes.includes(ref.scheme))
-      mistakes.push({
+      problems.push({
         severity: 'error',
         code: 'REF_SCHEME_UNKNOWN',
         summary: `unknown ref scheme \`${ref.scheme}\``,
@@ -321,37 +332,37 @@ function refMistakes(parsed: Parsed): Diagnostic[] {
         place: parsed.place(path),
       });
     else if (ref && ref.path === '')
-      mistakes.push({
+      problems.push({
         severity: 'error',
         code: 'REF_INVALID',
         summary: `the ref ${shown(text)} has no path`,
         detail: 'expected ref+SCHEME://PATH',
         place: parsed.place(path),
       });
-    const unknown = ref === null ? null : unknownPath(ref);
-    if (ref && unknown)
-      mistakes.push({
+    const validPaths = ref === null ? null : unknownPath(ref);
+    if (ref && validPaths)
+      problems.push({
         severity: 'error',
         code: 'REF_INVALID',
-        summary: `ref+${ref.scheme}:// knows no ${shown(ref.path)}`,
-        detail: `expected one of ${listed(unknown)}`,
-        ...didYouMean(ref.path, unknown),
+        summary: `unknown path ${shown(ref.path)} for ref+${ref.scheme}://`,
+        detail: `expected one of ${listed(validPaths)}`,
+        ...didYouMean(ref.path, validPaths),
         place: parsed.place(path),
       });
     const mint = parseMint(text);
     if (mint && 'wrong' in mint)
-      mistakes.push({
+      problems.push({
         severity: 'error',
         code: 'SECRET_INVALID',
-        summary: `wrong secret ${shown(text)}`,
+        summary: `invalid secret marker ${shown(text)}`,
         detail: mint.wrong,
         place: parsed.place(path),
       });
   });
-  return mistakes;
+  return problems;
 }
 
-function headMistakes(kind: Kind, parsed: Parsed): Diagnostic[] {
+function checkHeader(kind: Kind, parsed: Parsed): Diagnostic[] {
   const { value } = parsed;
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     return [
@@ -359,41 +370,41 @@ function headMistakes(kind: Kind, parsed: Parsed): Diagnostic[] {
         severity: 'error',
         code: 'SPEC_INVALID',
         summary: 'the document is not a map',
-        detail: `expected a map that starts with \`apiVersion: ${API_VERSION}\` and \`kind: ${kind}\`; found ${typeName(value)}`,
+        detail: `expected a map that starts with \`apiVersion: ${API_VERSION}\` and \`kind: ${kind}\`; found ${describeValue(value)}`,
         place: parsed.place([]),
       },
     ];
-  const { apiVersion, kind: said } = value as { apiVersion?: unknown; kind?: unknown };
-  const mistakes: Diagnostic[] = [];
+  const { apiVersion, kind: declaredKind } = value as { apiVersion?: unknown; kind?: unknown };
+  const problems: Diagnostic[] = [];
   if (apiVersion !== API_VERSION)
-    mistakes.push({
+    problems.push({
       severity: 'error',
       code: 'API_VERSION_UNKNOWN',
       summary: apiVersion === undefined ? '`apiVersion` is missing' : `unknown apiVersion ${shown(apiVersion)}`,
       detail: `expected \`apiVersion: ${API_VERSION}\``,
       help:
-        apiVersion === undefined && said === undefined && 'services' in value
+        apiVersion === undefined && declaredKind === undefined && 'services' in value
           ? 'this looks like a Compose file: put it into a folder of its own, as stacks/NAME/compose.yaml'
           : `start the document with \`apiVersion: ${API_VERSION}\``,
       place: parsed.place(['apiVersion']),
     });
-  if (said !== kind) {
+  if (declaredKind !== kind) {
     const kinds = Object.keys(KINDS);
-    mistakes.push({
+    problems.push({
       severity: 'error',
       code: 'KIND_UNKNOWN',
       summary:
-        said === undefined
+        declaredKind === undefined
           ? '`kind` is missing'
-          : kinds.includes(String(said))
-            ? `kind ${said} in a place for ${kind}`
-            : `unknown kind ${shown(said)}`,
+          : kinds.includes(String(declaredKind))
+            ? `kind ${declaredKind} is not allowed in a ${kind} file`
+            : `unknown kind ${shown(declaredKind)}`,
       detail: `expected \`kind: ${kind}\` here`,
-      ...(typeof said === 'string' && !kinds.includes(said) ? didYouMean(said, kinds) : {}),
+      ...(typeof declaredKind === 'string' && !kinds.includes(declaredKind) ? didYouMean(declaredKind, kinds) : {}),
       place: parsed.place(['kind']),
     });
   }
-  return mistakes;
+  return problems;
 }
 
 const byPlace = (a: Diagnostic, b: Diagnostic): number => {
@@ -403,47 +414,58 @@ const byPlace = (a: Diagnostic, b: Diagnostic): number => {
   return x.line - y.line || x.column - y.column;
 };
 
-/** In the order of their places, each once. */
+/** Sorts diagnostics by position and removes duplicates. */
 export function sorted(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   const seen = new Set<string>();
-  return [...diagnostics].sort(byPlace).filter((one) => {
-    // Through an alias the same mistake is met once for each use, at one place.
-    const key = JSON.stringify([one.place ?? one.summary, one.code, one.detail ?? one.summary, one.help, one.stack]);
+  return [...diagnostics].sort(byPlace).filter((diagnostic) => {
+    // An error in a YAML anchor is found once for each alias, always at the same position.
+    const key = JSON.stringify([
+      diagnostic.place ?? diagnostic.summary,
+      diagnostic.code,
+      diagnostic.detail ?? diagnostic.summary,
+      diagnostic.help,
+      diagnostic.stack,
+    ]);
     return !seen.has(key) && seen.add(key);
   });
 }
 
 export const hasErrors = (diagnostics: readonly Diagnostic[]): boolean =>
-  diagnostics.some((one) => one.severity === 'error');
+  diagnostics.some((diagnostic) => diagnostic.severity === 'error');
 
-/** A text as a document of `kind`. */
+/** Parses `text` and validates it as a document of `kind`. */
 export function checkText<K extends Kind>(kind: K, file: string, text: string): Checked<K> {
   const { parsed, diagnostics } = parseDocument(file, text);
-  const place: Checked<K>['place'] = (path, of) =>
-    parseDocument(file, text).parsed?.place(path, of) ?? { file, line: 0, column: 0 };
+  const place: Checked<K>['place'] = (path, part) =>
+    parseDocument(file, text).parsed?.place(path, part) ?? { file, line: 0, column: 0 };
   if (!parsed) return { value: null, raw: null, place, diagnostics: sorted(diagnostics) };
-  const head = headMistakes(kind, parsed);
-  // Of another kind or version nothing more can be said.
-  if (head.length > 0) return { value: null, raw: parsed.value, place, diagnostics: sorted(head) };
-  const mistakes: Diagnostic[] = [];
-  const validate = validatorOf(kind);
+  const headerErrors = checkHeader(kind, parsed);
+  // The schema does not apply to another kind or version, so further errors would be noise.
+  if (headerErrors.length > 0) return { value: null, raw: parsed.value, place, diagnostics: sorted(headerErrors) };
+  const problems: Diagnostic[] = [];
+  const validate = getValidator(kind);
   if (!validate(parsed.value)) {
     const errors = (validate.errors ?? []).slice(0, 2_000);
-    // A wrong name is reported by `propertyNames`, not by what is wrong with it.
-    const named = errors.filter((error) => error.propertyName === undefined);
-    mistakes.push(
-      ...fold(named)
-        .slice(0, MOST_MISTAKES)
-        .map((error) => describe(error, parsed)),
+    // An invalid key is reported once, through its `propertyNames` error.
+    const relevant = errors.filter((error) => error.propertyName === undefined);
+    problems.push(
+      ...reduceAnyOfErrors(relevant)
+        .slice(0, MAX_ERRORS)
+        .map((error) => describeSchemaError(error, parsed)),
     );
   }
-  const ofRefs = refMistakes(parsed);
-  // Of a wrong ref the more exact words are enough.
-  const said = new Set(ofRefs.map((one) => JSON.stringify(one.place)));
-  mistakes.splice(0, mistakes.length, ...mistakes.filter((one) => !said.has(JSON.stringify(one.place))), ...ofRefs);
-  if (mistakes.length === 0 && kind === 'Job')
+  const refErrors = checkRefs(parsed);
+  // A reference error is more specific than a schema error at the same position, and replaces it.
+  const refPlaces = new Set(refErrors.map((diagnostic) => JSON.stringify(diagnostic.place)));
+  problems.splice(
+    0,
+    problems.length,
+    ...problems.filter((diagnostic) => !refPlaces.has(JSON.stringify(diagnostic.place))),
+    ...refErrors,
+  );
+  if (problems.length === 0 && kind === 'Job')
     for (const { key, summary, help, index } of jobMistakes(parsed.value as Declared['Job']))
-      mistakes.push({
+      problems.push({
         severity: 'error',
         code: 'SPEC_INVALID',
         summary,
@@ -451,6 +473,6 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
         place:
           key === '' ? parsed.place([]) : index === undefined ? parsed.place([key], 'key') : parsed.place([key, index]),
       });
-  const all = sorted(mistakes);
+  const all = sorted(problems);
   return { value: hasErrors(all) ? null : (parsed.value as Declared[K]), raw: parsed.value, place, diagnostics: all };
 }

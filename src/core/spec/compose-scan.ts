@@ -1,5 +1,5 @@
-// Compose scan: what a Compose file points to in the repository, and what it says to Windlass (`x-windlass`). It decides nothing that
-// Compose decides: no interpolation, no merging; a superset of what Compose will read is enough.
+// Scans a Compose file for the paths that it references and for `x-windlass` settings. It neither interpolates nor
+// merges, because a superset of the files that Compose reads is enough.
 import type { OnFileChange } from '../state/desired.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { Parsed, Path } from './document.ts';
@@ -10,12 +10,12 @@ export type ReferenceKind = 'include' | 'extends' | 'env_file' | 'label_file' | 
 
 export interface Reference {
   readonly kind: ReferenceKind;
-  /** As written. */
+  /** The path as written, before interpolation. */
   readonly text: string;
   readonly place: Place;
-  /** Of an `extends`: which service of the file. */
+  /** For `extends`, the service to take from the file. */
   readonly service?: string;
-  /** Of an `include`: all its files and its project folder, as written. */
+  /** For `include`, all of its files as written. */
   readonly files?: readonly string[];
   readonly projectDirectory?: string;
 }
@@ -36,11 +36,11 @@ export interface ComposeScan {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-type Loose = Readonly<Record<string, unknown>>;
+type YamlMap = Readonly<Record<string, unknown>>;
 
-const mapOf = (value: unknown): Loose =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Loose) : {};
-const listOf = (value: unknown): readonly unknown[] =>
+const asMap = (value: unknown): YamlMap =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as YamlMap) : {};
+const asList = (value: unknown): readonly unknown[] =>
   Array.isArray(value) ? value : value === undefined || value === null ? [] : [value];
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
 
@@ -53,116 +53,115 @@ export const isRemote = (text: string): boolean =>
 
 const startsAsPath = (text: string): boolean => /^(?:\.|\/|~|\$)/.test(text);
 
-/** Scans one file; with `only`, just that service of it and those it extends in the same file. */
+/** If `only` is set, scans just that service and the services that it extends in the same file. */
 export function scanCompose(parsed: Parsed, only: string | null = null): ComposeScan {
-  const root = mapOf(parsed.value);
+  const root = asMap(parsed.value);
   const references: Reference[] = [];
   const diagnostics: Diagnostic[] = [];
   const extensions: Record<string, Extension> = {};
-  const services = mapOf(root.services);
+  const services = asMap(root.services);
   const add = (kind: ReferenceKind, text: unknown, path: Path, more: Partial<Reference> = {}) => {
     if (isText(text)) references.push({ kind, text, place: parsed.place(path), ...more });
   };
 
-  const scanService = (name: string, service: Loose): void => {
-    const at = (...path: Path): Path => ['services', name, ...path];
+  const scanService = (name: string, service: YamlMap): void => {
+    const servicePath = (...path: Path): Path => ['services', name, ...path];
     const { extends: extended, env_file: envFile, label_file: labelFile, build, volumes } = service;
-    const file = mapOf(extended).file;
+    const file = asMap(extended).file;
     if (isText(file)) {
-      const from = mapOf(extended).service;
-      add('extends', file, at('extends', 'file'), { service: isText(from) ? from : name });
+      const from = asMap(extended).service;
+      add('extends', file, servicePath('extends', 'file'), { service: isText(from) ? from : name });
     }
-    for (const [index, item] of listOf(envFile).entries())
+    for (const [index, item] of asList(envFile).entries())
       add(
         'env_file',
-        isText(item) ? item : mapOf(item).path,
-        at('env_file', ...(Array.isArray(envFile) ? [index] : [])),
+        isText(item) ? item : asMap(item).path,
+        servicePath('env_file', ...(Array.isArray(envFile) ? [index] : [])),
       );
-    for (const [index, item] of listOf(labelFile).entries())
-      add('label_file', item, at('label_file', ...(Array.isArray(labelFile) ? [index] : [])));
-    for (const [index, item] of listOf(volumes).entries()) {
+    for (const [index, item] of asList(labelFile).entries())
+      add('label_file', item, servicePath('label_file', ...(Array.isArray(labelFile) ? [index] : [])));
+    for (const [index, item] of asList(volumes).entries()) {
       if (isText(item)) {
-        const source = shortSource(item);
-        if (source !== null) add('bind', source, at('volumes', index));
-      } else if (mapOf(item).type === 'bind') add('bind', mapOf(item).source, at('volumes', index, 'source'));
+        const source = parseShortSource(item);
+        if (source !== null) add('bind', source, servicePath('volumes', index));
+      } else if (asMap(item).type === 'bind') add('bind', asMap(item).source, servicePath('volumes', index, 'source'));
     }
-    scanEnvironment(service.environment, at('environment'));
-    const secretFile = mapOf(service.credential_spec).file;
-    add('config', secretFile, at('credential_spec', 'file'));
-    scanBuild(build, at('build'));
-    const said = service['x-windlass'];
-    if (said !== undefined) {
-      const extension = extensionOf(said, (path, of) => parsed.place(at('x-windlass', ...path), of));
+    scanEnvironment(service.environment, servicePath('environment'));
+    const secretFile = asMap(service.credential_spec).file;
+    add('config', secretFile, servicePath('credential_spec', 'file'));
+    scanBuild(build, servicePath('build'));
+    const settings = service['x-windlass'];
+    if (settings !== undefined) {
+      const extension = extensionOf(settings, (path, of) => parsed.place(servicePath('x-windlass', ...path), of));
       extensions[name] = extension.value;
       diagnostics.push(...extension.diagnostics);
     }
   };
 
-  /** Nothing of a plain file is opened: such a value would be a password that everybody can read. */
+  /** Secret references in a plain Compose file are not resolved, so the reference text would become the password. */
   const scanEnvironment = (environment: unknown, path: Path): void => {
     const values = Array.isArray(environment)
-      ? environment.map((item, at): [Path, unknown] => [
-          [...path, at],
+      ? environment.map((item, index): [Path, unknown] => [
+          [...path, index],
           isText(item) ? item.slice(item.indexOf('=') + 1) : item,
         ])
-      : Object.entries(mapOf(environment)).map(([name, value]): [Path, unknown] => [[...path, name], value]);
+      : Object.entries(asMap(environment)).map(([name, value]): [Path, unknown] => [[...path, name], value]);
     for (const [place, value] of values)
       if (isText(value) && (isSecretRef(value) || parseMint(value) !== null))
         diagnostics.push({
           severity: 'warning',
           code: 'SECRET_NOT_OPENED',
-          summary: `${JSON.stringify(value)} stays as it is in a Compose file`,
-          detail:
-            'plain Compose files mean what Docker Compose means by them: the container gets this text as its value',
-          help: 'name it under `vars:` of a stack.yaml beside this file, for example `vars: { PASSWORD: "…" }`, and write $PASSWORD here',
+          summary: `${JSON.stringify(value)} is not resolved in a plain Compose file`,
+          detail: 'the container receives this literal text as the value',
+          help: 'move it to `vars:` in a stack.yaml next to this file, for example `vars: { PASSWORD: "…" }`, and use $PASSWORD here',
           place: parsed.place(place),
         });
   };
 
   const scanBuild = (build: unknown, path: Path): void => {
-    const context = isText(build) ? build : mapOf(build).context;
+    const context = isText(build) ? build : asMap(build).context;
     if (isText(context) && !isRemote(context)) {
       add('build', context, isText(build) ? path : [...path, 'context']);
-      const dockerfile = mapOf(build).dockerfile;
+      const dockerfile = asMap(build).dockerfile;
       if (isText(dockerfile) && !dockerfile.startsWith('/'))
         add('build', `${context}/${dockerfile}`, [...path, 'dockerfile']);
     }
-    const additional = mapOf(build).additional_contexts;
+    const additional = asMap(build).additional_contexts;
     const contexts = Array.isArray(additional)
       ? additional.map((item) => (isText(item) ? item.slice(item.indexOf('=') + 1) : null))
-      : Object.values(mapOf(additional));
+      : Object.values(asMap(additional));
     for (const item of contexts)
       if (isText(item) && !isRemote(item)) add('build', item, [...path, 'additional_contexts']);
   };
 
   if (only === null) {
-    for (const [index, item] of listOf(root.include).entries()) {
+    for (const [index, item] of asList(root.include).entries()) {
       const path: Path = ['include', index];
-      const files = isText(item) ? [item] : listOf(mapOf(item).path).filter(isText);
-      const directory = mapOf(item).project_directory;
+      const files = isText(item) ? [item] : asList(asMap(item).path).filter(isText);
+      const directory = asMap(item).project_directory;
       const first = files[0];
       if (first !== undefined)
         add('include', first, path, { files, ...(isText(directory) ? { projectDirectory: directory } : {}) });
-      for (const envFile of listOf(mapOf(item).env_file)) add('env_file', envFile, [...path, 'env_file']);
+      for (const envFile of asList(asMap(item).env_file)) add('env_file', envFile, [...path, 'env_file']);
     }
-    for (const [name, service] of Object.entries(services)) scanService(name, mapOf(service));
+    for (const [name, service] of Object.entries(services)) scanService(name, asMap(service));
     for (const [section, kind] of [
       ['configs', 'config'],
       ['secrets', 'secret'],
     ] as const)
-      for (const [name, definition] of Object.entries(mapOf(root[section])))
-        add(kind, mapOf(definition).file, [section, name, 'file']);
+      for (const [name, definition] of Object.entries(asMap(root[section])))
+        add(kind, asMap(definition).file, [section, name, 'file']);
   } else {
     const seen = new Set<string>();
     for (let name: string | null = only; name !== null && !seen.has(name); ) {
       seen.add(name);
-      const service = mapOf(services[name]);
+      const service = asMap(services[name]);
       scanService(name, service);
       const extended = service.extends;
       const next: unknown = isText(extended)
         ? extended
-        : mapOf(extended).file === undefined
-          ? mapOf(extended).service
+        : asMap(extended).file === undefined
+          ? asMap(extended).service
           : null;
       name = isText(next) ? next : null;
     }
@@ -176,8 +175,8 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
   };
 }
 
-/** The host path of a mount in short syntax; null when it names a volume or nothing. */
-function shortSource(text: string): string | null {
+/** Returns the host path of a mount in short syntax, or null for a named or anonymous volume. */
+function parseShortSource(text: string): string | null {
   if (!startsAsPath(text)) return null;
   // A `:` inside `${NAME:-default}` does not end the source.
   let depth = 0;
@@ -191,30 +190,35 @@ function shortSource(text: string): string | null {
 
 const FILE_CHANGES = ['recreate', 'restart', 'ignore'] as const;
 
-/** `x-windlass` of a service: `onFileChange`, `oneShot` and `decrypt`, nothing else. */
+/** Parses a service's `x-windlass` settings and rejects unknown keys. */
 export function extensionOf(
-  said: unknown,
+  settings: unknown,
   place: (path: Path, of?: 'key' | 'value') => Place,
 ): { readonly value: Extension; readonly diagnostics: readonly Diagnostic[] } {
   const diagnostics: Diagnostic[] = [];
-  const wrong = (path: Path, of: 'key' | 'value', summary: string, detail: string, more: { help?: string } = {}) =>
-    diagnostics.push({ severity: 'error', code: 'SPEC_INVALID', summary, detail, ...more, place: place(path, of) });
-  if (typeof said !== 'object' || said === null || Array.isArray(said)) {
-    wrong([], 'value', 'wrong type for `x-windlass`', 'expected a map with `onFileChange` or `oneShot`');
+  const reportError = (
+    path: Path,
+    of: 'key' | 'value',
+    summary: string,
+    detail: string,
+    more: { help?: string } = {},
+  ) => diagnostics.push({ severity: 'error', code: 'SPEC_INVALID', summary, detail, ...more, place: place(path, of) });
+  if (typeof settings !== 'object' || settings === null || Array.isArray(settings)) {
+    reportError([], 'value', 'wrong type for `x-windlass`', 'expected a map with `onFileChange` or `oneShot`');
     return { value: {}, diagnostics };
   }
   let value: Extension = {};
-  for (const [key, item] of Object.entries(said)) {
+  for (const [key, item] of Object.entries(settings)) {
     if (key === 'oneShot' || key === 'decrypt') {
       if (typeof item === 'boolean') value = { ...value, [key]: item };
-      else wrong([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
+      else reportError([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
     } else if (key === 'onFileChange') {
       const signal = typeof item === 'string' ? /^signal:((?:SIG)?[A-Z][A-Z0-9+-]{0,15})$/.exec(item) : null;
-      const kind = FILE_CHANGES.find((word) => word === item);
+      const kind = FILE_CHANGES.find((candidate) => candidate === item);
       if (signal) value = { ...value, onFileChange: { kind: 'signal', signal: signal[1] ?? '' } };
       else if (kind) value = { ...value, onFileChange: { kind } };
       else
-        wrong(
+        reportError(
           [key],
           'value',
           'wrong value for `x-windlass.onFileChange`',
@@ -224,7 +228,7 @@ export function extensionOf(
           },
         );
     } else
-      wrong(
+      reportError(
         [key],
         'key',
         `unknown key \`${key}\` in \`x-windlass\``,

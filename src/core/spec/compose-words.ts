@@ -1,9 +1,8 @@
-// Compose words: Docker Compose tells a mistake by names, people look for lines. Which key of the file a complaint is about, and which
-// known key was probably meant. Pure; what it does not understand it leaves alone.
+// Maps Compose's error messages, which have no line numbers, to keys in the file. Unrecognized messages yield null.
 import type { Parsed, Path } from './document.ts';
 import { nearest } from './suggest.ts';
 
-/** Keys of the Compose specification, for suggestions only: Compose itself judges. */
+/** The keys of the Compose specification. They are only used for suggestions; Compose does the validation. */
 const ROOT_KEYS = 'name version services networks volumes secrets configs include models'.split(' ');
 const SERVICE_KEYS =
   `annotations attach blkio_config build cap_add cap_drop cgroup cgroup_parent command configs container_name
@@ -22,18 +21,18 @@ const PER_SERVICE: Readonly<Record<string, string>> = {
   service: 'depends_on',
 };
 
-interface Row {
+interface ErrorPattern {
   readonly pattern: RegExp;
-  readonly path: (found: readonly string[], root: unknown) => Path | null;
+  readonly path: (match: readonly string[], root: unknown) => Path | null;
 }
 
 const ROOTS = '(?:services|networks|volumes|configs|secrets)';
 
-/** First that matches wins. */
-const ROWS: readonly Row[] = [
+/** The first matching pattern wins. */
+const ERROR_PATTERNS: readonly ErrorPattern[] = [
   {
     pattern: new RegExp(`(?:^|[\\s:'])(${ROOTS}(?:[.[][^\\s.[\\]:']+\\]?)*)? additional propert(?:y|ies) '([^']+)'`),
-    path: ([path = '', extra = '']) => [...keysOf(path), extra],
+    path: ([path = '', extra = '']) => [...parseKeyPath(path), extra],
   },
   {
     pattern: /service "([^"]+)" (?:refers to|depends on) undefined (volume|network|config|secret|service)/,
@@ -45,68 +44,71 @@ const ROWS: readonly Row[] = [
   { pattern: /include cycle detected/, path: () => ['include'] },
   {
     pattern: /invalid (?:host|container)port: (\S+)/i,
-    path: ([port = ''], root) => inServices(root, 'ports', (text) => text.split(/[:/-]/).includes(port)),
+    path: ([port = ''], root) => findInServices(root, 'ports', (text) => text.split(/[:/-]/).includes(port)),
   },
   {
     pattern: /env file (\S+) not found/,
     path: ([path = ''], root) =>
-      inServices(root, 'env_file', (text) => path === text || path.endsWith(`/${text.replace(/^\.\//, '')}`)) ??
-      inServices(root, 'env_file', (text) => text.replace(/^\.\//, '') === path),
+      findInServices(root, 'env_file', (text) => path === text || path.endsWith(`/${text.replace(/^\.\//, '')}`)) ??
+      findInServices(root, 'env_file', (text) => text.replace(/^\.\//, '') === path),
   },
-  { pattern: new RegExp(`(?:^|[\\s'"])(${ROOTS}(?:\\.[\\w-]+|\\[[\\w-]+\\])+)`), path: ([path = '']) => keysOf(path) },
+  {
+    pattern: new RegExp(`(?:^|[\\s'"])(${ROOTS}(?:\\.[\\w-]+|\\[[\\w-]+\\])+)`),
+    path: ([path = '']) => parseKeyPath(path),
+  },
   { pattern: new RegExp(`^(?:[^:]*: )?(${ROOTS}) must be `), path: ([key = '']) => [key] },
 ];
 
-function keysOf(path: string): Path {
+function parseKeyPath(path: string): Path {
   return path
     .split(/[.[\]]/)
     .filter((key) => key !== '')
     .map((key) => (/^\d+$/.test(key) ? Number(key) : key));
 }
 
-/** The entry of some service's list (or its one text) under `key` that the complaint is about. */
-function inServices(root: unknown, key: string, isIt: (text: string) => boolean): Path | null {
-  for (const [name, service] of Object.entries(mapOf(mapOf(root)['services']))) {
-    const value = mapOf(service)[key];
+/** Finds the first matching value under `key` in any service. The key may hold a list or a single value. */
+function findInServices(root: unknown, key: string, matches: (text: string) => boolean): Path | null {
+  for (const [name, service] of Object.entries(asMap(asMap(root)['services']))) {
+    const value = asMap(service)[key];
     const list = Array.isArray(value) ? value : [value];
-    const index = list.findIndex((one) => {
-      const texts = typeof one === 'object' && one !== null ? Object.values(one) : [one];
-      return texts.some((text) => (typeof text === 'string' || typeof text === 'number') && isIt(String(text)));
+    const index = list.findIndex((item) => {
+      const texts = typeof item === 'object' && item !== null ? Object.values(item) : [item];
+      return texts.some((text) => (typeof text === 'string' || typeof text === 'number') && matches(String(text)));
     });
     if (index >= 0) return ['services', name, key, ...(Array.isArray(value) ? [index] : [])];
   }
   return null;
 }
 
-const mapOf = (value: unknown): Readonly<Record<string, unknown>> =>
+const asMap = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
 
-function holds(value: unknown, [key, ...rest]: Path): boolean {
+function hasPath(value: unknown, [key, ...rest]: Path): boolean {
   if (key === undefined) return true;
-  return Object.hasOwn(mapOf(value), key) && holds(mapOf(value)[key], rest);
+  return Object.hasOwn(asMap(value), key) && hasPath(asMap(value)[key], rest);
 }
 
-/** Where in this file that stands which Compose complains about; null when nothing of it is there. */
-export function pathOfWords(words: string, { value }: Pick<Parsed, 'value'>): Path | null {
-  for (const { pattern, path } of ROWS) {
-    const found = pattern.exec(words);
-    const keys = found && path(found.slice(1), value);
+/** Returns the path of the key that a Compose error refers to, or null if it is not in this file. */
+export function pathOfWords(message: string, { value }: Pick<Parsed, 'value'>): Path | null {
+  for (const { pattern, path } of ERROR_PATTERNS) {
+    const match = pattern.exec(message);
+    const keys = match && path(match.slice(1), value);
     if (!keys) continue;
-    // A key that an override or an extended file brings is looked for as its service.
+    // If the key comes from an override or an extended file, fall back to its nearest parent, down to the service.
     for (let length = keys.length; length > 0; length--) {
       const part = keys.slice(0, length);
-      if (holds(value, part)) return length === keys.length || length >= 2 ? part : null;
+      if (hasPath(value, part)) return length === keys.length || length >= 2 ? part : null;
     }
     return null;
   }
   return null;
 }
 
-/** The known key that was meant by one that Compose does not know. */
-export function keyMeant(words: string): string | null {
-  const row = ROWS[0];
-  const found = row?.pattern.exec(words);
-  const path = found && row?.path(found.slice(1), null);
+/** Suggests a valid key for the unknown key in a Compose error. */
+export function keyMeant(message: string): string | null {
+  const row = ERROR_PATTERNS[0];
+  const match = row?.pattern.exec(message);
+  const path = match && row?.path(match.slice(1), null);
   if (!path) return null;
   const extra = String(path.at(-1));
   if (path.length === 1) return nearest(extra, ROOT_KEYS);

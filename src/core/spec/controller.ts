@@ -1,4 +1,4 @@
-// Controller: the configuration of one controller, on its host and outside the repository.
+// The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 import { type Static, Type } from 'typebox';
 import { Duration, head, mapOf, Name, oneOf, strict, Url, Window } from './scalar.ts';
 
@@ -46,11 +46,11 @@ const Trust = Type.Object(
           policy: Sha256,
           environment: Type.String({ minLength: 1, maxLength: 100 }),
         },
-        { ...strict, description: 'what `windlass trust init` wrote' },
+        { ...strict, description: 'the trust anchor that `windlass trust init` writes' },
       ),
     ),
   },
-  { ...strict, description: 'whose commits are deployed' },
+  { ...strict, description: 'signature verification for commits and requests' },
 );
 
 const Node = Type.Object(
@@ -66,14 +66,19 @@ const Node = Type.Object(
     hostname: Type.Optional(Type.String({ minLength: 1 })),
     tlsDirectory: Type.Optional(Path),
   },
-  { ...strict, description: 'an engine' },
+  { ...strict, description: 'a Docker engine' },
 );
 
 const Reconcile = Type.Object(
   {
     interval: Type.Optional(Duration),
     concurrency: Type.Optional(
-      Type.Integer({ minimum: 1, maximum: 256, description: 'how many stacks are worked on at once', default: 4 }),
+      Type.Integer({
+        minimum: 1,
+        maximum: 256,
+        description: 'the number of stacks to reconcile in parallel',
+        default: 4,
+      }),
     ),
     timeout: Type.Optional(Duration),
     settle: Type.Optional(Duration),
@@ -82,12 +87,12 @@ const Reconcile = Type.Object(
       Type.Integer({
         minimum: 0,
         maximum: 100,
-        description: 'percent of the stacks that may vanish at once',
+        description: 'the percentage of stacks that may be pruned at once without confirmation',
         default: 30,
       }),
     ),
   },
-  { ...strict, description: 'how often and how much at once' },
+  { ...strict, description: 'reconcile intervals, timeouts and limits' },
 );
 
 const Vault = Type.Object(
@@ -102,33 +107,33 @@ const Vault = Type.Object(
       Type.String({
         pattern: '^[A-Za-z0-9_-]+(?:/[A-Za-z0-9_-]+)*$',
         maxLength: 200,
-        description: 'the folder of a KV v2 mount below which the secrets are kept',
+        description: 'the path in the KV v2 mount under which secrets are stored',
         default: 'windlass',
       }),
     ),
     tokenFile: Type.Optional(Path),
   },
-  { ...strict, description: 'where secrets are kept' },
+  { ...strict, description: 'the secret store' },
 );
 
 const Secrets = Type.Object(
   {
     environment: Type.Optional(
       Type.Array(Type.String({ pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: 'the name of a variable' }), {
-        description: 'what `ref+env` may read beside the variables named WINDLASS_SECRET_…',
+        description: 'the variables that `ref+env` may read in addition to WINDLASS_SECRET_*',
       }),
     ),
     directory: Type.Optional(Path),
   },
-  { ...strict, description: 'what secret references of stacks may read on the host of the controller' },
+  { ...strict, description: 'the variables and files on the controller host that secret references may read' },
 );
 
 const Restic = Type.Object(
   {
     repository: Type.String({
-      // A password in it would be seen in lists and logs.
+      // A password in the URL would show up in listings and logs.
       pattern: '^(?!.*://[^/]*:[^/]*@)[^\\s\\u0000-\\u001f]{1,1000}$',
-      description: 'a folder, or a location as restic takes it such as sftp:user@host:/path, without a password in it',
+      description: 'a folder or a restic location such as sftp:user@host:/path, without a password',
     }),
     passwordFile: Path,
     environmentFile: Type.Optional(
@@ -139,12 +144,12 @@ const Restic = Type.Object(
       }),
     ),
   },
-  { ...strict, description: 'the repository of payloads that are kept by restic (0.18 or newer)' },
+  { ...strict, description: 'the restic repository for volume data (restic 0.18 or newer)' },
 );
 
 const SecretRef = Type.String({
   pattern: '^ref\\+(?:vault|env|file)://[^\\s]{1,500}$',
-  description: 'a reference such as ref+file://s3-secret-key, ref+env://NAME or ref+vault://KEY (of the fleet)',
+  description: 'a reference such as ref+file://s3-secret-key, ref+env://NAME or ref+vault://KEY (fleet scope)',
 });
 
 const storeFields = {
@@ -154,7 +159,7 @@ const storeFields = {
     Type.String({
       minLength: 1,
       maxLength: 1000,
-      description: 'of an S3 server, or sftp://USER@HOST[:PORT]/PATH; without a password in it',
+      description: 'the URL of an S3 server, or sftp://USER@HOST[:PORT]/PATH, without a password',
     }),
   ),
   bucket: Type.Optional(
@@ -163,12 +168,12 @@ const storeFields = {
   prefix: Type.Optional(
     Type.String({
       pattern: '^[A-Za-z0-9._/-]{1,200}$',
-      description: 'the folder of the bucket in which the store lies',
+      description: 'the key prefix of the store in the bucket',
     }),
   ),
   region: Type.Optional(Type.String({ pattern: '^[A-Za-z0-9-]{1,64}$', description: 'the region of the bucket' })),
   pathStyle: Type.Optional(
-    Type.Boolean({ description: 'whether the bucket is named in the path; by default it is when `url` is set' }),
+    Type.Boolean({ description: 'whether to use path-style bucket addressing; the default is true if `url` is set' }),
   ),
   caFile: Type.Optional(Path),
   credentialsFile: Type.Optional(Path),
@@ -199,7 +204,8 @@ const Archives = Type.Object(
     ),
     trustedKeys: Type.Optional(
       Type.Array(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$', description: 'a signing key, 32 bytes in base64' }), {
-        description: 'of other controllers, whose archives are taken; `backups show` tells the key of an archive',
+        description:
+          'the signing keys of other controllers whose archives are trusted; `backups show` prints the key of an archive',
       }),
     ),
     recipients: Type.Optional(
@@ -209,11 +215,12 @@ const Archives = Type.Object(
     helperImage: Type.Optional(
       Type.String({
         pattern: '^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,400}$',
-        description: 'an image on the engine with GNU tar: reads and writes data that this process cannot reach itself',
+        description:
+          'a local image with GNU tar, used to read and write data that the controller cannot access directly',
       }),
     ),
   },
-  { ...strict, description: 'where archives are kept' },
+  { ...strict, description: 'the archive store' },
 );
 
 const Api = Type.Object(
@@ -242,7 +249,7 @@ const Notify = Type.Object(
     ),
     stacks: Type.Optional(Type.Array(Type.String({ minLength: 1 }), { description: 'names or globs of stacks' })),
   },
-  { ...strict, description: 'who is told of changes' },
+  { ...strict, description: 'a receiver of notifications' },
 );
 
 export const Controller = Type.Object(

@@ -1,4 +1,4 @@
-// Diagnostic: a mistake in a declaration, as a value. Collected to the end, printed together; never thrown.
+// Validation errors and warnings. They are collected and printed together instead of being thrown.
 
 export interface Place {
   /** Path in the repository, with `/`. */
@@ -10,14 +10,14 @@ export interface Place {
 
 export interface Diagnostic {
   readonly severity: 'error' | 'warning';
-  /** Upper snake case, stable: `windlass explain CODE` prints more. */
+  /** A stable code in upper snake case, which `windlass explain CODE` documents. */
   readonly code: string;
   readonly summary: string;
   /** What was expected and what was found. */
   readonly detail?: string;
-  /** What to do, including a "did you mean". */
+  /** The next action, or a "did you mean" suggestion. */
   readonly help?: string;
   readonly place?: Place;
-  /** The stack that it stops; absent when it concerns the fleet. */
+  /** The affected stack. Absent if the diagnostic concerns the whole fleet. */
   readonly stack?: string;
 }

@@ -1,5 +1,5 @@
-// Document: YAML text → plain data, with the place of every key and value. Bounded in size, depth and expansion, so that no text
-// from outside can stall or exhaust the process. Knows nothing of what the data means.
+// Parses YAML into plain data with source positions. Size, depth and alias expansion are limited, so that untrusted
+// input cannot stall the process or exhaust its memory.
 import {
   type Alias,
   type Document,
@@ -16,11 +16,10 @@ import {
 import type { Diagnostic, Place } from './diagnostic.ts';
 
 export const MAX_TEXT_BYTES = 1024 * 1024;
-/** Deeper than any document of people. */
 const MAX_DEPTH = 100;
-/** Values after all aliases are followed. */
+/** The limit on values after alias expansion. */
 const MAX_VALUES = 200_000;
-/** Of our own documents, whose mistakes are kept one by one. */
+/** Windlass's own documents have a lower limit, because validation can produce an error for every value. */
 const MAX_OWN_VALUES = 20_000;
 
 export type Path = readonly (string | number)[];
@@ -28,8 +27,8 @@ export type Path = readonly (string | number)[];
 export interface Parsed {
   readonly file: string;
   readonly value: unknown;
-  /** Where the value at `path` stands; with `key` where its key stands. What is not there is placed at its nearest parent. */
-  place(path: Path, of?: 'key' | 'value'): Place;
+  /** Returns the position of the value or key at `path`. A missing path yields the position of its nearest parent. */
+  place(path: Path, part?: 'key' | 'value'): Place;
 }
 
 export interface ParseResult {
@@ -41,7 +40,7 @@ export interface ParseResult {
 type Item = Node | null | undefined;
 type Doc = Document.Parsed | Document;
 
-class Refused extends Error {
+class YamlError extends Error {
   readonly node: Item;
   readonly code: string;
   readonly detail: string;
@@ -53,40 +52,43 @@ class Refused extends Error {
   }
 }
 
-const keyOf = (pair: Pair): string | null => {
+const readKey = (pair: Pair): string | null => {
   if (!isScalar(pair.key)) return null;
   return typeof pair.key.value === 'string' ? pair.key.value : (pair.key.source ?? String(pair.key.value));
 };
 
 const isMergeKey = (pair: Pair): boolean => isScalar(pair.key) && pair.key.value === '<<' && pair.key.type === 'PLAIN';
 
-const containsItself = (node: Item, alias = (node as { anchor?: string }).anchor ?? ''): Refused =>
-  new Refused(
+const recursiveAliasError = (node: Item, alias = (node as { anchor?: string }).anchor ?? ''): YamlError =>
+  new YamlError(
     node,
     'YAML_INVALID',
     `the alias \`*${alias}\` contains itself`,
-    'expected the name of an anchor that does not stand around it',
+    'expected an alias outside the value of its own anchor',
   );
 
-/** Plain data of one document. Own code, because the library's bounds count aliases, not what they expand to. */
-class Reader {
+/**
+ * Converts a YAML document to plain data. The library's own conversion limits the number of aliases, but not their
+ * expanded size.
+ */
+class YamlReader {
   readonly #doc: Doc;
   readonly duplicates: { key: string; node: Item }[] = [];
-  readonly #most: number;
+  readonly #maxValues: number;
   #values = 0;
   #depth = 0;
-  /** Maps and lists that are being read: an alias of one of them has no end. */
-  readonly #open = new Set<Item>();
+  /** The maps and lists that enclose the current node. An alias to one of them would recurse forever. */
+  readonly #ancestors = new Set<Item>();
 
-  constructor(doc: Doc, most: number) {
+  constructor(doc: Doc, maxValues: number) {
     this.#doc = doc;
-    this.#most = most;
+    this.#maxValues = maxValues;
   }
 
   resolve(alias: Alias): Item {
     const target = alias.resolve(this.#doc as Document);
     if (!target)
-      throw new Refused(
+      throw new YamlError(
         alias,
         'YAML_INVALID',
         `unknown alias \`*${alias.source}\``,
@@ -96,35 +98,34 @@ class Reader {
   }
 
   read(node: Item): unknown {
-    if (++this.#values > this.#most)
-      throw new Refused(
+    if (++this.#values > this.#maxValues)
+      throw new YamlError(
         node,
         'YAML_TOO_LARGE',
-        'the document expands to too much',
-        `more than ${this.#most} values after aliases are followed`,
+        'the document has too many values',
+        `more than ${this.#maxValues} values after alias expansion`,
       );
     if (node === null || node === undefined) return null;
-    // Compose's word for "as if it were not there".
+    // In Compose, `!reset` unsets a value.
     if (node.tag === '!reset') return null;
     if (isScalar(node)) return node.value ?? null;
     if (++this.#depth > MAX_DEPTH)
-      throw new Refused(node, 'YAML_TOO_DEEP', 'the document is nested too deeply', `more than ${MAX_DEPTH} levels`);
+      throw new YamlError(node, 'YAML_TOO_DEEP', 'the document is nested too deeply', `more than ${MAX_DEPTH} levels`);
     if (!isAlias(node)) {
-      if (this.#open.has(node)) throw containsItself(node);
-      this.#open.add(node);
-    } else if (this.#open.has(this.resolve(node))) throw containsItself(node, node.source);
+      if (this.#ancestors.has(node)) throw recursiveAliasError(node);
+      this.#ancestors.add(node);
+    } else if (this.#ancestors.has(this.resolve(node))) throw recursiveAliasError(node, node.source);
     let value: unknown;
     if (isAlias(node)) value = this.read(this.resolve(node));
     else if (isSeq(node)) value = node.items.map((item) => this.read(item as Item));
-    else if (isMap(node)) value = this.#map(node.items as Pair[], node);
-    else
-      throw new Refused(node, 'YAML_INVALID', 'a value that is not understood', 'expected a map, a list or a scalar');
+    else if (isMap(node)) value = this.#readMap(node.items as Pair[], node);
+    else throw new YamlError(node, 'YAML_INVALID', 'unsupported YAML value', 'expected a map, a list or a scalar');
     this.#depth--;
-    this.#open.delete(node);
+    this.#ancestors.delete(node);
     return value;
   }
 
-  #map(pairs: readonly Pair[], node: Item): Record<string, unknown> {
+  #readMap(pairs: readonly Pair[], node: Item): Record<string, unknown> {
     const own = new Map<string, unknown>();
     const merged = new Map<string, unknown>();
     for (const pair of pairs) {
@@ -132,14 +133,19 @@ class Reader {
         for (const source of this.#mergeSources(pair.value as Item)) {
           const value = this.read(source);
           if (typeof value !== 'object' || value === null || Array.isArray(value))
-            throw new Refused(pair.value as Item, 'YAML_INVALID', 'wrong merge key', 'expected `<<` to name maps');
+            throw new YamlError(
+              pair.value as Item,
+              'YAML_INVALID',
+              'invalid merge key',
+              'expected a map or a list of maps after `<<`',
+            );
           for (const [key, inherited] of Object.entries(value)) if (!merged.has(key)) merged.set(key, inherited);
         }
         continue;
       }
-      const key = keyOf(pair);
+      const key = readKey(pair);
       if (key === null)
-        throw new Refused(
+        throw new YamlError(
           (pair.key as Item) ?? node,
           'YAML_INVALID',
           'a key is not a string',
@@ -151,7 +157,7 @@ class Reader {
     const value: Record<string, unknown> = {};
     for (const entries of [merged, own])
       for (const [key, item] of entries) {
-        // An assignment to this one would set the prototype.
+        // Assigning to `__proto__` would set the prototype.
         if (key === '__proto__')
           Object.defineProperty(value, key, { value: item, enumerable: true, writable: true, configurable: true });
         else value[key] = item;
@@ -165,11 +171,11 @@ class Reader {
   }
 }
 
-/** The pair of `key` in a map, own before merged. */
+/** Finds `key` in a map. The map's own keys take precedence over merged ones. */
 function findPair(doc: Doc, node: Item, key: string, depth = 0): Pair | null {
   if (!isMap(node) || depth > MAX_DEPTH) return null;
   const pairs = node.items as Pair[];
-  for (const pair of pairs) if (!isMergeKey(pair) && keyOf(pair) === key) return pair;
+  for (const pair of pairs) if (!isMergeKey(pair) && readKey(pair) === key) return pair;
   for (const pair of pairs) {
     if (!isMergeKey(pair)) continue;
     const follow = (item: Item): Item => (isAlias(item) ? item.resolve(doc as Document) : item);
@@ -182,7 +188,7 @@ function findPair(doc: Doc, node: Item, key: string, depth = 0): Pair | null {
   return null;
 }
 
-function locate(doc: Doc, path: Path, of: 'key' | 'value'): number {
+function locate(doc: Doc, path: Path, part: 'key' | 'value'): number {
   let node: Item = doc.contents as Item;
   let offset = node?.range?.[0] ?? 0;
   for (const [index, step] of path.entries()) {
@@ -193,9 +199,9 @@ function locate(doc: Doc, path: Path, of: 'key' | 'value'): number {
       const pair = findPair(doc, target, String(step));
       if (!pair) return offset;
       const keyOffset = (pair.key as Item)?.range?.[0];
-      if (of === 'key' && index === path.length - 1) return keyOffset ?? offset;
+      if (part === 'key' && index === path.length - 1) return keyOffset ?? offset;
       next = pair.value as Item;
-      // `key:` without a value has no node of its own, or one of no width.
+      // A key without a value has a missing or empty value node, so fall back to the key's position.
       if (keyOffset !== undefined) offset = keyOffset;
     }
     if (!next) return offset;
@@ -205,18 +211,18 @@ function locate(doc: Doc, path: Path, of: 'key' | 'value'): number {
   return offset;
 }
 
-function parsedOf(file: string, lines: LineCounter, doc: Doc, value: unknown): Parsed {
+function createParsed(file: string, lines: LineCounter, doc: Doc, value: unknown): Parsed {
   return {
     file,
     value,
-    place(path, of = 'value') {
-      const { line, col } = lines.linePos(locate(doc, path, of));
+    place(path, part = 'value') {
+      const { line, col } = lines.linePos(locate(doc, path, part));
       return { file, line, column: col };
     },
   };
 }
 
-function parse(file: string, text: string, most: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
+function parse(file: string, text: string, maxDocuments: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
   const diagnostics: Diagnostic[] = [];
   const error = (code: string, place: Place, summary: string, detail?: string, help?: string) =>
     diagnostics.push({
@@ -227,18 +233,18 @@ function parse(file: string, text: string, most: number): { parsed: Parsed[]; di
       ...(help === undefined ? {} : { help }),
       place,
     });
-  const whole: Place = { file, line: 0, column: 0 };
+  const wholeFile: Place = { file, line: 0, column: 0 };
   if (Buffer.byteLength(text) > MAX_TEXT_BYTES) {
-    error('TEXT_TOO_LARGE', whole, `${file} is too large`, `at most ${MAX_TEXT_BYTES} bytes are read`);
+    error('TEXT_TOO_LARGE', wholeFile, `${file} is too large`, `at most ${MAX_TEXT_BYTES} bytes are read`);
     return { parsed: [], diagnostics };
   }
   const lines = new LineCounter();
-  const placeOf = (offset: number): Place => {
+  const toPlace = (offset: number): Place => {
     const { line, col } = lines.linePos(offset);
     return { file, line, column: col };
   };
   const tooDeep = () =>
-    error('YAML_TOO_DEEP', whole, 'the document is nested too deeply', `more than ${MAX_DEPTH} levels`);
+    error('YAML_TOO_DEEP', wholeFile, 'the document is nested too deeply', `more than ${MAX_DEPTH} levels`);
   let docs: readonly Doc[];
   try {
     const all = parseAllDocuments(text, {
@@ -257,67 +263,62 @@ function parse(file: string, text: string, most: number): { parsed: Parsed[]; di
   }
   const parsed: Parsed[] = [];
   for (const [index, doc] of docs.entries()) {
-    // A `---` or `...` that only leads or trails makes an empty document.
+    // A leading or trailing `---` or `...` produces an empty document.
     const { contents } = doc;
     if (
       (contents === null || (isScalar(contents) && contents.value === null && !contents.source)) &&
       doc.errors.length === 0
     )
       continue;
-    if (parsed.length >= most && index > 0) {
+    if (parsed.length >= maxDocuments && index > 0) {
       error(
         'YAML_SEVERAL_DOCUMENTS',
-        placeOf(doc.range?.[0] ?? 0),
-        'a second document in one file',
+        toPlace(doc.range?.[0] ?? 0),
+        'the file contains more than one document',
         'expected one document',
-        'put it into a file of its own',
+        'move each document to its own file',
       );
       break;
     }
-    if (doc.errors.some((wrong) => wrong.message.startsWith('Maximum call stack'))) {
+    if (doc.errors.some((syntaxError) => syntaxError.message.startsWith('Maximum call stack'))) {
       tooDeep();
       break;
     }
-    for (const wrong of doc.errors.slice(0, 20))
+    for (const syntaxError of doc.errors.slice(0, 20))
       error(
         'YAML_INVALID',
-        placeOf(wrong.pos[0]),
-        wrong.message.split('\n')[0] ?? wrong.message,
+        toPlace(syntaxError.pos[0]),
+        syntaxError.message.split('\n')[0] ?? syntaxError.message,
         'expected valid YAML',
       );
-    // Compose knows tags of its own; our documents have none.
-    const tag = most === 1 ? doc.warnings.find((warning) => warning.code === 'TAG_RESOLVE_FAILED') : undefined;
+    // Compose files may use custom tags, but Windlass documents may not.
+    const tag = maxDocuments === 1 ? doc.warnings.find((warning) => warning.code === 'TAG_RESOLVE_FAILED') : undefined;
     if (tag)
-      error(
-        'YAML_INVALID',
-        placeOf(tag.pos[0]),
-        'a tag that means nothing here',
-        'expected plain values without `!` tags',
-      );
+      error('YAML_INVALID', toPlace(tag.pos[0]), 'unsupported YAML tag', 'expected plain values without `!` tags');
     if (doc.errors.length > 0 || tag) continue;
-    const reader = new Reader(doc, most === 1 ? MAX_OWN_VALUES : MAX_VALUES);
+    const reader = new YamlReader(doc, maxDocuments === 1 ? MAX_OWN_VALUES : MAX_VALUES);
     try {
       const value = reader.read(doc.contents as Item);
       for (const { key, node } of reader.duplicates)
         error(
           'YAML_DUPLICATE_KEY',
-          placeOf(node?.range?.[0] ?? 0),
-          `the key \`${key}\` is given twice`,
+          toPlace(node?.range?.[0] ?? 0),
+          `duplicate key \`${key}\``,
           'expected each key once in a map',
           'remove one of them',
         );
-      parsed.push(parsedOf(file, lines, doc, value));
+      parsed.push(createParsed(file, lines, doc, value));
     } catch (thrown) {
       if (thrown instanceof RangeError) tooDeep();
-      else if (thrown instanceof Refused)
-        error(thrown.code, placeOf(thrown.node?.range?.[0] ?? 0), thrown.message, thrown.detail);
+      else if (thrown instanceof YamlError)
+        error(thrown.code, toPlace(thrown.node?.range?.[0] ?? 0), thrown.message, thrown.detail);
       else throw thrown;
     }
   }
   return { parsed, diagnostics };
 }
 
-/** One document of ours. */
+/** Parses a Windlass file, which must contain exactly one document. */
 export function parseDocument(file: string, text: string): ParseResult {
   const { parsed, diagnostics } = parse(file, text, 1);
   const first = parsed[0];
@@ -355,7 +356,7 @@ export function findRetypedScalars(text: string, mapKey: string, keys: readonly 
   return Object.fromEntries(spellings);
 }
 
-/** All documents of a Compose file: Compose merges several. */
+/** Parses a Compose file, which may contain several documents that Compose merges. */
 export function parseDocuments(
   file: string,
   text: string,
@@ -363,7 +364,7 @@ export function parseDocuments(
   return parse(file, text, 1_000);
 }
 
-/** Plain data as YAML that every reader takes alike: strings in quotes, no anchors, no folding. */
+/** Writes YAML that all parsers read the same way: quoted strings, no anchors and no line folding. */
 export const stringifyDocument = (value: unknown): string =>
   stringify(value, {
     aliasDuplicateObjects: false,

@@ -1,6 +1,6 @@
-// Dotenv: the variables of a `.env` file that say which Compose files and profiles make up a project. Compose itself reads the rest.
+// Reads `.env` files far enough to find a project's Compose files and profiles. Compose itself evaluates the rest.
 
-/** Later lines win. Values that span lines or use other variables are taken as far as they are literal. */
+/** Later lines win. Variables are not interpolated, and only the first line of a multi-line value is read. */
 export function parseDotenv(text: string): Readonly<Record<string, string>> {
   const values: Record<string, string> = {};
   for (const line of text.split(/\r?\n/)) {

@@ -1,8 +1,8 @@
-// Duration: "1h30m" in milliseconds.
+// Converts between milliseconds and durations such as "1h30m".
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** `1d12h`, as durations are written in documents. */
+/** Uses the syntax of configuration files, such as `1d12h`. */
 export function formatDuration(ms: number): string {
   let rest = Math.max(0, Math.round(ms));
   let text = '';
@@ -15,7 +15,7 @@ export function formatDuration(ms: number): string {
   return text === '' ? '0s' : text;
 }
 
-/** Milliseconds; null when `text` is no duration. */
+/** Returns milliseconds, or null if `text` is not a duration. */
 export function parseDuration(text: string): number | null {
   if (!/^(?:[0-9]{1,9}(?:ms|s|m|h|d)){1,5}$/.test(text)) return null;
   let total = 0;

@@ -1,4 +1,4 @@
-// Fleet: what holds for the whole repository: where plain projects are looked for, defaults, groups.
+// The schema of fleet.yaml: stack discovery, defaults, variables and groups for the whole repository.
 import { type Static, Type } from 'typebox';
 import { Glob, head, Identifier, mapOf, Name, Plain, strict } from './scalar.ts';
 import { settings } from './stack.ts';
@@ -11,18 +11,22 @@ export const Fleet = Type.Object(
     discover: Type.Optional(
       Type.Array(Glob, {
         maxItems: 100,
-        description: 'globs of folders in which Compose projects are looked for, `.` for the root, `!` to leave out',
+        description: 'globs of the folders to search for Compose projects; `.` is the root and a leading `!` excludes',
         default: ['.', '*/', 'stacks/*/', 'services/*/', 'apps/*/'],
       }),
     ),
     defaults: Type.Optional(
-      Type.Object(settings, { ...strict, description: 'settings for stacks that do not say otherwise' }),
+      Type.Object(settings, { ...strict, description: 'default settings, which each stack can override' }),
     ),
     vars: Type.Optional(mapOf(Identifier, Plain, "variables for all stacks; a stack's own `vars` win")),
     groups: Type.Optional(
-      mapOf(Name, Type.Array(Type.String({ minLength: 1, maxLength: 200 })), 'group → names or globs of its stacks'),
+      mapOf(
+        Name,
+        Type.Array(Type.String({ minLength: 1, maxLength: 200 })),
+        'a map of groups to the names or globs of their stacks',
+      ),
     ),
   },
-  { ...strict, title: 'Windlass Fleet', description: 'What holds for all stacks of a repository.' },
+  { ...strict, title: 'Windlass Fleet', description: 'The settings for all stacks of a repository (fleet.yaml).' },
 );
 export type Fleet = Static<typeof Fleet>;

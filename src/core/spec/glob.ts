@@ -1,59 +1,61 @@
-// Glob: `*` and `?` inside one name, `**` over any number of folders. As in a shell, a wildcard does not match a leading dot.
+// Matches globs: `*` and `?` within a name, `**` across folders. As in a shell, wildcards do not match a leading dot.
 
 function matchName(pattern: string, name: string): boolean {
   if (name.startsWith('.') && !pattern.startsWith('.')) return false;
-  // Greedy with one way back to the last star: linear in practice, never exponential.
-  let at = 0;
+  // Backtracking only to the last star is linear in practice and never exponential.
+  let patternIndex = 0;
   let star = -1;
   let mark = 0;
   let index = 0;
   while (index < name.length) {
-    const wanted = pattern[at];
+    const wanted = pattern[patternIndex];
     if (wanted === '*') {
-      star = at++;
+      star = patternIndex++;
       mark = index;
     } else if (wanted === '?' || wanted === name[index]) {
-      at++;
+      patternIndex++;
       index++;
     } else if (star >= 0) {
-      at = star + 1;
+      patternIndex = star + 1;
       index = ++mark;
     } else return false;
   }
-  while (pattern[at] === '*') at++;
-  return at === pattern.length;
+  while (pattern[patternIndex] === '*') patternIndex++;
+  return patternIndex === pattern.length;
 }
 
-/** `dead` remembers what failed, so that several `**` cost no more than pattern × path. */
+/** `failed` memoizes mismatches, which limits the cost of several `**` to pattern length × path length. */
 function matchParts(
   pattern: readonly string[],
   parts: readonly string[],
-  p: number,
-  n: number,
-  dead: Set<string>,
+  patternIndex: number,
+  partIndex: number,
+  failed: Set<string>,
 ): boolean {
-  if (p === pattern.length) return n === parts.length;
-  const key = `${p} ${n}`;
-  if (dead.has(key)) return false;
-  const name = parts[n];
-  const wanted = pattern[p] ?? '';
+  if (patternIndex === pattern.length) return partIndex === parts.length;
+  const key = `${patternIndex} ${partIndex}`;
+  if (failed.has(key)) return false;
+  const name = parts[partIndex];
+  const wanted = pattern[patternIndex] ?? '';
   const matched =
     wanted === '**'
-      ? matchParts(pattern, parts, p + 1, n, dead) ||
-        (name !== undefined && !name.startsWith('.') && matchParts(pattern, parts, p, n + 1, dead))
-      : name !== undefined && matchName(wanted, name) && matchParts(pattern, parts, p + 1, n + 1, dead);
-  if (!matched) dead.add(key);
+      ? matchParts(pattern, parts, patternIndex + 1, partIndex, failed) ||
+        (name !== undefined && !name.startsWith('.') && matchParts(pattern, parts, patternIndex, partIndex + 1, failed))
+      : name !== undefined &&
+        matchName(wanted, name) &&
+        matchParts(pattern, parts, patternIndex + 1, partIndex + 1, failed);
+  if (!matched) failed.add(key);
   return matched;
 }
 
 const split = (path: string): string[] => path.split('/').filter((part) => part !== '' && part !== '.');
 
-/** Does `path` ('' = the root) match `glob`. Leading `./` and a trailing `/` mean nothing. */
+/** An empty `path` is the root. A leading `./` and a trailing `/` are ignored. */
 export function matchGlob(glob: string, path: string): boolean {
   return matchParts(split(glob), split(path), 0, 0, new Set());
 }
 
-/** Globs in order; one that starts with `!` takes away. */
+/** Applies the globs in order. A glob that starts with `!` excludes earlier matches. */
 export function matchGlobs(globs: readonly string[], path: string): boolean {
   let matched = false;
   for (const glob of globs) {

@@ -1,4 +1,4 @@
-// Hooks: the closed union of actions and the closed list of phases in which they may stand.
+// The schema of hook phases and actions, and the rules for which action may run in which phase.
 import { type Static, Type } from 'typebox';
 import { wordsOf } from '../hook/words.ts';
 import { RUNTIME_SCHEMES } from './ref.ts';
@@ -35,13 +35,13 @@ export const PHASES = [
 ] as const;
 export type HookPhase = (typeof PHASES)[number];
 
-const common = {
+const commonFields = {
   name: Type.Optional(
     Type.String({
       minLength: 1,
       maxLength: 100,
       pattern: WITHOUT_CONTROLS,
-      description: 'one line without control characters: how the action is called in previews and logs',
+      description: 'one line without control characters: the name of the action in plans and logs',
     }),
   ),
   timeout: Type.Optional(Timeout),
@@ -55,11 +55,9 @@ const common = {
     }),
   ),
   retries: Type.Optional(
-    Type.Integer({ minimum: 0, maximum: 100, description: 'how often a failed action is tried again', default: 0 }),
+    Type.Integer({ minimum: 0, maximum: 100, description: 'the number of retries after a failure', default: 0 }),
   ),
-  once: Type.Optional(
-    oneOf(['revision'], { description: '`revision`: not again for a desired state for which it already ran' }),
-  ),
+  once: Type.Optional(oneOf(['revision'], { description: '`revision`: run only once for each desired state' })),
 };
 
 export const RuntimeRef = Type.String({
@@ -67,14 +65,14 @@ export const RuntimeRef = Type.String({
   description: 'a runtime ref such as "ref+hook://previous"',
 });
 
-const word = { pattern: WITHOUT_NUL, description: 'text without NUL characters' };
+const withoutNul = { pattern: WITHOUT_NUL, description: 'text without NUL characters' };
 
 export const Command = Type.Union(
-  [Type.String({ minLength: 1, ...word }), Type.Array(Type.String(word), { minItems: 1, maxItems: 1000 })],
-  { description: 'a command as one string or as a list of its words, without NUL characters' },
+  [Type.String({ minLength: 1, ...withoutNul }), Type.Array(Type.String(withoutNul), { minItems: 1, maxItems: 1000 })],
+  { description: 'a command as a string or a list of arguments, without NUL characters' },
 );
 
-/** With `{{ … }}` in apps, whatever spaces are in it; what a template gives is checked once it is rendered. */
+/** Apps may use `{{ … }}`, with spaces inside. A templated URL is validated after rendering. */
 const CallUrl = Type.String({
   pattern: '^https?://(?:[^\\s{]|\\{(?!\\{)|\\{\\{[^{}\\r\\n]*\\}\\})+$',
   maxLength: 2000,
@@ -83,7 +81,7 @@ const CallUrl = Type.String({
 
 export const Environment = mapOf(
   { pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: 'the name of an environment variable' },
-  Type.Union([Type.String(word), Type.Number(), Type.Boolean()], {
+  Type.Union([Type.String(withoutNul), Type.Number(), Type.Boolean()], {
     description: 'a string without NUL characters, a number, true or false',
   }),
   'environment variables',
@@ -106,7 +104,7 @@ export const Call = Type.Object(
     status: Type.Optional(
       Type.Array(Type.Integer({ minimum: 100, maximum: 599, description: 'an HTTP status' }), {
         minItems: 1,
-        description: 'the statuses that are success; default: any 2xx',
+        description: 'the status codes that count as success; default: any 2xx',
       }),
     ),
   },
@@ -115,7 +113,7 @@ export const Call = Type.Object(
 
 const Condition = Type.Object(
   {
-    value: Type.String({ description: 'the value to look at, usually a ref such as "ref+hook://outputs/NAME"' }),
+    value: Type.String({ description: 'the value to test, usually a ref such as "ref+hook://outputs/NAME"' }),
     equals: Type.Optional(Plain),
     not_equals: Type.Optional(Plain),
     in: Type.Optional(Type.Array(Plain, { minItems: 1, description: 'a list of values' })),
@@ -129,34 +127,36 @@ const Condition = Type.Object(
   },
 );
 
-/** A map that is not empty. */
-const someOf: typeof mapOf = (key, value, description) =>
+const nonEmptyMapOf: typeof mapOf = (key, value, description) =>
   Type.Unsafe({ ...mapOf(key, value, description), minProperties: 1 });
 
-const simple = {
+const simpleActions = {
   job: Type.Object(
-    { job: { ...Name, description: 'the name of a job: NAME.job.yaml beside the app' }, ...common },
+    {
+      job: { ...Name, description: 'the name of a job, defined in NAME.job.yaml in the folder of the app or stack' },
+      ...commonFields,
+    },
     strict,
   ),
   scale: Type.Object(
     {
-      scale: someOf(
+      scale: nonEmptyMapOf(
         Service,
         Type.Union([Type.Integer({ minimum: 0, maximum: 10_000 }), RuntimeRef], {
           description: 'a replica count or a runtime ref such as "ref+hook://previous"',
         }),
-        'service → replica count',
+        'a map of services to replica counts',
       ),
-      ...common,
+      ...commonFields,
     },
     strict,
   ),
   halt: Type.Object(
     {
       halt: Type.Union([Type.Literal(true), Type.String({ minLength: 1 })], {
-        description: '`true`, or why the rest is skipped',
+        description: '`true`, or the reason for skipping the remaining actions',
       }),
-      ...common,
+      ...commonFields,
     },
     strict,
   ),
@@ -165,7 +165,7 @@ const simple = {
       'wait-healthy': Type.Union([Type.Literal(true), Service, Type.Array(Service, { minItems: 1 })], {
         description: 'a service, a list of services, or `true` for all',
       }),
-      ...common,
+      ...commonFields,
     },
     strict,
   ),
@@ -175,29 +175,31 @@ const simple = {
         {
           service: Service,
           command: Command,
-          user: Type.Optional(Type.String({ minLength: 1, ...word })),
+          user: Type.Optional(Type.String({ minLength: 1, ...withoutNul })),
           environment: Type.Optional(Environment),
         },
         { ...strict, description: '`service` and `command`' },
       ),
-      ...common,
+      ...commonFields,
     },
     strict,
   ),
-  http: Type.Object({ http: Call, ...common }, strict),
+  http: Type.Object({ http: Call, ...commonFields }, strict),
   backup: Type.Object(
     {
       backup: Type.Union([Type.Literal(true), Type.Object({ reason: Type.String({ minLength: 1 }) }, strict)], {
-        description: '`true`, or `reason`',
+        description: '`true`, or a map with `reason`',
       }),
-      ...common,
+      ...commonFields,
     },
     strict,
   ),
-  sleep: Type.Object({ sleep: Duration, ...common }, strict),
+  sleep: Type.Object({ sleep: Duration, ...commonFields }, strict),
 };
 
-type SimpleAction = { [Verb in keyof typeof simple]: Static<(typeof simple)[Verb]> }[keyof typeof simple];
+type SimpleAction = {
+  [Verb in keyof typeof simpleActions]: Static<(typeof simpleActions)[Verb]>;
+}[keyof typeof simpleActions];
 export type Action = SimpleAction | IfAction;
 
 export interface IfAction {
@@ -212,7 +214,7 @@ export interface IfAction {
   readonly once?: 'revision';
 }
 
-// `then` and `else` hold actions again: the schema points to itself, the type is written out.
+// `then` and `else` contain actions, so the schema is recursive and its type is declared manually.
 const Nested = Type.Unsafe<readonly Action[]>({
   type: 'array',
   items: { $ref: '#/$defs/action' },
@@ -221,14 +223,14 @@ const Nested = Type.Unsafe<readonly Action[]>({
 });
 
 const actions = {
-  ...simple,
-  // biome-ignore lint/suspicious/noThenProperty: a word of the hook language; the schema is never awaited
-  if: Type.Object({ if: Condition, then: Nested, else: Type.Optional(Nested), ...common }, strict),
+  ...simpleActions,
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the hook format; the schema is never awaited
+  if: Type.Object({ if: Condition, then: Nested, else: Type.Optional(Nested), ...commonFields }, strict),
 };
 
 export const ACTIONS = Object.keys(actions) as readonly (keyof typeof actions)[];
 
-/** Goes into `$defs` of every kind that has hooks. */
+/** Every kind that has hooks includes this in its `$defs`. */
 export const actionDefinition = {
   action: { anyOf: Object.values(actions), description: `an action: one of ${ACTIONS.join(', ')}` },
 };
@@ -245,14 +247,14 @@ export const Hooks = Type.Unsafe<Partial<Record<HookPhase, readonly Action[]>>>(
   description: 'hook phases and their actions',
 });
 
-/** Which of an action's keys says what it does. */
+/** Returns the key that determines the type of an action, such as `job` or `scale`. */
 export function verbOf(action: Action): keyof typeof actions {
-  const verb = ACTIONS.find((word) => word in action);
+  const verb = ACTIONS.find((key) => key in action);
   if (!verb) throw new Error('an action that passed its schema has no verb');
   return verb;
 }
 
-/** The services that an action names, with where they stand in it. */
+/** Lists the services that an action refers to, each with its key path in the action. */
 export function servicesOf(
   action: Action,
 ): readonly { readonly service: string; readonly path: readonly (string | number)[] }[] {
@@ -261,44 +263,46 @@ export function servicesOf(
   const named = 'wait-healthy' in action ? action['wait-healthy'] : true;
   if (named === true) return [];
   if (typeof named === 'string') return [{ service: named, path: ['wait-healthy'] }];
-  return named.map((service, at) => ({ service, path: ['wait-healthy', at] }));
+  return named.map((service, index) => ({ service, path: ['wait-healthy', index] }));
 }
 
-/** Why a command is none; null when it is one. */
+/** Returns why a command is invalid, or null if it is valid. */
 export function commandMistake(command: string | readonly string[] | undefined): string | null {
   if (command === undefined) return null;
   try {
-    return wordsOf(command).length === 0 ? 'expected at least one word' : null;
+    return wordsOf(command).length === 0 ? 'expected a command that is not empty' : null;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
 }
 
-/** In an app such a URL is judged once it is rendered. */
+/** A templated URL can only be validated after rendering. */
 export const hasTemplate = (url: string): boolean => /\{[{%]/.test(url);
 
-/** Why nobody can be asked at a URL; null when somebody might. */
+/** Returns why a URL is invalid, or null if it is valid. */
 export function urlMistake(url: string): string | null {
-  if (/[\s\u0000-\u001f\u007f]/.test(url)) return 'expected no spaces or control characters in it';
+  if (/[\s\u0000-\u001f\u007f]/.test(url)) return 'expected a URL without spaces or control characters';
   return /^https?:\/\//.test(url) && URL.canParse(url) ? null : 'expected an http or https URL';
 }
 
-/** Phases in which no container of the stack can be counted on: nothing may look into one. */
-const WITHOUT_STACK: ReadonlySet<HookPhase> = new Set([
+/** The phases in which the stack's containers may not be running, which rules out `exec`. */
+const PHASES_WITHOUT_EXEC: ReadonlySet<HookPhase> = new Set([
   'pre_install',
   'post_uninstall',
   'pre_restore',
   'pre_recover',
   'pre_rollback',
 ]);
-/** Phases in which the stack is not there at all. */
-const WITHOUT_SERVICES: ReadonlySet<HookPhase> = new Set(['pre_install', 'post_uninstall']);
+/** The phases in which the stack is not installed. */
+const PHASES_WITHOUT_SERVICES: ReadonlySet<HookPhase> = new Set(['pre_install', 'post_uninstall']);
 
-/** Why an action cannot work in a phase; null when it can. */
+/** Returns why an action cannot run in a phase, or null if it can. */
 export function misplaced(phase: HookPhase, verb: string, context: string | null): string | null {
   if (verb === 'exec' || (verb === 'job' && context === 'exec'))
-    return WITHOUT_STACK.has(phase) ? `nothing can exec into a stack that may not be there in ${phase}` : null;
+    return PHASES_WITHOUT_EXEC.has(phase)
+      ? `exec needs a running container, and the stack may have none in ${phase}`
+      : null;
   if (verb === 'scale' || verb === 'wait-healthy' || verb === 'backup')
-    return WITHOUT_SERVICES.has(phase) ? `there are no services of the stack in ${phase}` : null;
+    return PHASES_WITHOUT_SERVICES.has(phase) ? `the stack has no services in ${phase}` : null;
   return null;
 }

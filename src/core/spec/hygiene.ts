@@ -1,11 +1,11 @@
-// Hygiene: what may not lie in a stack's files, by name: links that leave, submodules, git's own names, names that disks confuse.
+// Finds git tree entries that are unsafe to check out: escaping links, submodules, `.git` aliases and case collisions.
 import type { TreeEntry } from '../state/listing.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import type { LoadRequest, Text, UnusableEntry } from './loaded.ts';
 import { dirname, isBelow, resolvePath } from './repository-path.ts';
 import type { Reading } from './together.ts';
 
-const MOST_REFUSALS = 20;
+const MAX_REFUSALS = 20;
 const MAX_LINK_BYTES = 4096;
 
 const refuse = (path: string, summary: string, detail: string, help: string): Diagnostic => ({
@@ -19,7 +19,10 @@ const refuse = (path: string, summary: string, detail: string, help: string): Di
 
 const quoted = (path: string): string => JSON.stringify(path);
 
-/** Names that some file system takes for `.git`: other case, trailing dots or spaces, the short name, an alternate stream, ignored characters. */
+/**
+ * Some file systems treat these as `.git`: other case, trailing dots or spaces, the 8.3 name, NTFS streams and
+ * ignorable characters.
+ */
 function isGitName(name: string): boolean {
   const bare = name
     .replace(/[\u200b-\u200f\u202a-\u202e\u2060-\u206f\ufeff]/g, '')
@@ -29,58 +32,61 @@ function isGitName(name: string): boolean {
   return bare === '.git' || bare === 'git~1';
 }
 
-function nameMistake(path: string): string | null {
+function checkFileName(path: string): string | null {
   for (const name of path.split('/')) {
-    if (name === '' || name === '.' || name === '..') return `the name ${quoted(name)} is no file's name`;
-    if (isGitName(name)) return `${quoted(name)} is a name of git's own folder`;
-    if (/[\\\u0000-\u001f\u007f]/.test(name)) return `${quoted(name)} holds a backslash or a control character`;
+    if (name === '' || name === '.' || name === '..') return `${quoted(name)} is not a valid file name`;
+    if (isGitName(name)) return `${quoted(name)} can refer to the .git folder`;
+    if (/[\\\u0000-\u001f\u007f]/.test(name)) return `${quoted(name)} contains a backslash or a control character`;
     if (Buffer.byteLength(name) > 255) return 'a name is longer than 255 bytes';
   }
   return null;
 }
 
-/** Where a link leads, or why it is refused. `..` is taken only in front: behind a name it could pass through another link. */
-export function linkTarget(path: string, text: string): { readonly path: string } | { readonly wrong: string } {
-  if (text === '') return { wrong: 'it points to nothing' };
-  if (Buffer.byteLength(text) > MAX_LINK_BYTES) return { wrong: `its target is longer than ${MAX_LINK_BYTES} bytes` };
-  if (/[\\\u0000-\u001f\u007f]/.test(text)) return { wrong: 'its target holds a backslash or a control character' };
-  if (text.startsWith('/')) return { wrong: `it points to the absolute path ${quoted(text)}` };
+/**
+ * Resolves a link's target, or returns why it is unsafe. `..` is only allowed at the start, because an earlier
+ * component could be another link.
+ */
+export function linkTarget(path: string, text: string): { readonly path: string } | { readonly error: string } {
+  if (text === '') return { error: 'its target is empty' };
+  if (Buffer.byteLength(text) > MAX_LINK_BYTES) return { error: `its target is longer than ${MAX_LINK_BYTES} bytes` };
+  if (/[\\\u0000-\u001f\u007f]/.test(text)) return { error: 'its target contains a backslash or a control character' };
+  if (text.startsWith('/')) return { error: `it points to the absolute path ${quoted(text)}` };
   const parts = text.split('/').filter((part) => part !== '' && part !== '.');
-  const named = parts.findIndex((part) => part !== '..');
-  if (named >= 0 && parts.slice(named).includes('..'))
-    return { wrong: `its target ${quoted(text)} goes up behind a name` };
+  const firstName = parts.findIndex((part) => part !== '..');
+  if (firstName >= 0 && parts.slice(firstName).includes('..'))
+    return { error: `its target ${quoted(text)} has \`..\` after a folder name` };
   const target = resolvePath(dirname(path), text);
-  if (target === null) return { wrong: `it points out of the repository, to ${quoted(text)}` };
-  if (target.split('/').some(isGitName)) return { wrong: `it points into git's own folder, to ${quoted(text)}` };
+  if (target === null) return { error: `it points out of the repository, to ${quoted(text)}` };
+  if (target.split('/').some(isGitName)) return { error: `it points into the .git folder, to ${quoted(text)}` };
   return { path: target };
 }
 
 export interface Inspected {
   readonly refusals: readonly Diagnostic[];
-  /** All of them: `refusals` is cut to a readable length. */
+  /** The complete list, whereas `refusals` is truncated for display. */
   readonly unusable: readonly UnusableEntry[];
   /** The links and where they lead, as repository paths. */
   readonly targets: readonly { readonly link: string; readonly target: string }[];
 }
 
-/** Inspects the entries that go into one stack's folder. Asks for the texts of links only. */
+/** Inspects the entries of a stack's folder. It reads only the contents of links. */
 export function* inspect(entries: readonly TreeEntry[]): Reading<Inspected> {
   const refusals: Diagnostic[] = [];
   const links = entries.filter((entry) => entry.mode === '120000');
   const texts: ReadonlyMap<LoadRequest, Text> = links.length === 0 ? new Map() : yield links.map((link) => link.path);
   const targets: { link: string; target: string }[] = [];
   for (const entry of entries) {
-    const wrong = nameMistake(entry.path);
-    if (wrong !== null)
+    const problem = checkFileName(entry.path);
+    if (problem !== null)
       refusals.push(
-        refuse(entry.path, `${quoted(entry.path)} is refused: ${wrong}`, 'expected a plain name', 'rename it'),
+        refuse(entry.path, `${quoted(entry.path)} is refused: ${problem}`, 'expected a plain name', 'rename it'),
       );
     if (entry.mode === '160000')
       refusals.push(
         refuse(
           entry.path,
           `${quoted(entry.path)} is refused: it is a submodule`,
-          'Windlass reads one repository and never fetches another because of it',
+          'Windlass does not fetch submodules',
           'copy the files into the repository',
         ),
       );
@@ -90,39 +96,39 @@ export function* inspect(entries: readonly TreeEntry[]): Reading<Inspected> {
     const target =
       typeof text === 'string'
         ? linkTarget(link.path, text)
-        : { wrong: `its target cannot be read (${text?.refused ?? 'missing'})` };
-    if ('wrong' in target)
+        : { error: `its target cannot be read (${text?.refused ?? 'missing'})` };
+    if ('error' in target)
       refusals.push(
         refuse(
           link.path,
-          `the link ${quoted(link.path)} is refused: ${target.wrong}`,
+          `the link ${quoted(link.path)} is refused: ${target.error}`,
           'expected a relative link that stays inside the repository',
-          'point it to a file of the repository, or replace it by the file',
+          'point it to a file in the repository, or replace the link with the file',
         ),
       );
     else targets.push({ link: link.path, target: target.path });
   }
-  refusals.push(...collisions(entries));
+  refusals.push(...findCaseCollisions(entries));
   const unusable = refusals.map((diagnostic) => ({ path: diagnostic.place?.file ?? '', diagnostic }));
-  return { refusals: refusals.slice(0, MOST_REFUSALS), unusable, targets };
+  return { refusals: refusals.slice(0, MAX_REFUSALS), unusable, targets };
 }
 
-/** Paths that a disk without case would take for one. */
-function collisions(entries: readonly TreeEntry[]): Diagnostic[] {
-  const found: Diagnostic[] = [];
-  const spelled = new Map<string, string>();
+/** Finds paths that collide on a case-insensitive file system. */
+function findCaseCollisions(entries: readonly TreeEntry[]): Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
+  const byFoldedPath = new Map<string, string>();
   let last = '';
   for (const { path } of entries) {
     for (let prefix = path; prefix !== '' && !(last !== '' && isBelow(last, prefix)); prefix = dirname(prefix)) {
       const folded = prefix.normalize('NFC').toLowerCase();
-      const other = spelled.get(folded);
-      if (other === undefined) spelled.set(folded, prefix);
+      const other = byFoldedPath.get(folded);
+      if (other === undefined) byFoldedPath.set(folded, prefix);
       else if (other !== prefix) {
-        found.push(
+        diagnostics.push(
           refuse(
             prefix,
             `${quoted(prefix)} is refused: it differs from ${quoted(other)} only in case`,
-            'on some disks the two are one file',
+            'they are the same file on a case-insensitive file system',
             'rename one of them',
           ),
         );
@@ -131,5 +137,5 @@ function collisions(entries: readonly TreeEntry[]): Diagnostic[] {
     }
     last = path;
   }
-  return found;
+  return diagnostics;
 }

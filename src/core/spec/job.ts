@@ -1,4 +1,4 @@
-// Job: one piece of work that a hook runs: in a container of its own, in a running service, or as an HTTP request.
+// The schema of a hook job, which runs in its own container, in a running service, or as an HTTP request.
 import { type Static, Type } from 'typebox';
 import { mountOf } from '../hook/mount.ts';
 import { Call, Command, commandMistake, Environment, hasTemplate, urlMistake } from './hooks.ts';
@@ -19,7 +19,7 @@ export const Job = Type.Object(
       oneOf(CONTEXTS, { description: 'where it runs: container, exec or http', default: 'container' }),
     ),
     service: Type.Optional(Service),
-    image: Type.Optional(Type.String({ minLength: 1, description: 'the image, when not that of `service`' })),
+    image: Type.Optional(Type.String({ minLength: 1, description: 'the image; defaults to the image of `service`' })),
     entrypoint: Type.Optional(Command),
     command: Type.Optional(Command),
     script: Type.Optional(
@@ -39,57 +39,57 @@ export const Job = Type.Object(
     retries: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
     delete_policy: Type.Optional(
       Type.Union([DeletePolicy, Type.Array(DeletePolicy, { uniqueItems: true })], {
-        description: 'any of before-creation (always kept on), succeeded, failed',
+        description: 'any of before-creation (always enabled), succeeded, failed',
       }),
     ),
     ttl: Type.Optional(Duration),
   },
-  { ...strict, title: 'Windlass Job', description: 'Work that a hook runs.' },
+  { ...strict, title: 'Windlass Job', description: 'A job that a hook runs (NAME.job.yaml).' },
 );
 export type Job = Static<typeof Job>;
 
-/** What only a container of its own can have. */
-const OF_CONTAINER = ['image', 'entrypoint', 'working_dir', 'volumes', 'networks', 'delete_policy', 'ttl'] as const;
+/** The keys that only apply to `context: container`. */
+const CONTAINER_KEYS = ['image', 'entrypoint', 'working_dir', 'volumes', 'networks', 'delete_policy', 'ttl'] as const;
 
-/** What a schema cannot say of a job: key → why it is wrong; '' is the document itself. */
+/** Checks what the schema cannot express. An empty `key` refers to the whole document. */
 export function jobMistakes(
   job: Job,
 ): readonly { readonly key: string; readonly summary: string; readonly help: string; readonly index?: number }[] {
-  const mistakes: { key: string; summary: string; help: string; index?: number }[] = [];
+  const errors: { key: string; summary: string; help: string; index?: number }[] = [];
   const context = job.context ?? 'container';
-  const add = (key: string, summary: string, help: string) => mistakes.push({ key, summary, help });
+  const add = (key: string, summary: string, help: string) => errors.push({ key, summary, help });
   if (context === 'http') {
     if (!job.http) add('', 'an http job needs `http`', 'write `http: { url: … }`');
-    const why = job.http && !hasTemplate(job.http.url) ? urlMistake(job.http.url) : null;
-    if (why !== null) add('http', 'nobody can be asked at `http.url`', why);
-    for (const key of [...OF_CONTAINER, 'service', 'command', 'script', 'user', 'environment'] as const)
+    const problem = job.http && !hasTemplate(job.http.url) ? urlMistake(job.http.url) : null;
+    if (problem !== null) add('http', '`http.url` is not a valid URL', problem);
+    for (const key of [...CONTAINER_KEYS, 'service', 'command', 'script', 'user', 'environment'] as const)
       if (job[key] !== undefined)
-        add(key, `\`${key}\` means nothing in an http job`, `remove \`${key}\`, or use another context`);
-    return mistakes;
+        add(key, `\`${key}\` is not allowed in an http job`, `remove \`${key}\`, or use another context`);
+    return errors;
   }
   for (const key of ['command', 'entrypoint'] as const) {
-    const why = commandMistake(job[key]);
-    if (why !== null) add(key, `\`${key}\` cannot be run`, why);
+    const problem = commandMistake(job[key]);
+    if (problem !== null) add(key, `\`${key}\` is not a valid command`, problem);
   }
-  if (job.http) add('http', `\`http\` means nothing in a job with context ${context}`, 'write `context: http`');
+  if (job.http) add('http', `\`http\` is not allowed in a job with context ${context}`, 'write `context: http`');
   if (job.command !== undefined && job.script !== undefined)
     add('script', 'both `command` and `script` are given', 'keep one of them');
   if (context === 'exec') {
     if (!job.service) add('', 'an exec job needs `service`', 'name the service in which it runs');
     if (job.command === undefined && job.script === undefined)
-      add('', 'an exec job needs `command` or `script`', 'write what it runs');
-    for (const key of OF_CONTAINER)
+      add('', 'an exec job needs `command` or `script`', 'add one of the two keys');
+    for (const key of CONTAINER_KEYS)
       if (job[key] !== undefined)
-        add(key, `\`${key}\` means nothing in an exec job`, `remove \`${key}\`, or use \`context: container\``);
+        add(key, `\`${key}\` is not allowed in an exec job`, `remove \`${key}\`, or use \`context: container\``);
   } else if (!job.service && !job.image)
     add('', 'a container job needs `service` or `image`', 'name the service whose image it uses');
   for (const [index, text] of (job.volumes ?? []).entries())
     if (mountOf(text) === null)
-      mistakes.push({
+      errors.push({
         key: 'volumes',
         index,
-        summary: `${JSON.stringify(text)} is no mount`,
-        help: 'write VOLUME:/path, ./folder:/path or /folder:/path, with `:ro` behind it for reading only',
+        summary: `${JSON.stringify(text)} is not a valid mount`,
+        help: 'use VOLUME:/path, ./folder:/path or /folder:/path, and append `:ro` for read-only',
       });
-  return mistakes;
+  return errors;
 }

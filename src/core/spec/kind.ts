@@ -1,4 +1,4 @@
-// Kind: the list of what a document can declare. Each kind's schema is the one source of its type, its check and its published file.
+// All document kinds. Each kind's schema defines its TypeScript type, its validation and its published JSON Schema.
 import type { TSchema } from 'typebox';
 import { App } from './app.ts';
 import { Backup } from './backup.ts';
@@ -42,7 +42,7 @@ export interface Declared {
 
 export const API_VERSION = 'windlass/v1';
 
-/** File name below `schemas/`. */
+/** Returns the name of the kind's file in `schemas/`. */
 export const schemaFile = (kind: Kind): string => `${kind.toLowerCase()}.json`;
 
 /** The published JSON Schema (draft 2020-12) of a kind. */

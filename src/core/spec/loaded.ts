@@ -1,4 +1,4 @@
-// Loaded: what a commit declares, after reading and checking, before rendering. Plain data; diagnostics say what could not be read.
+// The loader's input and output: the validated, unrendered stacks of a commit, with diagnostics for the invalid ones.
 
 import type { Listing, TreeEntry } from '../state/listing.ts';
 import type { Settings } from './backup.ts';
@@ -41,7 +41,7 @@ export type OnFailure = 'hold' | 'rollback';
 export interface LoadedApp {
   readonly name: string;
   readonly version: string;
-  /** `apps/<name>` in the repository, or of the bundled catalog. */
+  /** Whether the app comes from `apps/NAME` in the repository or from the bundled catalog. */
   readonly origin: 'fleet' | 'bundled';
   readonly directory: string;
   /** The validated app.yaml. */
@@ -53,7 +53,7 @@ export interface LoadedApp {
 }
 
 export type Layout =
-  /** A plain Compose project: Compose resolves `files` (repository paths, in order) in `directory` ('' = root). */
+  /** A plain Compose project. `files` and `directory` are repository paths; an empty `directory` is the root. */
   | {
       readonly kind: 'compose';
       readonly directory: string;
@@ -76,19 +76,19 @@ export interface LoadedStack {
   readonly name: string;
   readonly place: Place;
   readonly layout: Layout;
-  /** Everything that belongs into the project folder, paths from the repository's root. */
+  /** The entries to write to the project folder, with paths relative to the repository root. */
   readonly files: readonly TreeEntry[];
   /** Entries that were left out of `files`. The resolver refuses the stack only if the interpolated model uses one. */
   readonly unusable?: readonly UnusableEntry[];
-  /** SHA-256 of all that this stack reads from the commit: equal digest = nothing to render again. */
+  /** SHA-256 of everything that the stack reads from the commit. While it is unchanged, no new render is needed. */
   readonly sourceDigest: string;
   readonly group: string | null;
   readonly vars: Readonly<Record<string, unknown>>;
-  /** plug → provider stack. */
+  /** Maps each plug to its provider stack. */
   readonly integrate: Readonly<Record<string, string>>;
   /** Stacks that are deployed first, besides the providers in `integrate`. */
   readonly dependsOn: readonly string[];
-  /** service → extra publishes, Compose short syntax. */
+  /** Additional published ports by service, in Compose short syntax. */
   readonly ports: Readonly<Record<string, readonly string[]>>;
   readonly replicas: Readonly<Record<string, number>>;
   readonly node: string;
@@ -98,27 +98,26 @@ export interface LoadedStack {
   readonly prune: boolean;
   readonly adopt: boolean;
   readonly onFailure: OnFailure;
-  /** Null = as the controller is configured. */
+  /** If null, the controller's timeout applies. */
   readonly timeoutMs: number | null;
-  /** Empty = as the controller is configured. */
+  /** If empty, the controller's deploy windows apply. */
   readonly windows: readonly { readonly allow: string; readonly durationMs: number; readonly timezone: string }[];
-  /** Validated `hooks:` of the app and then of the stack, phase → actions. */
+  /** The validated actions by phase: first the app's, then the stack's. */
   readonly hooks: Readonly<Record<string, readonly unknown[]>>;
-  /** The checked `<name>.job.yaml` that hooks may name. */
+  /** The validated jobs that hooks can run, by name. */
   readonly jobs: Readonly<Record<string, Job>>;
   readonly backup: Settings | null;
-  /** `x-windlass` of the Compose services, by service; Compose itself drops it. */
+  /** The `x-windlass` settings by service. They are kept here because Compose drops them from its output. */
   readonly extensions: Readonly<Record<string, Extension>>;
   readonly warnings: readonly Diagnostic[];
 }
 
 export interface LoadedFleet {
   readonly commit: string;
-  /** By name. */
   readonly stacks: ReadonlyMap<string, LoadedStack>;
-  /** Stacks that are declared but cannot be read: name → why. They are never taken for gone. */
+  /** The errors of the stacks that are declared but cannot be loaded. These stacks are never pruned. */
   readonly broken: ReadonlyMap<string, readonly Diagnostic[]>;
-  /** About the fleet as a whole; an error here means that nothing may be removed. */
+  /** The diagnostics that concern the whole fleet. Any error here blocks pruning. */
   readonly diagnostics: readonly Diagnostic[];
   /** Names in dependency order; stacks of one layer do not depend on each other. */
   readonly layers: readonly (readonly string[])[];
@@ -140,7 +139,7 @@ export interface DeployedStack {
 export interface NameRecord {
   /** Names that the project has had. A deploy may have used any of them. */
   readonly names: readonly string[];
-  /** Outlives the stack, as its volumes do. */
+  /** The name that the project was deployed under. It is kept after an uninstall, as the volumes are. */
   readonly deployedAs?: string;
   /** The first Compose file, if only an untracked env file selects it. */
   readonly hostSelectedFile?: string;

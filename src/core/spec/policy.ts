@@ -1,12 +1,12 @@
-// Policy: one version of who may ask for, approve and sign what. Immutable once it is in effect. What it says about its own keys and
-// numbers is checked in `core/state/trust/policy-file.ts`, so that whoever only validates stacks does not load the key readers.
+// The schema of one version of the trust policy, which is immutable once in effect. Keys and thresholds are validated
+// in the trust module, so that validating stacks does not load the key parsers.
 import { type Static, Type } from 'typebox';
 import { Duration, head, mapOf, oneOf, strict } from './scalar.ts';
 
 export const RULED_OPERATIONS = ['deploy', 'restore', 'recover', 'clone', 'move', 'purge'] as const;
 export type RuledOperation = (typeof RULED_OPERATIONS)[number];
 
-/** Also an identity line of allowed_signers: no blank, quote, comma, `*`, `?` or `!`. */
+/** The name is also used in allowed_signers, so it cannot contain spaces, quotes, commas, `*`, `?` or `!`. */
 export const Principal = Type.String({
   pattern: '^[a-z0-9][a-z0-9._@+-]{0,99}$',
   description: 'the name of a principal: lower-case letters, digits and `._@+-`, starting with a letter or digit',
@@ -52,18 +52,22 @@ const Keys = Type.Object(
               strict,
             ),
           ],
-          { description: 'an armored OpenPGP public key, alone or as `key` beside its `fingerprint`' },
+          { description: 'an armored OpenPGP public key, or a map with `key` and `fingerprint`' },
         ),
         { minItems: 1, maxItems: 20, description: 'OpenPGP public keys' },
       ),
     ),
   },
-  { ...strict, minProperties: 1, description: 'the keys of one person' },
+  { ...strict, minProperties: 1, description: 'the public keys of one principal' },
 );
 
-const Threshold = Type.Integer({ minimum: 1, maximum: 100, description: 'how many different people must sign' });
+const Threshold = Type.Integer({
+  minimum: 1,
+  maximum: 100,
+  description: 'the number of distinct principals who must sign',
+});
 
-const people = (description: string) =>
+const principalList = (description: string) =>
   Type.Array(Principal, { minItems: 1, maxItems: 200, uniqueItems: true, description });
 
 const Rule = Type.Object(
@@ -76,16 +80,16 @@ const Rule = Type.Object(
       }),
       { minItems: 1, maxItems: 200, description: 'names or globs of stacks' },
     ),
-    requesters: people('who may ask for it; for deploy, who may sign commits'),
-    approvers: Type.Optional(people('who may approve it')),
+    requesters: principalList('the principals who may request the operation; for deploy, those who may sign commits'),
+    approvers: Type.Optional(principalList('the principals who may approve the operation')),
     threshold: Type.Optional(Threshold),
     requesterMayApprove: Type.Optional(
-      Type.Boolean({ description: 'true or false: does the approval of whoever asked count', default: false }),
+      Type.Boolean({ description: "true or false: whether the requester's own approval counts", default: false }),
     ),
     maxLifetime: Type.Optional(Duration),
     minDelay: Type.Optional(Duration),
   },
-  { ...strict, description: 'who may do one operation on some stacks' },
+  { ...strict, description: 'a rule that authorizes one operation on a set of stacks' },
 );
 
 export const Policy = Type.Object(
@@ -99,22 +103,26 @@ export const Policy = Type.Object(
     previous: Type.Optional(
       Type.String({
         pattern: '^[0-9a-f]{64}$',
-        description: 'the SHA-256 of the file of the version before, 64 lower-case hex digits; absent in version 1',
+        description: "the SHA-256 of the previous version's file, 64 lower-case hex digits; absent in version 1",
       }),
     ),
     fleet: FleetId,
-    principals: mapOf(Principal, Keys, 'principal → keys'),
+    principals: mapOf(Principal, Keys, 'a map of principals to their keys'),
     admins: Type.Object(
-      { members: people('who signs new versions'), threshold: Threshold },
-      { ...strict, description: 'who signs new versions of this policy' },
+      { members: principalList('the principals who may sign new policy versions'), threshold: Threshold },
+      { ...strict, description: 'the administrators of the policy and the number of signatures that a change needs' },
     ),
     rules: Type.Array(Rule, {
       maxItems: 500,
       description:
-        'for each stack the first rule that names the operation and the stack holds; without one it is refused',
+        'a list of rules; the first that matches the operation and stack applies, and without a match the operation is denied',
     }),
   },
-  { ...strict, title: 'Windlass Policy', description: 'Who may ask for, approve and sign what.' },
+  {
+    ...strict,
+    title: 'Windlass Policy',
+    description: 'Defines who may sign commits, and who may request and approve operations.',
+  },
 );
 export type Policy = Static<typeof Policy>;
 export type PolicyRule = Policy['rules'][number];

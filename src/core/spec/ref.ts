@@ -1,6 +1,6 @@
-// Ref: the one parser of `ref+<scheme>://<path>`, and the closed list of schemes. Resolves nothing.
+// Parses `ref+<scheme>://<path>` references and `@secret!` markers, without resolving them.
 
-/** Opened when a stack is rendered for the engine; closed everywhere before. */
+/** References with these schemes stay tokens until the stack is passed to the engine. */
 export const SECRET_SCHEMES = ['vault', 'sops', 'env', 'file'] as const;
 /** Resolved only at run time, in a scale target or as a whole job environment value. */
 export const RUNTIME_SCHEMES = ['hook', 'node', 'cluster', 'dns', 'stack'] as const;
@@ -9,7 +9,7 @@ export const NODE_KEYS = ['ip', 'id', 'mesh-ip', 'internal-ip', 'hostname'] as c
 export const CLUSTER_KEYS = ['leader-ip', 'node-count'] as const;
 export const DNS_KINDS = ['a', 'aaaa', 'srv'] as const;
 
-/** What each runtime scheme knows, as people write it: NAME and SERVICE stand for any. */
+/** The valid paths of each runtime scheme. NAME and SERVICE are placeholders. */
 export const RUNTIME_PATHS: Readonly<Record<(typeof RUNTIME_SCHEMES)[number], readonly string[]>> = {
   hook: ['previous', 'outputs/NAME'],
   node: NODE_KEYS,
@@ -26,7 +26,7 @@ export interface Ref {
   readonly path: string;
 }
 
-/** Null when `text` as a whole is no ref. */
+/** Returns null unless the whole text is a reference. */
 export function parseRef(text: string): Ref | null {
   const match = /^ref\+([^:/\s]*):\/\/(\S*)$/.exec(text);
   return match ? { scheme: match[1] ?? '', path: match[2] ?? '' } : null;
@@ -37,16 +37,18 @@ export const isSecretScheme = (scheme: string): scheme is SecretScheme =>
 export const isRuntimeScheme = (scheme: string): scheme is RuntimeScheme =>
   (RUNTIME_SCHEMES as readonly string[]).includes(scheme);
 
-/** The paths that the scheme of a runtime ref knows, when the ref's own is none of them. One with a template in it is judged at run time. */
+/**
+ * Returns the valid paths if a runtime ref matches none of them, and null otherwise. Templated paths are checked at run
+ * time.
+ */
 export function unknownPath({ scheme, path }: Ref): readonly string[] | null {
   if (!isRuntimeScheme(scheme) || path === '' || path.includes('{')) return null;
   const known = RUNTIME_PATHS[scheme];
-  const any = scheme === 'hook' ? '[A-Za-z_][A-Za-z0-9_-]*' : '[^/]+';
-  const isKnown = known.some((one) => new RegExp(`^${one.replace(/NAME|SERVICE/g, any)}$`).test(path));
+  const placeholder = scheme === 'hook' ? '[A-Za-z_][A-Za-z0-9_-]*' : '[^/]+';
+  const isKnown = known.some((pattern) => new RegExp(`^${pattern.replace(/NAME|SERVICE/g, placeholder)}$`).test(path));
   return isKnown ? null : known;
 }
 
-/** A ref that stays closed until the render is given to the engine. */
 export function isSecretRef(text: string): boolean {
   const ref = parseRef(text);
   return ref !== null && ref.path !== '' && isSecretScheme(ref.scheme);
@@ -59,13 +61,13 @@ export interface MintPolicy {
 
 const ALPHABETS = ['alnum', 'hex', 'ascii'] as const;
 
-/** `@secret!` or `@secret(32,alnum)!`; null when it is neither, a message when it is a wrong one. */
+/** Parses `@secret!` or `@secret(32,alnum)!`. Returns null for other text, and an error for a malformed marker. */
 export function parseMint(text: string): MintPolicy | { readonly wrong: string } | null {
   if (!/^@secret\b/.test(text)) return null;
   const match = /^@secret(?:\(\s*(\d{1,4})\s*(?:,\s*([a-z]+)\s*)?\))?!$/.exec(text);
   if (!match) return { wrong: 'expected `@secret!` or `@secret(LENGTH,ALPHABET)!`, for example `@secret(32,alnum)!`' };
   const length = match[1] === undefined ? 32 : Number(match[1]);
-  const alphabet = ALPHABETS.find((word) => word === (match[2] ?? 'alnum'));
+  const alphabet = ALPHABETS.find((candidate) => candidate === (match[2] ?? 'alnum'));
   if (!alphabet) return { wrong: `expected the alphabet ${ALPHABETS.join(', ')}, found \`${match[2]}\`` };
   if (length < 8 || length > 1024) return { wrong: `expected a length from 8 to 1024, found ${length}` };
   return { length, alphabet };

@@ -1,4 +1,4 @@
-// Repository path: joining and normalising paths inside a repository, with `/`, '' for the root. Never touches a disk.
+// Joins and normalises repository paths without disk access. They use `/`, and the empty string is the root.
 
 export const dirname = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 export const basename = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
@@ -6,7 +6,7 @@ export const join = (folder: string, name: string): string => (folder === '' ? n
 export const isBelow = (path: string, folder: string): boolean =>
   folder === '' || path === folder || path.startsWith(`${folder}/`);
 
-/** `path` seen from `folder`; null when it is absolute or leaves the repository. */
+/** Resolves `path` against `folder`. Returns null if it is absolute or leaves the repository. */
 export function resolvePath(folder: string, path: string): string | null {
   if (path.startsWith('/')) return null;
   const parts = folder === '' ? [] : folder.split('/');

@@ -1,14 +1,14 @@
-// Request: one file that asks for one operation on data. It says what is wanted; who may have it is for the policy and the signatures.
+// The schemas of request files. Each describes one operation on data; the policy and signatures authorize it.
 import { type Static, Type } from 'typebox';
 import { head, Identifier, mapOf, Name, oneOf, Port, Service, strict } from './scalar.ts';
 
-/** UTC to the second, in one form only: two readers of a signed file must not differ on a time. */
+/** Only one format is allowed, UTC with whole seconds, so that a time in a signed file is unambiguous. */
 export const Instant = Type.String({
   pattern: '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$',
   description: 'a time in UTC such as 2026-12-01T00:00:00Z',
 });
 
-/** Milliseconds since the epoch; null for another form, or a time that does not exist. */
+/** Returns milliseconds since the epoch, or null for another format or an impossible date. */
 export function parseInstant(text: string): number | null {
   if (!/^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}Z$/.test(text)) return null;
   const ms = Date.parse(text);
@@ -19,17 +19,17 @@ export const formatInstant = (ms: number): string => `${new Date(ms).toISOString
 
 const Archive = Type.String({
   pattern: '^[0-9a-f]{64}$',
-  description: 'the full id of an archive, 64 lower-case hex digits; a name, tag or short id pins nothing',
+  description: 'the full id of an archive, 64 lower-case hex digits; names, tags and short ids are not accepted',
 });
 
-const life = {
-  reason: Type.String({ minLength: 1, maxLength: 2_000, description: 'why it is asked for' }),
+const commonFields = {
+  reason: Type.String({ minLength: 1, maxLength: 2_000, description: 'the reason for the request' }),
   notBefore: Type.Optional(Instant),
   expires: Instant,
   plan: Type.Optional(
     Type.String({
       pattern: '^(?:sha256:)?[0-9a-f]{64}$',
-      description: 'the digest of the plan that approvers saw: it runs as that plan or not at all',
+      description: 'the digest of the plan that approvers reviewed; the request runs only if its plan still matches',
     }),
   ),
 };
@@ -41,31 +41,31 @@ const skipIntegration = Type.Optional(
 const ports = mapOf(
   Service,
   Type.Array(Port),
-  'service → published ports; one number alone is another host port for the one that it publishes',
+  'a map of services to published ports; a single number changes only the host port',
 );
 
 const overrides = {
-  vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'values in the place of those in the archive')),
+  vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'variables that override those in the archive')),
   ports: Type.Optional(ports),
-  integrate: Type.Optional(mapOf(Identifier, Name, 'plug → the stack that provides it')),
+  integrate: Type.Optional(mapOf(Identifier, Name, 'a map of plugs to their provider stacks')),
   skipIntegration,
 };
 
 const safety = Type.Optional(
   oneOf(['archive', 'none'], {
-    description: '`archive` keeps an archive of the live data first, `none` does not',
+    description: '`archive` backs up the live data first, `none` does not',
     default: 'archive',
   }),
 );
-/** What holds after a restore: see the word `then` in the file. */
+/** The schema of the `then` key, which decides whether deploys resume after a restore. */
 const afterwards = Type.Optional(
   oneOf(['hold', 'follow-git'], {
-    description: '`hold` keeps the stack at what was restored, `follow-git` lets deploys go on',
+    description: '`hold` keeps the stack at the restored version, `follow-git` resumes deploys',
     default: 'hold',
   }),
 );
 const secrets = Type.Optional(
-  oneOf(['copy', 'mint'], { description: '`copy` takes the secrets along, `mint` makes new ones', default: 'mint' }),
+  oneOf(['copy', 'mint'], { description: '`copy` copies the secrets, `mint` generates new ones', default: 'mint' }),
 );
 
 export const Restore = Type.Object(
@@ -76,11 +76,11 @@ export const Restore = Type.Object(
     archive: Archive,
     ...overrides,
     safety,
-    // biome-ignore lint/suspicious/noThenProperty: the word of the file format
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
     then: afterwards,
-    ...life,
+    ...commonFields,
   },
-  { ...strict, title: 'Windlass Restore', description: 'Asks for one stack as an archive holds it.' },
+  { ...strict, title: 'Windlass Restore', description: 'Requests the restore of a stack from an archive.' },
 );
 export type Restore = Static<typeof Restore>;
 
@@ -94,15 +94,21 @@ export const Recover = Type.Object(
       description: 'the stacks of the group that are recovered',
     }),
     archive: Archive,
-    rename: Type.Optional(mapOf(Name, Name, 'stack → the name under which it is recovered')),
-    ports: Type.Optional(mapOf(Name, ports, 'stack, as the archive names it → the ports that its services publish')),
+    rename: Type.Optional(mapOf(Name, Name, 'a map of stacks to the names under which they are recovered')),
+    ports: Type.Optional(
+      mapOf(Name, ports, 'a map of stack names in the archive to the ports that their services publish'),
+    ),
     skipIntegration,
     safety,
-    // biome-ignore lint/suspicious/noThenProperty: the word of the file format
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
     then: afterwards,
-    ...life,
+    ...commonFields,
   },
-  { ...strict, title: 'Windlass Recover', description: 'Asks for the stacks of a group archive, in their order.' },
+  {
+    ...strict,
+    title: 'Windlass Recover',
+    description: 'Requests the restore of the stacks of a group archive, in dependency order.',
+  },
 );
 export type Recover = Static<typeof Recover>;
 
@@ -115,9 +121,9 @@ export const Clone = Type.Object(
     node: Type.Optional(Name),
     secrets,
     ...overrides,
-    ...life,
+    ...commonFields,
   },
-  { ...strict, title: 'Windlass Clone', description: 'Asks for a copy of a stack under another name.' },
+  { ...strict, title: 'Windlass Clone', description: 'Requests a copy of a stack under another name.' },
 );
 export type Clone = Static<typeof Clone>;
 
@@ -129,9 +135,9 @@ export const Move = Type.Object(
     node: Type.Optional(Name),
     archive: Type.Optional(Archive),
     ...overrides,
-    ...life,
+    ...commonFields,
   },
-  { ...strict, title: 'Windlass Move', description: 'Asks for a stack on another node or under another name.' },
+  { ...strict, title: 'Windlass Move', description: 'Requests the move of a stack to another node or name.' },
 );
 export type Move = Static<typeof Move>;
 
@@ -153,9 +159,9 @@ export const Purge = Type.Object(
       ],
       { description: '`all`, or a list of names of volumes' },
     ),
-    ...life,
+    ...commonFields,
   },
-  { ...strict, title: 'Windlass Purge', description: 'Asks for the removal of volumes and the data in them.' },
+  { ...strict, title: 'Windlass Purge', description: 'Requests the removal of volumes and their data.' },
 );
 export type Purge = Static<typeof Purge>;
 
@@ -166,7 +172,10 @@ export type RequestOperation = Lowercase<RequestKind>;
 
 export const operationOf = (request: Request): RequestOperation => request.kind.toLowerCase() as RequestOperation;
 
-/** Every stack whose data or secrets the request reads, writes or names anew; a policy must allow each of them. Sorted, each once. */
+/**
+ * Lists the stacks whose data or secrets the request reads, writes or renames, sorted. The policy must allow all of
+ * them.
+ */
 export function touchedStacks(request: Request): readonly string[] {
   const touched = new Set<string>();
   if (request.kind === 'Recover') {

@@ -1,7 +1,7 @@
-// Scalar: the small schemas that several kinds share. The description of each reads after "expected": it is what a diagnostic says.
+// The schemas that several kinds share. Diagnostics print each description after the word "expected".
 import { type Static, type TSchema, Type } from 'typebox';
 
-/** An object whose keys are all known. */
+/** Makes an object schema reject unknown keys. */
 export const strict = { additionalProperties: false } as const;
 
 export const Name = Type.String({
@@ -9,7 +9,7 @@ export const Name = Type.String({
   description: 'a name of lower-case letters, digits, `-` and `_`, at most 63 long, starting with a letter or digit',
 });
 
-/** Names that templates reach as `vars.name` and `plugs.name`. */
+/** A name that templates can use as `vars.NAME` or `plugs.NAME`. */
 export const Identifier = Type.String({
   pattern: '^[A-Za-z_][A-Za-z0-9_]{0,62}$',
   description: 'an identifier of letters, digits and `_`, not starting with a digit',
@@ -26,15 +26,15 @@ export const Duration = Type.String({
   description: 'a duration such as "30s", "10m", "1h30m" or "2d"',
 });
 
-/** How long something may take at most. */
+/** A duration that must be greater than zero. */
 export const Timeout = Type.String({
   pattern: '^(?=[^1-9]*[1-9])(?:[0-9]{1,9}(?:ms|s|m|h|d)){1,5}$',
   description: 'a duration above zero such as "30s", "10m" or "1h30m"',
 });
 
-/** What is given to programs: their words and variables end at a NUL. */
+/** For process arguments and environment variables, which a NUL would truncate. */
 export const WITHOUT_NUL = '^[^\\u0000]*$';
-/** What is one line for people or on a wire. */
+/** For values that must stay on one line, such as names in logs and HTTP headers. */
 export const WITHOUT_CONTROLS = '^[^\\u0000-\\u0008\\u000a-\\u001f\\u007f]*$';
 
 export const Timestamp = Type.String({
@@ -67,7 +67,7 @@ export const Port = Type.String({
 
 export const Glob = Type.String({
   pattern: '^!?[^/\\\\\\u0000-\\u001f][^\\\\\\u0000-\\u001f]{0,199}$',
-  description: 'a glob of folders below the root of the repository, with `/` and without a leading one',
+  description: 'a glob of folders relative to the repository root, without a leading `/`',
 });
 
 export const Url = Type.String({
@@ -75,11 +75,11 @@ export const Url = Type.String({
   description: 'an http or https URL',
 });
 
-/** One of a closed list of words. */
+/** Builds the schema of a string enum. */
 export const oneOf = <const T extends readonly string[]>(
-  words: T,
+  values: T,
   options: { description?: string; default?: T[number] } = {},
-) => Type.Unsafe<T[number]>({ type: 'string', enum: [...words], ...options });
+) => Type.Unsafe<T[number]>({ type: 'string', enum: [...values], ...options });
 
 /** A map whose keys are all checked by `key`, a string schema. */
 export const mapOf = <V extends TSchema>(key: object, value: V, description: string) =>
@@ -90,13 +90,13 @@ export const mapOf = <V extends TSchema>(key: object, value: V, description: str
     description,
   });
 
-/** A value that may stand where an environment variable or a template value is given. */
+/** A scalar that can be used as an environment variable or a template value. */
 export const Plain = Type.Union([Type.String(), Type.Number(), Type.Boolean()], {
   description: 'a string, a number, true or false',
 });
 
-/** `apiVersion` and `kind`, with which every document starts. */
+/** Builds the `apiVersion` and `kind` fields that every document has. */
 export const head = <const K extends string>(kind: K) => ({
   apiVersion: Type.Literal('windlass/v1', { description: 'the version of the format' }),
-  kind: Type.Literal(kind, { description: 'what the document declares' }),
+  kind: Type.Literal(kind, { description: 'the type of the document' }),
 });

@@ -1,4 +1,4 @@
-// Stack: one deployable unit: an instance of an app, or settings of the plain Compose project beside it.
+// The schema of stack.yaml, which instantiates an app or configures a plain Compose project.
 import { type Static, Type } from 'typebox';
 import { Version } from './app.ts';
 import { actionDefinition, Hooks } from './hooks.ts';
@@ -17,41 +17,46 @@ import {
   Window,
 } from './scalar.ts';
 
-/** What a stack may say and `fleet.yaml` may give as a default. */
+/** The stack settings for which fleet.yaml can provide defaults. */
 export const settings = {
   node: Type.Optional(Name),
   runtime: Type.Optional(oneOf(['compose', 'swarm'], { description: '`compose` or `swarm`', default: 'compose' })),
   drift: Type.Optional(oneOf(['heal', 'warn', 'off'], { description: '`heal`, `warn` or `off`', default: 'heal' })),
   prune: Type.Optional(
     Type.Boolean({
-      description: 'true or false: may its containers be removed when it leaves the fleet',
+      description: 'true or false: whether to remove the containers when the stack is deleted from git',
       default: true,
     }),
   ),
   adopt: Type.Optional(
     Type.Boolean({
-      description: 'true or false: may a project of the same name that Windlass did not create be taken over',
+      description:
+        'true or false: whether to take over an existing project of the same name that Windlass did not create',
       default: false,
     }),
   ),
   onFailure: Type.Optional(oneOf(['hold', 'rollback'], { description: '`hold` or `rollback`', default: 'hold' })),
   timeout: Type.Optional(Duration),
-  windows: Type.Optional(Type.Array(Window, { description: 'windows in which changes may be made; none = always' })),
+  windows: Type.Optional(
+    Type.Array(Window, {
+      description: "the windows in which changes may be deployed; without any, the controller's windows apply",
+    }),
+  ),
 };
 
-const Count = Type.Integer({ minimum: 1, maximum: 100_000, description: 'how many are kept' });
+const Count = Type.Integer({ minimum: 1, maximum: 100_000, description: 'the number of archives to keep' });
 
 const VolumeGlob = Type.String({
   pattern: '^[^\\\\\\u0000-\\u001f]{1,200}$',
-  description:
-    'a glob of volumes (by their key in the Compose file), or of mounted folders as the Compose file writes them, such as ./data',
+  description: 'a glob of volume keys or bind mount sources as written in the Compose file, such as ./data',
 });
 
 export const QUIESCE = ['stop', 'pause', 'none'] as const;
 
 const PathGlob = Type.String({
   pattern: '^(?!/)(?!(?:.*/)?\\.\\.(?:/|$))[^\\\\\\u0000-\\u001f]{1,500}$',
-  description: 'a glob below the root of the volume; `*` matches no slash, and a folder leaves with all that is in it',
+  description:
+    'a glob relative to the volume root; `*` does not match `/`, and a matching folder is excluded with its contents',
 });
 
 export const BackupSettings = Type.Object(
@@ -60,7 +65,7 @@ export const BackupSettings = Type.Object(
       mapOf(
         Service,
         oneOf(QUIESCE, { description: '`stop`, `pause` or `none`' }),
-        'service → what is done with it while its data is read; a service that is not named is stopped when it mounts what is captured',
+        'a map of services to how they are quiesced during a backup; an unlisted service is stopped if it mounts backed-up data',
       ),
     ),
     volumes: Type.Optional(
@@ -69,14 +74,14 @@ export const BackupSettings = Type.Object(
           include: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
           exclude: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
         },
-        { ...strict, minProperties: 1, description: 'which volumes are captured; all when nothing is said' },
+        { ...strict, minProperties: 1, description: 'the volumes to back up; default: all' },
       ),
     ),
     exclude: Type.Optional(
       mapOf(
         VolumeGlob,
         Type.Array(PathGlob, { minItems: 1, maxItems: 100 }),
-        'volume or mounted folder → what in it is not captured: caches, sockets, device nodes; the archive says so',
+        'a map of volumes or mounted folders to the paths to exclude, such as caches, sockets and device nodes; the archive records them',
       ),
     ),
     schedule: Type.Optional(Cron),
@@ -88,18 +93,19 @@ export const BackupSettings = Type.Object(
           weekly: Type.Optional(Count),
           monthly: Type.Optional(Count),
         },
-        { ...strict, minProperties: 1, description: 'how many archives are kept' },
+        { ...strict, minProperties: 1, description: 'the retention policy for archives' },
       ),
     ),
-    drill: Type.Optional(Type.Object({ schedule: Cron }, { ...strict, description: 'when a restore is rehearsed' })),
+    drill: Type.Optional(Type.Object({ schedule: Cron }, { ...strict, description: 'the schedule of restore drills' })),
     restic: Type.Optional(
       Type.Array(VolumeGlob, {
         maxItems: 100,
-        description: 'which volumes and folders lie in the restic repository of windlass.yaml; none = [], all = "**"',
+        description:
+          'the volumes and folders to store in the restic repository of windlass.yaml; use [] for none and ["**"] for all',
       }),
     ),
   },
-  { ...strict, description: 'what archives hold, when they are made and how many are kept' },
+  { ...strict, description: 'the contents, schedule and retention of backups' },
 );
 
 const FilePath = Type.String({
@@ -141,20 +147,23 @@ export const Stack = Type.Object(
       Type.Array(Name, { maxItems: 100, description: 'a list of stacks that are deployed before this one' }),
     ),
     vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'values of the variables of the app or Compose project')),
-    integrate: Type.Optional(mapOf(Identifier, Name, 'plug → the stack that provides it')),
-    ports: Type.Optional(mapOf(Service, Type.Array(Port), 'service → further published ports')),
+    integrate: Type.Optional(mapOf(Identifier, Name, 'a map of plugs to their provider stacks')),
+    ports: Type.Optional(mapOf(Service, Type.Array(Port), 'a map of services to additional published ports')),
     replicas: Type.Optional(
       mapOf(
         Service,
         Type.Integer({ minimum: 0, maximum: 10_000, description: 'a replica count' }),
-        'service → replica count',
+        'a map of services to replica counts',
       ),
     ),
     ...settings,
     suspend: Type.Optional(
       Type.Object(
-        { reason: Type.String({ minLength: 1, description: 'why' }), until: Type.Optional(Timestamp) },
-        { ...strict, description: '`reason`, and `until` if it ends by itself' },
+        {
+          reason: Type.String({ minLength: 1, description: 'the reason for suspending the stack' }),
+          until: Type.Optional(Timestamp),
+        },
+        { ...strict, description: 'a map with `reason` and an optional end time in `until`' },
       ),
     ),
     backup: Type.Optional(BackupSettings),

@@ -1,6 +1,9 @@
-// Suggest: the known word that was probably meant.
+// Suggests corrections for misspelled names.
 
-/** Edits (insert, delete, replace, swap of neighbours) from one word to the other; stops counting above `limit`. */
+/**
+ * Counts the insertions, deletions, substitutions and adjacent swaps between two words. It stops counting above
+ * `limit`.
+ */
 export function editDistance(from: string, to: string, limit: number): number {
   if (Math.abs(from.length - to.length) > limit) return limit + 1;
   let before: number[] = [];
@@ -27,16 +30,16 @@ export function editDistance(from: string, to: string, limit: number): number {
   return last[to.length] ?? limit + 1;
 }
 
-const plain = (word: string): string => word.toLowerCase().replace(/[-_ .]/g, '');
+const normalize = (word: string): string => word.toLowerCase().replace(/[-_ .]/g, '');
 
-/** The nearest of `known`, or null when none is near. Case and the choice of `-`, `_` or camel case never count. */
+/** Returns the closest known word, or null if none is close. Case and separators such as `-` and `_` are ignored. */
 export function nearest(word: string, known: Iterable<string>): string | null {
-  const wanted = plain(word.slice(0, 100));
+  const wanted = normalize(word.slice(0, 100));
   const limit = Math.max(1, Math.floor(wanted.length / 3));
   let best: string | null = null;
   let bestDistance = limit + 1;
   for (const candidate of known) {
-    const distance = editDistance(wanted, plain(candidate), limit);
+    const distance = editDistance(wanted, normalize(candidate), limit);
     if (distance < bestDistance) {
       best = candidate;
       bestDistance = distance;
@@ -45,14 +48,14 @@ export function nearest(word: string, known: Iterable<string>): string | null {
   return best;
 }
 
-/** `did you mean …?`, or nothing; to be spread into a diagnostic. */
+/** Returns a `help` field to spread into a diagnostic, or an empty object if there is no suggestion. */
 export function didYouMean(word: string, known: Iterable<string>): { help?: string } {
   const found = nearest(word, known);
   return found === null ? {} : { help: `did you mean \`${found}\`?` };
 }
 
-/** A list for people, cut when it is long. */
-export function listed(words: readonly string[], most = 32): string {
-  const shown = words.slice(0, most).join(', ');
-  return words.length > most ? `${shown}, … (${words.length} in all)` : shown;
+/** Joins names with commas and truncates a long list. */
+export function listed(names: readonly string[], limit = 32): string {
+  const shown = names.slice(0, limit).join(', ');
+  return names.length > limit ? `${shown}, … (${names.length} in total)` : shown;
 }

@@ -1,4 +1,4 @@
-// Together: several coroutines that ask for texts, run side by side, so that what they want is asked for in few large batches.
+// Interleaves the loader's coroutines, so that their file reads are combined into a few large batches.
 import type { LoadRequest, Text } from './loaded.ts';
 
 export type Reading<T> = Generator<readonly LoadRequest[], T, ReadonlyMap<LoadRequest, Text>>;
@@ -12,7 +12,7 @@ export function* together<T>(readings: readonly Reading<T>[]): Reading<T[]> {
   };
   for (const [index, reading] of readings.entries()) advance(index, reading, reading.next());
   while (waiting.length > 0) {
-    const wanted = new Set(waiting.flatMap((one) => one.wanted));
+    const wanted = new Set(waiting.flatMap((entry) => entry.wanted));
     const texts = yield [...wanted];
     const round = waiting;
     waiting = [];
@@ -21,7 +21,7 @@ export function* together<T>(readings: readonly Reading<T>[]): Reading<T[]> {
   return results;
 }
 
-/** One text; missing when the reader gave none. */
+/** Reads one text. A request that gets no answer counts as a missing file. */
 export function* readText(request: LoadRequest): Reading<Text> {
   const texts = yield [request];
   return texts.get(request) ?? { refused: 'missing' };

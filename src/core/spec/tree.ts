@@ -1,11 +1,12 @@
-// Tree: one commit's listing, asked by path and by folder. Relies on the listing's order: what lies below a folder stands together.
+// Indexes the files of a commit by path and folder. It relies on the listing being sorted, which keeps folders
+// contiguous.
 import type { Listing, TreeEntry } from '../state/listing.ts';
 import { dirname, isBelow } from './repository-path.ts';
 
 export class Tree {
   readonly listing: Listing;
   readonly #byPath = new Map<string, TreeEntry>();
-  /** Folder → from, to (exclusive). */
+  /** The index range of each folder's entries in the listing. `to` is exclusive. */
   readonly #ranges = new Map<string, { from: number; to: number }>();
 
   constructor(listing: Listing) {
@@ -33,7 +34,7 @@ export class Tree {
     return this.#ranges.keys();
   }
 
-  /** Every entry below a folder. */
+  /** Lists the entries of a folder, recursively. */
   below(folder: string): readonly TreeEntry[] {
     const range = this.#ranges.get(folder);
     if (!range) return [];
@@ -43,16 +44,16 @@ export class Tree {
       : entries.filter((entry) => isBelow(entry.path, folder));
   }
 
-  /** What identifies a path's content: kind and object id; '' when nothing is there. */
+  /** Identifies a path's content by mode and object ID. Returns an empty string if the path does not exist. */
   identity(path: string): string {
     const entry = this.#byPath.get(path);
     if (entry) return `${entry.mode} ${entry.oid}`;
     const tree = this.listing.trees.get(path);
     if (tree !== undefined) return `tree ${tree}`;
-    // A listing without tree ids still has an identity, only a longer one.
+    // If the listing has no tree IDs, the folder is identified by its entries.
     return this.hasFolder(path)
       ? `list ${this.below(path)
-          .map((one) => `${one.path} ${one.mode} ${one.oid}`)
+          .map((child) => `${child.path} ${child.mode} ${child.oid}`)
           .join('\n')}`
       : '';
   }

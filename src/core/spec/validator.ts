@@ -1,4 +1,4 @@
-// Validator: one of our own schemas, compiled by ajv for a process that may check one document and end.
+// Compiles schemas with ajv, tuned for short-lived processes that may validate only one document.
 import { Ajv2020, type AnySchema, type Options, type ValidateFunction } from 'ajv/dist/2020.js';
 
 /** Throws for a keyword that ajv does not know. */
@@ -7,7 +7,7 @@ export function compileValidator(schema: AnySchema, options: Options = {}): Vali
     strict: true,
     strictRequired: false,
     ownProperties: true,
-    // Compiling the meta-schema and tidying the generated code took a third of a whole `windlass plan`.
+    // Compiling the meta-schema and optimizing the generated code would take a third of the time of `windlass plan`.
     meta: false,
     validateSchema: false,
     code: { optimize: false },

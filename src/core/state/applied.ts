@@ -1,4 +1,5 @@
-// Applied: what was last deployed of a stack and what it looked like when it had settled. Kept in the state store, never on containers.
+// The stored records of a stack: its last successful deploy, its unfinished attempt and its hold. None is kept on
+// containers.
 import type { Desired } from './desired.ts';
 
 export type Role = 'running' | 'completed';
@@ -7,49 +8,56 @@ export interface Applied {
   readonly stack: string;
   readonly project: string;
   readonly desired: Desired;
-  /** Where the revision came from, to render it again for a rollback. */
+  /** The source of the revision, which a rollback needs to render it again. */
   readonly source: string;
   readonly revision: string;
   readonly atMs: number;
-  /** Image id that each service's tag named when it was deployed. */
+  /** By service, the image ID that its tag pointed to at deploy time. */
   readonly imageIds: Readonly<Record<string, string>>;
-  /** How each service settled. */
+  /** Whether each service was running or had completed at the end of the deploy. */
   readonly roles: Readonly<Record<string, Role>>;
-  /** May its containers be removed when it leaves the fleet. */
+  /** Whether the containers may be removed when the stack is deleted from git. */
   readonly prune: boolean;
-  /** Digest of its hooks; '' = none; absent in records of before. They are no part of what is desired, but of what an uninstall runs. */
+  /**
+   * The digest of the hooks, which an uninstall runs but `desired` does not cover. Empty without hooks; absent in older
+   * records.
+   */
   readonly hooks?: string;
 }
 
-/** A try that has not ended well yet: which digest, which hook phases are done, since when. */
+/** A deploy that has started but not yet succeeded. */
 export interface Attempt {
   readonly stack: string;
   readonly digest: string;
   readonly revision: string;
   readonly count: number;
   readonly startedAtMs: number;
-  /** What the hooks take it for; absent in records of before. */
+  /** The operation that selects the hook phases. Absent in older records. */
   readonly operation?: 'install' | 'update' | 'scale' | 'rollback' | 'restore' | 'heal';
   readonly completedPhases: readonly string[];
-  /** Set once converge succeeded: only settle and post hooks remain. */
+  /** Set once the converge step has succeeded, so that only the stability wait and the post hooks remain. */
   readonly converged: boolean;
-  /** Set before the first call of converge, and kept by the tries that follow: what runs may be no longer what is on record as deployed. */
+  /** Set before the first converge and kept across retries: the containers may no longer match the applied state. */
   readonly touched?: boolean;
   readonly lastFault: { readonly code: string; readonly message: string } | null;
 }
 
-/** What a person said about a stack from the command line. */
+/** Pauses the reconciliation of a stack. The operator or an operation on data sets it. */
 export interface Hold {
   readonly kind: 'suspended' | 'stopped' | 'held';
   readonly reason: string;
   readonly sinceMs: number;
-  /** 0 = until resumed. */
+  /** If 0, the hold lasts until the stack is resumed. */
   readonly untilMs: number;
-  /** Only for one service of the stack; '' = all. */
+  /** The service that the hold is limited to. Empty for the whole stack. */
   readonly service: string;
-  /** It ends by itself when the stack is declared otherwise than by this digest of its source. */
+  /** A source digest. The hold ends automatically when the stack's source digest differs from it. */
   readonly whileDeclared?: string;
-  /** What an operation on data left behind: it keeps what was `restored` from what git declares, a stack that was to come back from an archive
-   * and did not (`unrestored`) from being made empty, or one that is or was `moved` from coming up beside its new name. */
+  /**
+   * Why an operation on data set the hold:
+   * - `restored`: keeps a deploy from git from replacing the restored version.
+   * - `unrestored`: keeps a stack whose restore did not finish from starting with empty volumes.
+   * - `moved`: keeps a stack from starting under its old name during or after a move.
+   */
   readonly because?: 'restored' | 'unrestored' | 'moved';
 }

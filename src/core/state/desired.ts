@@ -1,16 +1,16 @@
-// Desired: what a revision asks for of one stack, resolved by Compose and hashed. Plain JSON without secrets, so it may rest in the
-// state store. The resolved model itself (which may hold secrets) is `Model` and lives in memory only.
+// The desired state of a stack at one revision, resolved by Compose and hashed. It contains no secrets, so it can be
+// stored. The full Compose `Model` may contain secrets and is kept only in memory.
 import type { MountSource } from '../render/mount-sources.ts';
 
 export interface Resources {
-  /** Bytes; 0 = no limit. */
+  /** 0 means unlimited. */
   readonly memoryBytes: number;
   readonly memoryReservationBytes: number;
-  /** 1e9 = one CPU; 0 = no limit. */
+  /** One CPU is 1e9, and 0 means unlimited. */
   readonly nanoCpus: number;
   readonly cpuShares: number;
   readonly cpuset: string;
-  /** 0 = no limit. */
+  /** 0 means unlimited. */
   readonly pidsLimit: number;
   /** `no`, `always`, `unless-stopped`, `on-failure` or `on-failure:N`. */
   readonly restart: string;
@@ -22,7 +22,7 @@ export type OnFileChange =
   | { readonly kind: 'signal'; readonly signal: string }
   | { readonly kind: 'ignore' };
 
-/** Something from the repository that a service sees at run time: a bind mount, a config or a secret. */
+/** A bind mount, config or secret whose content comes from the repository. */
 export interface MountedContent {
   readonly kind: 'bind' | 'config' | 'secret';
   /** Absolute path in the stack's project folder; for inline content the name of the config or secret. */
@@ -51,7 +51,7 @@ export interface DesiredVolume {
 
 export interface PublishedPort {
   readonly hostIp: string;
-  /** 0 = chosen by the engine. A range is expanded. */
+  /** 0 if the engine chooses the host port, which includes choosing it from a range. */
   readonly published: number;
   readonly target: number;
   readonly protocol: string;
@@ -59,13 +59,16 @@ export interface PublishedPort {
 
 export interface DesiredService {
   readonly name: string;
-  /** Equals the label `com.docker.compose.config-hash` of a container made from this definition. */
+  /** Equals the `com.docker.compose.config-hash` label of a container created from this definition. */
   readonly hash: string;
-  /** The hash holds ids of containers that do not exist yet (`network_mode: service:x`, `volumes_from`): compare the label `dev.windlass.definition` instead. */
+  /**
+   * The `dev.windlass.definition` label. The diff uses it instead of `hash` when Compose's hash depends on container
+   * IDs (`network_mode: service:x`, `volumes_from`).
+   */
   readonly definition: string | null;
   /** Services whose containers this one shares namespaces or volumes with. */
   readonly parents: readonly string[];
-  /** Containers of others whose namespaces this one shares, as the Compose file names them. Absent: none. */
+  /** The external containers (`container:NAME`) whose namespaces the service shares. Absent if there are none. */
   readonly strangers?: readonly string[];
   readonly image: string;
   readonly pullPolicy: 'missing' | 'always' | 'never' | 'build';
@@ -74,22 +77,29 @@ export interface DesiredService {
   readonly containerName: string | null;
   readonly resources: Resources;
   readonly hasHealthcheck: boolean;
-  /** True: some service waits for its completion, or `x-windlass: {oneShot: true}`; false: said so, published ports or a healthcheck; null: not told. */
+  /**
+   * Whether the service is expected to exit. True if another service waits for its completion; otherwise
+   * `x-windlass.oneShot` decides. Without that, it is false for a service with ports or a healthcheck, and null if
+   * unknown.
+   */
   readonly oneShot: boolean | null;
   readonly networks: readonly { readonly name: string; readonly aliases: readonly string[] }[];
   /** Engine names of the named volumes it mounts. */
   readonly volumes: readonly string[];
-  /** The same by target; absent in records of before. */
+  /** The same volume names by mount target. Absent in older records. */
   readonly volumeAt?: Readonly<Record<string, string>>;
   readonly mounts: readonly MountedContent[];
   readonly ports: readonly PublishedPort[];
   readonly dependsOn: readonly {
     readonly service: string;
     readonly condition: string;
-    /** It is to be started anew when that service is made anew. */
+    /** The dependent service is restarted when this dependency is recreated or restarted. */
     readonly restart?: true;
   }[];
-  /** Flattened definition, `path → value`, for "which key changed, old → new". Values that may be secret are salted digests `~…`. */
+  /**
+   * The definition flattened to `path → value`, for showing changed keys. Possible secrets are salted digests that
+   * start with `~`.
+   */
   readonly fields: Readonly<Record<string, string>>;
 }
 
@@ -120,7 +130,7 @@ export interface DecryptedFile {
   readonly name: string;
   /** The ciphertext's blob; null when it is not in git. */
   readonly oid: string | null;
-  /** Of the ciphertext and its mode. */
+  /** The digest of the ciphertext and its file mode. */
   readonly digest: string;
   readonly executable: boolean;
 }
@@ -132,11 +142,11 @@ export interface Desired {
   /** The stable project folder, absolute. */
   readonly projectDir: string;
   readonly revision: string;
-  /** SHA-256 of every input; equal inputs need no resolve. */
+  /** SHA-256 of all inputs. While it is unchanged, the stack need not be resolved again. */
   readonly inputDigest: string;
-  /** SHA-256 of everything below: what "changed" means. */
+  /** SHA-256 of the services, networks, volumes and owners. It decides whether the desired state changed. */
   readonly digest: string;
-  /** The same without replica counts: differs from `digest` alone = only scaled. */
+  /** `digest` without the replica counts. If only `digest` changes, the stack was only scaled. */
   readonly digestUnscaled: string;
   readonly composeVersion: string;
   readonly recipe: number;
@@ -144,11 +154,11 @@ export interface Desired {
   readonly networks: readonly DesiredNetwork[];
   readonly volumes: readonly DesiredVolume[];
   readonly owners: readonly VolumeOwner[];
-  /** Absent: none. */
+  /** Absent if the stack mounts no SOPS files. */
   readonly decrypted?: readonly DecryptedFile[];
   /** What replaces the `volumes` of jobs that mount SOPS files, by `jobVolumesKey`. */
   readonly decryptedJobVolumes?: Readonly<Record<string, readonly string[]>>;
-  /** Variables that Compose took for empty; no part of the digests. Absent: none. */
+  /** The unset variables that Compose replaced with empty strings, if any. They are not part of the digests. */
   readonly unset?: readonly string[];
   /** Some variables come from a host env file or an encrypted one. */
   readonly hasPrivateEnv?: true;
@@ -162,9 +172,11 @@ export interface Desired {
   readonly placement?: { readonly sources: readonly MountSource[]; readonly digest: string };
 }
 
-/** Mostly those of a `.env` that is kept out of git. Null when there are none. */
+/**
+ * Returns the warning about unset variables, or null if there are none. The usual cause is a `.env` that is not in git.
+ */
 export const formatUnset = ({ unset }: Pick<Desired, 'unset'>): string | null =>
-  unset ? `no value for ${unset.join(', ')} in \`vars\` of stack.yaml or a .env: taken for empty` : null;
+  unset ? `no value for ${unset.join(', ')} in \`vars\` of stack.yaml or a .env: defaulting to an empty string` : null;
 
 /** The resolved project as JSON text for `docker compose -f -`. May hold secrets: memory only, never stored or logged. */
 export interface Model {

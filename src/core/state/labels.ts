@@ -1,12 +1,12 @@
-// The labels that Windlass adds to a container, and only where needed: what Compose's own hash does not see.
+// The labels that Windlass adds, only where needed, to track what Compose's config hash does not cover.
 
 export const LABELS = {
-  /** Content of mounted files, configs and secrets. */
+  /** The digest of the mounted files, configs and secrets. */
   content: 'dev.windlass.content',
-  /** Inputs of the image build; on the image too. */
+  /** The digest of the build inputs. The image gets this label too. */
   build: 'dev.windlass.build',
-  /** The definition before Compose put container ids into it. */
+  /** The digest of the service definition before Compose inserts container IDs. */
   definition: 'dev.windlass.definition',
-  /** On a volume: id of the restore that made it. */
+  /** The ID of the restore that created a volume. */
   restore: 'dev.windlass.restore',
 } as const;

@@ -1,4 +1,4 @@
-// Listing: the files of one commit, by path and object id.
+// The files of one commit, by path and object ID.
 
 export interface TreeEntry {
   /** Path from the repository's root, with `/`. */
@@ -13,6 +13,6 @@ export interface Listing {
   readonly commit: string;
   /** Blobs, links and submodules, sorted by path (byte order). */
   readonly entries: readonly TreeEntry[];
-  /** Folder path ('' = root) → tree id. */
+  /** Tree IDs by folder path. The root's path is empty. */
   readonly trees: ReadonlyMap<string, string>;
 }

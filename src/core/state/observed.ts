@@ -1,14 +1,16 @@
-// Observed: what the engine reports, for all projects at once. Only what a decision needs.
+// The state that the engine reports for all projects, reduced to the fields that reconciliation needs.
 import type { Resources } from './desired.ts';
 
 export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | 'removing' | 'exited' | 'dead';
 
-/** What the list call does not tell; read once per container and again after an event about it. */
+/** The fields that need an inspect call. They are read once per container and again after each event about it. */
 export interface ContainerDetail {
   readonly resources: Resources;
-  /** Network name → aliases. */
+  /** The container's aliases, by network name. */
   readonly aliases: Readonly<Record<string, readonly string[]>>;
-  /** Containers by id whose namespaces or volumes it was made to share. They stay in this list when they are gone. */
+  /**
+   * The containers whose namespaces or volumes this one joined at creation. They stay listed after they are removed.
+   */
   readonly shares: readonly { readonly what: 'network' | 'pid' | 'ipc' | 'volumes'; readonly id: string }[];
   readonly startedAt: string;
   readonly finishedAt: string;
@@ -19,18 +21,18 @@ export interface ContainerDetail {
 
 export interface ObservedContainer {
   readonly id: string;
-  /** Without the leading `/`. */
+  /** The name without the engine's leading `/`. */
   readonly name: string;
   readonly project: string;
   readonly service: string;
-  /** 1-based; 0 when the label is missing. */
+  /** The replica number, starting at 1. It is 0 if the label is missing. */
   readonly number: number;
   readonly oneOff: boolean;
-  /** '' when it has none (then Compose does not see it). */
+  /** Empty if the label is missing, in which case Compose ignores the container. */
   readonly configHash: string;
   readonly state: ContainerState;
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy';
-  /** Null while it runs or was never started. */
+  /** Null if the container is running or was never started. */
   readonly exitCode: number | null;
   readonly image: string;
   readonly imageId: string;
@@ -50,9 +52,12 @@ export interface ObservedContainer {
     readonly target: number;
     readonly protocol: string;
   }[];
-  /** Published TCP ports of a running container on which nothing listens, although others of this engine are seen to listen here. */
+  /**
+   * The published TCP ports of a running container that have no listener. Only set if other ports of the engine are
+   * seen listening on this host.
+   */
   readonly deafPorts: readonly number[];
-  /** A `kill` or `stop` by a person was seen for its last end. */
+  /** The container's last exit followed a manual `kill` or `stop`. */
   readonly stoppedByHand: boolean;
   readonly detail: ContainerDetail | null;
 }
@@ -71,7 +76,7 @@ export interface ObservedVolume {
   readonly project: string;
   readonly key: string;
   readonly configHash: string;
-  /** A restore made it. */
+  /** The volume was created by a restore. */
   readonly isRestored?: true;
 }
 
@@ -91,14 +96,14 @@ export interface Observed {
   readonly images: readonly ObservedImage[];
 }
 
-/** An event of the engine, reduced to what a watcher needs: look again at `project` (or at everything when it is ''). */
+/** An engine event. It tells a watcher to observe `project` again, or all projects if `project` is empty. */
 export interface EngineEvent {
   readonly kind: 'container' | 'network' | 'volume' | 'image';
   readonly action: string;
   readonly id: string;
   readonly project: string;
   readonly service: string;
-  /** Of a container: what it is called, and was called before a rename. */
+  /** The container's name and, after a rename, its previous name. */
   readonly names: readonly string[];
   readonly atMs: number;
   readonly exitCode: number | null;

@@ -1,11 +1,11 @@
-// Revision: one commit of a source, with what a person wants to read of it.
+// A commit of a source, with the metadata that is shown to the operator.
 
 export interface Revision {
   /** The source's name in the controller config. */
   readonly source: string;
-  /** Full ref, as `refs/heads/main`. */
+  /** The full ref, such as `refs/heads/main`. */
   readonly ref: string;
-  /** 40 hex. */
+  /** The full commit ID of 40 hex digits. */
   readonly commit: string;
   readonly tree: string;
   readonly subject: string;
@@ -15,7 +15,7 @@ export interface Revision {
   readonly signer: string | null;
 }
 
-/** How a revision is written for people: `main@4be1c2d`. */
+/** Formats a revision for display, such as `main@4be1c2d`. */
 export function formatRevision(revision: { readonly ref: string; readonly commit: string }): string {
   return `${revision.ref.replace(/^refs\/(heads|tags)\//, '')}@${revision.commit.slice(0, 7)}`;
 }

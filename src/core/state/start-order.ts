@@ -1,28 +1,29 @@
-// Start order: services after those that they depend on, or whose namespaces they share. They are stopped the other way round. Pure.
+// Sorts services after their dependencies and the services whose namespaces they share. Stopping uses the reverse
+// order.
 import type { DesiredService } from './desired.ts';
 
-/** Each once, also where they wait for each other in a circle. */
+/** Each service appears once, even if the dependencies form a cycle. */
 export function inStartOrder(services: readonly DesiredService[]): readonly DesiredService[] {
-  return ordered(services, ({ parents, dependsOn }) => [...parents, ...dependsOn.map(({ service }) => service)]);
+  return sortServices(services, ({ parents, dependsOn }) => [...parents, ...dependsOn.map(({ service }) => service)]);
 }
 
-/** Only parents before those that share their namespaces. */
+/** Sorts only by shared namespaces and volumes, and ignores `depends_on`. */
 export const inParentOrder = (services: readonly DesiredService[]): readonly DesiredService[] =>
-  ordered(services, ({ parents }) => parents);
+  sortServices(services, ({ parents }) => parents);
 
-function ordered(
+function sortServices(
   services: readonly DesiredService[],
-  before: (service: DesiredService) => readonly string[],
+  listPredecessors: (service: DesiredService) => readonly string[],
 ): readonly DesiredService[] {
   const byName = new Map(services.map((service) => [service.name, service]));
-  const done = new Set<string>();
+  const visited = new Set<string>();
   const order: DesiredService[] = [];
   const visit = (service: DesiredService): void => {
-    if (done.has(service.name)) return;
-    done.add(service.name);
-    for (const name of before(service)) {
-      const found = byName.get(name);
-      if (found) visit(found);
+    if (visited.has(service.name)) return;
+    visited.add(service.name);
+    for (const name of listPredecessors(service)) {
+      const predecessor = byName.get(name);
+      if (predecessor) visit(predecessor);
     }
     order.push(service);
   };

@@ -6,7 +6,7 @@ describe('the ownership suffix', () => {
     ['data:/data:rw:0700:26:27', 'data:/data:rw', { volume: 'data', mode: '0700', uid: 26, gid: 27 }],
     ['data:/data:ro,z:750:0:0', 'data:/data:ro,z', { volume: 'data', mode: '0750', uid: 0, gid: 0 }],
   ])('is taken off %j', (volume, kept, owner) =>
-    expect(disown('s', [volume])).toEqual({ volumes: [kept], owners: [owner], mistakes: [] }),
+    expect(disown('s', [volume])).toEqual({ volumes: [kept], owners: [owner], errors: [] }),
   );
 
   it('is taken out of the long syntax', () => {
@@ -19,13 +19,13 @@ describe('the ownership suffix', () => {
     expect(disown('s', [said])).toEqual({
       volumes: [{ type: 'volume', source: 'data', target: '/data' }],
       owners: [{ volume: 'data', mode: '0700', uid: 26, gid: 26 }],
-      mistakes: [],
+      errors: [],
     });
   });
 
   it.each(['data:/data', 'data:/data:ro', './conf:/conf:ro', '/data', { type: 'bind', source: '.', target: '/x' }])(
     'is not looked for in %j',
-    (volume) => expect(disown('s', [volume])).toEqual({ volumes: [volume], owners: [], mistakes: [] }),
+    (volume) => expect(disown('s', [volume])).toEqual({ volumes: [volume], owners: [], errors: [] }),
   );
 
   it.each([
@@ -42,11 +42,11 @@ describe('the ownership suffix', () => {
     ],
     [{ type: 'volume', source: 'd', target: '/x', 'x-windlass-owner': { mode: 700, uid: 1, gid: 1 } }, /wrong owner/],
     [{ type: 'volume', source: 'd', target: '/x', 'x-windlass-owner': 'me' }, /wrong owner/],
-  ])('is refused in %j', (volume, wrong) => expect(disown('s', [volume]).mistakes[0]?.summary).toMatch(wrong));
+  ])('is refused in %j', (volume, wrong) => expect(disown('s', [volume]).errors[0]?.summary).toMatch(wrong));
 
   it('may be repeated, not contradicted', () => {
     const owner = { volume: 'data', mode: '0700', uid: 1, gid: 1 };
-    expect(mergeOwners([owner, { ...owner }])).toEqual({ owners: [owner], mistakes: [] });
-    expect(mergeOwners([owner, { ...owner, uid: 2 }]).mistakes).toHaveLength(1);
+    expect(mergeOwners([owner, { ...owner }])).toEqual({ owners: [owner], errors: [] });
+    expect(mergeOwners([owner, { ...owner, uid: 2 }]).errors).toHaveLength(1);
   });
 });

@@ -26,13 +26,13 @@ describe('a template', () => {
     ['a macro that calls itself', '{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}', 1, /recursion/],
     ['another file', '{% include "/etc/passwd" %}', 1, /not found/],
     ['too long a result', '{{ "a" * 5000000 }}', 0, /larger than/],
-  ])('is refused for %s', (_, template, line, wrong) => {
-    expect(told(template, { vars: {} })).toMatchObject({ line, wrong: expect.stringMatching(wrong) });
+  ])('is refused for %s', (_, template, line, error) => {
+    expect(told(template, { vars: {} })).toMatchObject({ line, error: expect.stringMatching(error) });
   });
 
   it('reaches nothing of the host', () => {
     for (const name of ['constructor', '__proto__', 'toString'])
-      expect(told(`{{ x.${name} }}`, { x: {} })).toHaveProperty('wrong');
+      expect(told(`{{ x.${name} }}`, { x: {} })).toHaveProperty('error');
   });
 
   it('works on after one that failed', () => {

@@ -164,9 +164,9 @@ function resolveVars(
       diagnostics.push({
         severity: 'warning',
         code: 'SECRET_IN_CLEAR',
-        summary: `the secret variable \`${key}\` stands in clear in the repository`,
+        summary: `the secret variable \`${key}\` is stored as plaintext in the repository`,
         detail: 'expected `@secret!` or a ref such as ref+vault://NAME',
-        help: 'put the value into the vault, and a ref to it here',
+        help: 'store the value in the vault and reference it here',
         place: source.place(['vars', key]),
       });
   }

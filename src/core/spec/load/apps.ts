@@ -29,7 +29,7 @@ export class Apps {
     return app;
   }
 
-  /** Errors in an app that no stack uses stop nothing. */
+  /** Errors in an app that no stack uses are downgraded to warnings. */
   warnAboutUnused(): Diagnostic[] {
     return [...this.#apps.values()]
       .filter(({ name }) => !this.#used.has(name))

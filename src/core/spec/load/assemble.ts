@@ -33,9 +33,9 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
         place,
       });
   }
-  for (const [name, namesakes] of [...byName].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    const [{ stack, diagnostics, place }] = namesakes;
-    if (namesakes.length > 1) markBroken(name, reportDuplicates(namesakes));
+  for (const [name, duplicates] of [...byName].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const [{ stack, diagnostics, place }] = duplicates;
+    if (duplicates.length > 1) markBroken(name, reportDuplicates(duplicates));
     else if (!stack || hasErrors(diagnostics)) markBroken(name, diagnostics);
     else if (fleetError) markBroken(name, [fleetInvalid(fleetError.place ?? place)]);
     else stacks.set(name, stack);
@@ -92,9 +92,9 @@ const fleetInvalid = (place: Place): Diagnostic => ({
   place,
 });
 
-function reportDuplicates(namesakes: readonly Candidate[]): Diagnostic[] {
-  const files = namesakes.map(({ place }) => place.file).sort();
-  return namesakes.flatMap(({ name, place, diagnostics }): Diagnostic[] => [
+function reportDuplicates(duplicates: readonly Candidate[]): Diagnostic[] {
+  const files = duplicates.map(({ place }) => place.file).sort();
+  return duplicates.flatMap(({ name, place, diagnostics }): Diagnostic[] => [
     ...diagnostics.filter(({ severity }) => severity === 'error'),
     {
       severity: 'error',
@@ -127,7 +127,7 @@ function checkDependencies(
       );
       continue;
     }
-    // A provider that is broken itself is waited for.
+    // A broken provider is not an error of this stack, which waits for it at deploy time.
     const other = stacks.get(provider);
     if (!other || plug === undefined || stack.layout.kind !== 'app' || provider === stack.name) continue;
     const wanted = (stack.layout.app.spec as App).plugs?.[plug]?.interface;
@@ -155,7 +155,7 @@ function checkGroups(ctx: LoadContext, names: ReadonlySet<string>, aliases: Alia
         ctx.diagnostics.push({
           severity: 'warning',
           code: 'GROUP_WITHOUT_STACK',
-          summary: `the group \`${group}\` names \`${glob}\`, and there is no such stack`,
+          summary: `the group \`${group}\` lists the unknown stack \`${glob}\``,
           detail: `expected one of ${listed([...names])}`,
           ...didYouMean(glob, names),
           place: { file: 'fleet.yaml', line: 0, column: 0 },

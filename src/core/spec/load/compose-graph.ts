@@ -90,7 +90,7 @@ export class ComposeGraph {
       if (namesComposeFile(reference) || (yield* environment.mayLeadUpwards(reference.text, defaults)))
         needed.push(reference);
     if (!needed[0]) return literal;
-    const templates = [...new Set(needed.flatMap(textsOf))];
+    const templates = [...new Set(needed.flatMap(listReferenceTexts))];
     const values = yield* environment.interpolate(templates, defaults, overrides);
     if (!Array.isArray(values)) {
       // Compose rejects the same variables when the stack is resolved, and knows more of them then.
@@ -250,8 +250,8 @@ export class ComposeGraph {
       this.#files.diagnostics.push({
         severity: 'warning',
         code: 'REFERENCE_REMOTE',
-        summary: `\`${reference.kind}\` fetches ${JSON.stringify(text)} from elsewhere`,
-        detail: 'what it holds is not part of the commit: a change there is not seen',
+        summary: `\`${reference.kind}\` refers to the remote file ${JSON.stringify(text)}`,
+        detail: 'its content is not part of the commit, so changes to it are not detected',
         help: 'copy the file into the repository',
         place: reference.place,
       });
@@ -299,15 +299,15 @@ export class ComposeGraph {
 
 const namesComposeFile = ({ kind }: Reference): boolean => kind === 'include' || kind === 'extends';
 
-const textsOf = ({ text, files = [], service, projectDirectory }: Reference): string[] =>
+const listReferenceTexts = ({ text, files = [], service, projectDirectory }: Reference): string[] =>
   [text, ...files, service, projectDirectory].filter((value) => value !== undefined);
 
-const hasVariable = (reference: Reference): boolean => textsOf(reference).some((text) => text.includes('$'));
+const hasVariable = (reference: Reference): boolean => listReferenceTexts(reference).some((text) => text.includes('$'));
 
 /** The folder in front of the first variable; the whole text when there is none. */
 function literalPrefix(text: string): string {
-  const at = text.search(/\$(?!\$)/);
-  if (at < 0) return text.replaceAll('$$', '$');
-  const folder = text.slice(0, at);
+  const variableIndex = text.search(/\$(?!\$)/);
+  if (variableIndex < 0) return text.replaceAll('$$', '$');
+  const folder = text.slice(0, variableIndex);
   return folder.includes('/') ? folder.slice(0, folder.lastIndexOf('/') + 1) || '/' : '.';
 }

@@ -13,7 +13,7 @@ import { STACK_NAME } from './file-names.ts';
 import type { Project } from './project.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
 
-const jobNameOf = ({ file }: Document<'Job'>): string => basename(file).slice(0, -'.job.yaml'.length);
+const getJobName = ({ file }: Document<'Job'>): string => basename(file).slice(0, -'.job.yaml'.length);
 
 export function buildComposeStack(
   ctx: LoadContext,
@@ -40,15 +40,15 @@ export function buildComposeStack(
   for (const job of declaration.jobs) {
     diagnostics.push(...job.diagnostics);
     if (!job.value) continue;
-    jobs.set(jobNameOf(job), job.value);
-    diagnostics.push(...jobNameMistakes(jobNameOf(job), job.value, job));
+    jobs.set(getJobName(job), job.value);
+    diagnostics.push(...jobNameMistakes(getJobName(job), job.value, job));
     const { service } = job.value;
     if (service !== undefined && project.services && !project.services.includes(service))
       diagnostics.push(unknownService(service, project.services, job.place(['service']), 'error'));
   }
   if (document && doc)
     diagnostics.push(
-      ...hookMistakes(doc.hooks, new Set(declaration.jobs.map(jobNameOf)), jobs, document, project.services),
+      ...hookMistakes(doc.hooks, new Set(declaration.jobs.map(getJobName)), jobs, document, project.services),
       ...checkSettings(doc, document),
       ...checkAgainstProject(ctx, doc, document, project),
     );
@@ -94,7 +94,7 @@ function checkAgainstProject(
     diagnostics.push({
       severity: 'warning',
       code: 'BACKUP_FILE_UNUSED',
-      summary: `${stray} is not read: only an app has such a file`,
+      summary: `${stray} is ignored: only apps have a backup.yaml`,
       help: 'write `quiesce`, `volumes` and `exclude` under `backup:` of stack.yaml',
       place: { file: stray, line: 1, column: 1 },
     });
@@ -115,8 +115,7 @@ function checkAgainstProject(
         severity: 'error',
         code: 'VAR_INVALID',
         summary: `wrong type for the variable \`${key}\``,
-        detail:
-          'expected a string, a number, true or false: a plain project gets its variables as Compose interpolates them',
+        detail: 'expected a string, a number, true or false: Compose cannot interpolate lists or maps',
         place: document.place(['vars', key]),
       });
   return diagnostics;

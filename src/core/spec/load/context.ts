@@ -27,7 +27,7 @@ export interface Document<K extends Kind> extends Checked<K> {
 export class LoadContext {
   readonly input: LoadInput;
   readonly tree: Tree;
-  /** About the fleet as a whole. */
+  /** The diagnostics that concern the whole fleet rather than one stack. */
   readonly diagnostics: Diagnostic[] = [];
   /** Compose files that have the path of a Stack document. */
   readonly composeFilesAtStackPaths = new Set<string>();

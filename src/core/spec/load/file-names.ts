@@ -2,7 +2,7 @@
 import { join } from '../repository-path.ts';
 import type { Tree } from '../tree.ts';
 
-/** In Compose's own order of preference. */
+/** The default file names, in Compose's order of preference. */
 export const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'] as const;
 export const OVERRIDE_FILES = [
   'compose.override.yml',
@@ -26,7 +26,7 @@ export const stackFileOf = (tree: Tree, folder: string): string | null =>
 export const guessYamlPaths = (text: string): string[] =>
   text.split(/[^\w./-]+/).filter((word) => /\.ya?ml$/.test(word));
 
-/** As Compose makes a project name of a folder's name. */
+/** Derives a project name from a folder name, as Compose does. */
 export const normaliseName = (text: string): string =>
   text
     .toLowerCase()

@@ -26,7 +26,7 @@ export function* followLinks(tree: Tree, path: string, visit?: (path: string) =>
     if (tree.entry(link)?.mode === '160000') return null;
     const text = yield* readText(link);
     const target = typeof text === 'string' ? linkTarget(link, text) : null;
-    if (!target || 'wrong' in target) return null;
+    if (!target || 'error' in target) return null;
     const rest = current.slice(link.length + 1);
     current = rest === '' ? target.path : join(target.path, rest);
   }

@@ -78,17 +78,17 @@ function findDeployedName(
   record: NameRecord | undefined,
 ): string | undefined {
   const others = all.filter((other) => other !== declaration);
-  const directoryOf = ({ project }: Declaration): string | undefined => project?.layout.directory;
+  const getDirectory = ({ project }: Declaration): string | undefined => project?.layout.directory;
   const matches = [record?.deployedAs, literalName, declaration.name, ...(record?.names ?? [])]
     .flatMap((name) => ctx.input.deployed?.find((stack) => stack.name === name) ?? [])
     .filter(({ name, directory }) => {
-      if (directory === directoryOf(declaration))
+      if (directory === getDirectory(declaration))
         return !others.some(
           (other) =>
-            other.name === name && (other.isNameExplicit || (other.document && directoryOf(other) === directory)),
+            other.name === name && (other.isNameExplicit || (other.document && getDirectory(other) === directory)),
         );
       // The project directory has moved, unless the stack belongs to another declaration.
-      return !others.some((other) => other.name === name || directoryOf(other) === directory);
+      return !others.some((other) => other.name === name || getDirectory(other) === directory);
     });
   // A clone shares the directory of its original and must not replace it.
   const match = matches.find(({ name, isFromArchive }) => !isFromArchive || name === record?.deployedAs) ?? matches[0];

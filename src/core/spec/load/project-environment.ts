@@ -8,7 +8,7 @@ import type { Reading } from '../together.ts';
 import { isMissing, unreadable, wholeFile } from './diagnostics.ts';
 import type { ProjectFiles } from './project-files.ts';
 
-/** Replaces a secret reference: the loader opens no secrets, and names and paths are public. */
+/** Replaces a secret reference: the loader resolves no secrets, and names and paths are public. */
 const SECRET_PLACEHOLDER = '<windlass-secret>';
 
 export interface EnvFile {

@@ -183,9 +183,9 @@ function* selectDefaultFiles(files: ProjectFiles): Reading<string[]> {
     files.diagnostics.push({
       severity: 'warning',
       code: 'COMPOSE_FILE_UNUSED',
-      summary: `${main} is used, and ${unused.join(' and ')} beside it is not`,
-      detail: 'as Docker Compose chooses where a folder has several files under its default names',
-      help: 'remove or rename what is not meant, or name the files in COMPOSE_FILE of the `.env` beside them',
+      summary: `using ${main} and ignoring ${unused.join(' and ')}`,
+      detail: 'like Docker Compose, Windlass uses only the first default file name that it finds in a folder',
+      help: "remove or rename the unused files, or list the files in COMPOSE_FILE in the folder's `.env`",
       place: wholeFile(main),
     });
   for (const name of OVERRIDE_FILES) {

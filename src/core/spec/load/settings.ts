@@ -58,7 +58,7 @@ export function resolveSettings(name: string, doc: Stack | null, fleet: Fleet | 
     adopt: setting('adopt') ?? false,
     onFailure: setting('onFailure') ?? 'hold',
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
-    windows: (setting('windows') ?? []).map(windowOf),
+    windows: (setting('windows') ?? []).map(parseWindow),
     backup: doc?.backup ?? null,
   };
 }
@@ -80,7 +80,7 @@ export function checkSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic
   return diagnostics;
 }
 
-const windowOf = (window: NonNullable<Stack['windows']>[number]) => ({
+const parseWindow = (window: NonNullable<Stack['windows']>[number]) => ({
   allow: window.allow,
   durationMs: parseDuration(window.duration) ?? 0,
   timezone: window.timezone ?? 'UTC',
