@@ -1,6 +1,6 @@
-// Bak: one archive (.bak) or the archives of a group (.bkg) as one portable tar, and back. The manifests come first, so that nothing is
-// taken in that they do not name; nothing is listed before every digest was right. Signatures travel along; whose they are is asked of
-// the caller before any blob is read.
+// Exports and imports one archive (.bak) or a group of archives (.bkg) as a portable tar file. The signed manifests
+// come first, so an import checks signatures before it reads a blob, and accepts only blobs that a manifest references.
+// An imported archive is listed only after every digest has been verified.
 import {
   type BlobRef,
   blobsOf,
@@ -15,57 +15,56 @@ import { MAX_SIGNATURE_BYTES } from './store-rules.ts';
 import { type EnvelopeFile, readEnvelope, writeEnvelope } from './tar-envelope.ts';
 import { untilAborted } from './until-aborted.ts';
 
-/** Of all manifests of a group: they are held in memory until the blobs are in. */
+/** Limits the total size of a group's manifests, which stay in memory until all blobs are stored. */
 const MAX_MANIFESTS_BYTES = 128 * 1024 * 1024;
 
 export interface ImportOptions {
   readonly signal?: AbortSignal;
-  /** Refuses by throwing; asked for each manifest before any blob is stored. */
+  /** Called for each manifest before any blob is stored. It throws to reject the import. */
   readonly check?: (bytes: Uint8Array, signature: string) => void;
-  /** Refused when the file holds anything else: what a request pins. */
+  /** The archive ID that a request pins. A file that contains another archive is rejected. */
   readonly expectedId?: string;
 }
 
 export interface Imported {
   readonly kind: 'archive' | 'group';
   readonly id: string;
-  /** Ids of the archives: of a .bak its own, of a .bkg those of the members. */
+  /** The archive's own ID for a .bak, or the members' IDs for a .bkg. */
   readonly archives: readonly string[];
   readonly blobs: number;
   readonly sizeBytes: number;
 }
 
-/** The usual ending of its name. */
 export const endingOf = (kind: 'archive' | 'group'): '.bak' | '.bkg' => (kind === 'group' ? '.bkg' : '.bak');
 
 /**
- * The bytes of a .bak, or of a .bkg when `id` is a group's; the same archive gives the same bytes. Faults: ARCHIVE_MISSING, ARCHIVE_DAMAGED
- * (then what was given so far is no archive: its end is missing).
+ * Streams a .bak, or a .bkg if `id` is a group archive. The output is deterministic. Throws ARCHIVE_MISSING or
+ * ARCHIVE_DAMAGED; the partial output then has no end marker and cannot be imported.
  */
 export async function* exportArchive(
   store: ArchiveStore,
   id: string,
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  yield* writeEnvelope(filesOf(store, id, signal));
+  yield* writeEnvelope(listExportFiles(store, id, signal));
 }
 
-async function* filesOf(
+async function* listExportFiles(
   store: ArchiveStore,
   id: string,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<EnvelopeFile> {
   const stored = await store.manifest(id);
-  const read = readManifest(stored.bytes);
+  const parsed = readManifest(stored.bytes);
   const blobs = new Map<string, BlobRef>();
-  const note = (one: ReadArchive | ReadGroup) => {
-    for (const blob of blobsOf(one)) blobs.set(blob.digest, blob);
+  const addBlobs = (manifest: ReadArchive | ReadGroup) => {
+    for (const blob of blobsOf(manifest)) blobs.set(blob.digest, blob);
   };
-  note(read);
-  yield* manifestFiles(read.kind === 'group' ? 'group' : 'manifest', stored);
-  for (const { archive } of read.kind === 'group' ? read.manifest.members : []) {
+  addBlobs(parsed);
+  yield* manifestFiles(parsed.kind === 'group' ? 'group' : 'manifest', stored);
+  for (const { archive } of parsed.kind === 'group' ? parsed.manifest.members : []) {
     const member = await store.manifest(archive);
-    note(readManifest(member.bytes));
+    addBlobs(readManifest(member.bytes));
     yield* manifestFiles(`archives/${archive}`, member);
   }
   for (const { digest, sizeBytes } of [...blobs.values()].sort((a, b) => (a.digest < b.digest ? -1 : 1)))
@@ -74,50 +73,52 @@ async function* filesOf(
 
 function* manifestFiles(name: string, { bytes, signature }: StoredManifest): Generator<EnvelopeFile> {
   const text = Buffer.from(signature, 'utf8');
-  yield { name: `${name}.json`, sizeBytes: bytes.length, content: once(bytes) };
-  yield { name: `${name}.sig`, sizeBytes: text.length, content: once(text) };
+  yield { name: `${name}.json`, sizeBytes: bytes.length, content: streamChunk(bytes) };
+  yield { name: `${name}.sig`, sizeBytes: text.length, content: streamChunk(text) };
 }
 
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* streamChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-interface Held {
+interface SignedManifest {
   readonly read: ReadArchive | ReadGroup;
   readonly bytes: Uint8Array;
   readonly signature: string;
 }
 
 /**
- * Takes a .bak or .bkg in. What it brings is stored anew even when it is there, which mends a damaged copy. Faults: ARCHIVE_INVALID for what
- * is none or not whole, ARCHIVE_DAMAGED when a digest is wrong, ARCHIVE_HOSTILE for what no export writes, those of `check` and of the store.
+ * Imports a .bak or .bkg. Existing blobs are stored again, which repairs a damaged copy. Throws ARCHIVE_INVALID for a
+ * truncated file or another format, ARCHIVE_DAMAGED for a digest mismatch, and ARCHIVE_HOSTILE for content that an
+ * export never writes. Errors from `check` and from the store are passed on.
  */
 export async function importArchive(
   store: ArchiveStore,
   source: AsyncIterable<Uint8Array>,
   options: ImportOptions = {},
 ): Promise<Imported> {
-  const put: string[] = [];
+  const storedDigests: string[] = [];
   const files = readEnvelope(untilAborted(source, options.signal));
   try {
     const { first, members } = await readManifests(files, options);
     const blobs = new Map<string, BlobRef>();
-    for (const { read } of [first, ...members]) noteBlobs(blobs, read);
+    for (const { read } of [first, ...members]) indexBlobs(blobs, read);
     let sizeBytes = 0;
-    for (let left = blobs.size; left > 0; left--) {
+    for (let remaining = blobs.size; remaining > 0; remaining--) {
       const file = await nextFile(files);
       const digest = /^blobs\/([0-9a-f]{64})$/.exec(file.name)?.[1];
       const blob = digest === undefined ? undefined : blobs.get(digest);
-      if (blob === undefined) throw hostile(`holds ${file.name}, which no manifest of it names`);
+      if (blob === undefined)
+        throw hostileArchiveFault(`contains ${file.name}, which none of its manifests references`);
       if (file.sizeBytes !== blob.sizeBytes)
-        throw hostile(`holds ${file.name} with another size than its manifest says`);
-      put.push(blob.digest);
+        throw hostileArchiveFault(`contains ${file.name}, whose size does not match the manifest`);
+      storedDigests.push(blob.digest);
       await store.putBlob(file.content, options.signal, blob);
       sizeBytes += blob.sizeBytes;
     }
-    const more = await files.next();
-    if (!more.done) throw hostile(`holds ${more.value.name}, which no manifest of it names`);
-    // A group after its members, so that it never names what is not there.
+    const extra = await files.next();
+    if (!extra.done) throw hostileArchiveFault(`contains ${extra.value.name}, which none of its manifests references`);
+    // Store the members first, so that a group never references a missing archive.
     for (const { bytes, signature } of [...members, first]) await store.putManifest(bytes, signature);
     return {
       kind: first.read.kind,
@@ -127,15 +128,15 @@ export async function importArchive(
       sizeBytes,
     };
   } catch (error) {
-    // Nobody names what it brought. What stands in the way of taking that away is not worth hiding the mistake.
-    if (put.length > 0)
+    // Remove the blobs that are now unreferenced. A failed cleanup must not hide the original error.
+    if (storedDigests.length > 0)
       await store
-        .release(put)
+        .release(storedDigests)
         .then(() => store.collect())
         .catch(() => {});
     throw error;
   } finally {
-    // Not waited for: the source may hang, and what it says now is of no use.
+    // Do not await this: the source may hang, and its result no longer matters.
     files.return(undefined).catch(() => {});
   }
 }
@@ -143,42 +144,55 @@ export async function importArchive(
 async function readManifests(
   files: AsyncIterator<EnvelopeFile>,
   options: ImportOptions,
-): Promise<{ readonly first: Held; readonly members: readonly Held[] }> {
+): Promise<{ readonly first: SignedManifest; readonly members: readonly SignedManifest[] }> {
   const file = await nextFile(files);
   if (file.name !== 'manifest.json' && file.name !== 'group.json')
-    throw new Fault('ARCHIVE_INVALID', `this is no archive of Windlass: it begins with ${file.name}`);
+    throw new Fault('ARCHIVE_INVALID', `not a Windlass archive: its first entry is ${file.name}`);
   const kind = file.name === 'group.json' ? 'group' : 'archive';
-  const first = await readHeld(file, files, options);
-  if (first.read.kind !== kind) throw hostile(`has the manifest of ${first.read.kind} as ${file.name}`);
+  const first = await readSignedManifest(file, files, options);
+  if (first.read.kind !== kind)
+    throw hostileArchiveFault(`contains a manifest of kind ${first.read.kind} under the name ${file.name}`);
   if (options.expectedId !== undefined && first.read.id !== options.expectedId)
-    throw new Fault('ARCHIVE_INVALID', `the file holds the archive ${first.read.id}, not ${options.expectedId}`, {
-      data: { expected: options.expectedId, found: first.read.id },
-    });
-  const members: Held[] = [];
-  let total = first.bytes.length;
+    throw new Fault(
+      'ARCHIVE_INVALID',
+      `the file contains archive ${first.read.id}, but ${options.expectedId} was expected`,
+      {
+        data: { expected: options.expectedId, found: first.read.id },
+      },
+    );
+  const members: SignedManifest[] = [];
+  let totalBytes = first.bytes.length;
   for (const { stack, archive } of first.read.kind === 'group' ? first.read.manifest.members : []) {
     const next = await nextFile(files);
     if (next.name !== `archives/${archive}.json`)
-      throw hostile(`holds ${next.name} where the manifest of ${archive} is expected`);
-    const member = await readHeld(next, files, options);
+      throw hostileArchiveFault(`contains ${next.name} where the manifest of ${archive} is expected`);
+    const member = await readSignedManifest(next, files, options);
     if (member.read.id !== archive)
-      throw new Fault('ARCHIVE_DAMAGED', `the manifest of ${archive} is not what its id says`, { data: { archive } });
+      throw new Fault('ARCHIVE_DAMAGED', `the manifest of archive ${archive} does not match its ID`, {
+        data: { archive },
+      });
     if (member.read.kind !== 'archive' || member.read.manifest.stack !== stack)
-      throw hostile(`has an archive of ${stack} that is of another stack`);
-    total += member.bytes.length;
-    if (total > MAX_MANIFESTS_BYTES) throw hostile('has larger manifests than are read');
+      throw hostileArchiveFault(`lists a member for stack ${stack} that belongs to another stack`);
+    totalBytes += member.bytes.length;
+    if (totalBytes > MAX_MANIFESTS_BYTES)
+      throw hostileArchiveFault(`has more than ${MAX_MANIFESTS_BYTES} bytes of manifests`);
     members.push(member);
   }
   return { first, members };
 }
 
-async function readHeld(file: EnvelopeFile, files: AsyncIterator<EnvelopeFile>, options: ImportOptions): Promise<Held> {
-  const bytes = await readSmall(file, MAX_MANIFEST_BYTES);
+async function readSignedManifest(
+  file: EnvelopeFile,
+  files: AsyncIterator<EnvelopeFile>,
+  options: ImportOptions,
+): Promise<SignedManifest> {
+  const bytes = await readSmallFile(file, MAX_MANIFEST_BYTES);
   const read = readManifest(bytes);
-  const wanted = file.name.replace(/\.json$/, '.sig');
+  const signatureName = file.name.replace(/\.json$/, '.sig');
   const next = await nextFile(files);
-  if (next.name !== wanted) throw hostile(`holds ${next.name} where ${wanted} is expected`);
-  const signature = Buffer.from(await readSmall(next, MAX_SIGNATURE_BYTES)).toString('utf8');
+  if (next.name !== signatureName)
+    throw hostileArchiveFault(`contains ${next.name} where ${signatureName} is expected`);
+  const signature = Buffer.from(await readSmallFile(next, MAX_SIGNATURE_BYTES)).toString('utf8');
   options.check?.(bytes, signature);
   return { read, bytes, signature };
 }
@@ -186,24 +200,25 @@ async function readHeld(file: EnvelopeFile, files: AsyncIterator<EnvelopeFile>, 
 async function nextFile(files: AsyncIterator<EnvelopeFile>): Promise<EnvelopeFile> {
   const step = await files.next();
   if (step.done)
-    throw new Fault('ARCHIVE_INVALID', 'the archive is not whole: a file that its manifest names is missing');
+    throw new Fault('ARCHIVE_INVALID', 'the archive is incomplete: a file that its manifest references is missing');
   return step.value;
 }
 
-async function readSmall(file: EnvelopeFile, maxBytes: number): Promise<Uint8Array> {
-  if (file.sizeBytes > maxBytes) throw hostile(`has ${file.name} of ${file.sizeBytes} bytes`);
+async function readSmallFile(file: EnvelopeFile, maxBytes: number): Promise<Uint8Array> {
+  if (file.sizeBytes > maxBytes)
+    throw hostileArchiveFault(`contains ${file.name} with ${file.sizeBytes} bytes; the limit is ${maxBytes}`);
   const parts: Uint8Array[] = [];
   for await (const part of file.content) parts.push(part);
   return Buffer.concat(parts);
 }
 
-function noteBlobs(blobs: Map<string, BlobRef>, read: ReadArchive | ReadGroup): void {
-  for (const blob of blobsOf(read)) {
+function indexBlobs(blobs: Map<string, BlobRef>, parsed: ReadArchive | ReadGroup): void {
+  for (const blob of blobsOf(parsed)) {
     const known = blobs.get(blob.digest);
     if (known !== undefined && known.sizeBytes !== blob.sizeBytes)
-      throw hostile(`gives one blob two sizes: ${blob.digest}`);
+      throw hostileArchiveFault(`declares two different sizes for blob ${blob.digest}`);
     blobs.set(blob.digest, blob);
   }
 }
 
-const hostile = (what: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${what}`);
+const hostileArchiveFault = (problem: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${problem}`);

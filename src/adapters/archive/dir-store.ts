@@ -1,5 +1,6 @@
-// Directory store: archives in a folder, blobs and manifests under the SHA-256 of what they hold. Everything is written beside its place,
-// synced and renamed, and a manifest comes after all that it names: a crash or a full disk leaves nothing that is half there.
+// Stores archives in a local directory, with blobs and manifests named by their SHA-256. Each file is written to a
+// temporary path, synced and renamed, and a manifest is written after everything it references. A crash or a full disk
+// therefore never leaves a partial archive.
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
@@ -36,14 +37,14 @@ import { removed, WriterFolder } from './writer-folder.ts';
 const DIGEST = /^[0-9a-f]{64}$/;
 const READ_BYTES = 512 * 1024;
 const LOCK_TIMEOUT_MS = 600_000;
-/** Written once: nobody opens it for writing again, not even we. */
+/** Stored files are immutable, so they are read-only even for their owner. */
 const FILE_MODE = 0o400;
 
 export interface DirStoreOptions {
-  /** Made when it is missing and something is put. */
+  /** The directory is created on the first write. */
   readonly directory: string;
   readonly nowMs?: () => number;
-  /** Does the repository beside hold this blob? Without one, everything that a manifest names must be here. */
+  /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
   readonly holdsElsewhere?: (place: InRepository) => Promise<boolean>;
 }
 
@@ -53,60 +54,62 @@ export class DirStore implements ArchiveStore {
   readonly #manifests: string;
   readonly #writer: WriterFolder;
   readonly #nowMs: () => number;
-  readonly #holdsElsewhere: (place: InRepository) => Promise<boolean>;
-  /** Id → what its manifest says, while its file is the same. */
-  readonly #listed = new Map<string, { readonly facts: string; readonly listed: Listed }>();
-  #laidOut: Promise<void> | null = null;
+  readonly #isInRepository: (place: InRepository) => Promise<boolean>;
+  /**
+   * Caches manifest summaries by archive ID. An entry is valid while the file's inode, size and ctime are unchanged.
+   */
+  readonly #summaries = new Map<string, { readonly version: string; readonly listed: Listed }>();
+  #layoutReady: Promise<void> | null = null;
 
   constructor(options: DirStoreOptions) {
     this.#directory = options.directory;
     this.#blobs = join(options.directory, 'blobs', 'sha256');
     this.#manifests = join(options.directory, 'manifests');
-    this.#writer = new WriterFolder(join(options.directory, 'incoming'), (work) => this.#alone(work));
+    this.#writer = new WriterFolder(join(options.directory, 'incoming'), (work) => this.#withLock(work));
     this.#nowMs = options.nowMs ?? Date.now;
-    this.#holdsElsewhere = options.holdsElsewhere ?? (async () => false);
+    this.#isInRepository = options.holdsElsewhere ?? (async () => false);
   }
 
   // --- blobs
 
   async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
     throwIfCancelled(signal);
-    const part = await this.#says('a blob could not be begun', async () => {
+    const tempPath = await this.#mapErrors('cannot create a blob in the archive store', async () => {
       await this.#beginWriting();
       return await this.#writer.fresh();
     });
     try {
-      const blob = await writePart(part, source, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
+      const blob = await writeBlobFile(tempPath, source, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
       if (expected !== undefined && (blob.digest !== expected.digest || blob.sizeBytes !== expected.sizeBytes))
-        throw new Fault('ARCHIVE_DAMAGED', `a blob is not what its digest says: ${expected.digest}`, {
+        throw new Fault('ARCHIVE_DAMAGED', `blob ${expected.digest} does not match its digest`, {
           data: { expected: expected.digest, found: blob.digest },
         });
-      await this.#says('a blob could not be put in place', () =>
-        this.#alone(async () => {
+      await this.#mapErrors('cannot move a blob into the archive store', () =>
+        this.#withLock(async () => {
           await this.#writer.keep(blob.digest);
-          // Over one that is there: it is the same, unless that one is damaged.
-          await putInPlace(part, this.#blobPath(blob.digest));
+          // Overwrite an existing blob: it is either identical or damaged.
+          await renameDurably(tempPath, this.#blobPath(blob.digest));
         }),
       );
       return blob;
     } finally {
-      await rm(part, { force: true }).catch(() => {});
+      await rm(tempPath, { force: true }).catch(() => {});
     }
   }
 
   async hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
     const path = this.#blobPath(digest);
-    return await this.#says('a blob could not be looked for', async () => {
+    return await this.#mapErrors(`cannot look up blob ${digest}`, async () => {
       if (!(await isFile(path, sizeBytes))) return false;
       try {
         await this.#beginWriting();
-        return await this.#alone(async () => {
+        return await this.#withLock(async () => {
           if (!(await isFile(path, sizeBytes))) return false;
           await this.#writer.keep(digest);
           return true;
         });
       } catch (error) {
-        // Who cannot write into the store cannot keep anything either, and will not name it.
+        // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
         if (isReadOnly(error)) return true;
         throw error;
       }
@@ -114,96 +117,97 @@ export class DirStore implements ArchiveStore {
   }
 
   async *readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    yield* readChecked(this.#blobPath(digest), digest, signal);
+    yield* readBlobFile(this.#blobPath(digest), digest, signal);
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    await this.#says('blobs could not be released', () => this.#writer.release(digests.map(checked)));
+    await this.#mapErrors('cannot release blobs', () => this.#writer.release(digests.map(checked)));
   }
 
   // --- manifests
 
   async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
-    const read = readSigned(bytes, signature);
-    await this.#says('a manifest could not be stored', async () => {
+    const parsed = readSigned(bytes, signature);
+    await this.#mapErrors(`cannot store the manifest of archive ${parsed.id}`, async () => {
       await this.#beginWriting();
-      await this.#alone(async () => {
-        await checkWhole(read, {
-          isHere: ({ digest, sizeBytes }) => isFile(this.#blobPath(digest), sizeBytes),
-          holdsElsewhere: this.#holdsElsewhere,
-          member: (id) => this.#read(id),
+      await this.#withLock(async () => {
+        await checkWhole(parsed, {
+          hasBlob: ({ digest, sizeBytes }) => isFile(this.#blobPath(digest), sizeBytes),
+          holdsElsewhere: this.#isInRepository,
+          member: (id) => this.#readManifest(id),
         });
-        const path = this.#manifestPath(read.id);
-        const known = await readBounded(path, MAX_MANIFEST_BYTES);
+        const path = this.#manifestPath(parsed.id);
+        const existing = await readBoundedFile(path, MAX_MANIFEST_BYTES);
         const isSigned = await isFile(signaturePath(path));
-        if (known === null || archiveIdOf(known) !== read.id || !isSigned) {
-          // The signature first: what is listed by its manifest has one.
+        if (existing === null || archiveIdOf(existing) !== parsed.id || !isSigned) {
+          // Write the signature first, so that every listed manifest has one.
           await this.#write(signaturePath(path), Buffer.from(signature, 'utf8'));
           await this.#write(path, bytes);
         }
       });
-      await this.#writer.release(blobsOf(read).map((blob) => blob.digest));
+      await this.#writer.release(blobsOf(parsed).map((blob) => blob.digest));
     });
-    return read.id;
+    return parsed.id;
   }
 
   async manifest(id: string): Promise<StoredManifest> {
     const path = this.#manifestPath(id);
-    return await this.#says('a manifest could not be read', async () => {
+    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
       return await storedManifest(id, {
-        manifest: () => readBounded(path, MAX_MANIFEST_BYTES),
-        signature: () => readBounded(signaturePath(path), MAX_SIGNATURE_BYTES),
+        manifest: () => readBoundedFile(path, MAX_MANIFEST_BYTES),
+        signature: () => readBoundedFile(signaturePath(path), MAX_SIGNATURE_BYTES),
       });
     });
   }
 
   async list(): Promise<readonly Listed[]> {
-    return await this.#says('archives could not be listed', async () => {
-      const found: Listed[] = [];
-      for (const id of await this.#ids()) {
-        const listed = await this.#listOne(id);
-        if (listed !== null) found.push(listed);
+    return await this.#mapErrors('cannot list archives', async () => {
+      const archives: Listed[] = [];
+      for (const id of await this.#listIds()) {
+        const listed = await this.#readSummary(id);
+        if (listed !== null) archives.push(listed);
       }
-      return newestFirst(found);
+      return newestFirst(archives);
     });
   }
 
   async remove(id: string): Promise<boolean> {
     const path = this.#manifestPath(id);
-    return await this.#says('an archive could not be removed', async () => {
+    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
       if (!(await isFile(path))) return false;
-      return await this.#alone(async () => {
+      return await this.#withLock(async () => {
         refuseNamed(id, await this.list());
-        const wasThere = await removed(unlink(path));
-        // Before the signature goes: a manifest that came back without it after a power cut would keep everything else.
+        const existed = await removed(unlink(path));
+        // Sync before removing the signature. A manifest that reappeared unsigned after a power cut would count as
+        // damaged and block garbage collection.
         await syncFolder(this.#manifests);
         await removed(unlink(signaturePath(path)));
-        this.#listed.delete(id);
-        return wasThere;
+        this.#summaries.delete(id);
+        return existed;
       });
     });
   }
 
-  // --- the whole
+  // --- maintenance
 
   async collect(pins: Iterable<string> = []): Promise<Collected> {
-    return await this.#says('the archive store could not be collected', async () => {
+    return await this.#mapErrors('cannot garbage-collect the archive store', async () => {
       if (!(await exists(this.#blobs))) return { blobs: 0, sizeBytes: 0 };
-      await this.#layOut();
-      return await this.#alone(async () => {
+      await this.#ensureLayout();
+      return await this.#withLock(async () => {
         await this.#writer.clean();
         const needed = new Set([...pins, ...(await this.#writer.kept(this.#nowMs()))]);
-        const ids = await this.#ids();
-        for (const id of ids) for (const blob of blobsOf(await this.#read(id))) needed.add(blob.digest);
-        await this.#dropSignatures(new Set(ids));
-        return await this.#dropBlobs(needed);
+        const ids = await this.#listIds();
+        for (const id of ids) for (const blob of blobsOf(await this.#readManifest(id))) needed.add(blob.digest);
+        await this.#removeOrphanedSignatures(new Set(ids));
+        return await this.#removeUnreferencedBlobs(needed);
       });
     });
   }
 
   verify(id: string, signal?: AbortSignal): Promise<Verification> {
     const readBlob = (digest: string) => this.readBlob(digest, signal);
-    return verifyArchive(id, { read: (one) => this.#read(one), readBlob, judge: whatOf });
+    return verifyArchive(id, { read: (archiveId) => this.#readManifest(archiveId), readBlob, classifyError: whatOf });
   }
 
   async freeBytes(): Promise<number | null> {
@@ -217,10 +221,10 @@ export class DirStore implements ArchiveStore {
   }
 
   async close(): Promise<void> {
-    await this.#says('the archive store could not be left', () => this.#writer.close());
+    await this.#mapErrors('cannot close the archive store', () => this.#writer.close());
   }
 
-  // --- parts
+  // --- internals
 
   #blobPath(digest: string): string {
     return join(this.#blobs, checked(digest).slice(0, 2), digest);
@@ -230,93 +234,94 @@ export class DirStore implements ArchiveStore {
     return join(this.#manifests, `${checked(id)}.json`);
   }
 
-  async #says<T>(what: string, work: () => Promise<T>): Promise<T> {
+  async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      throw asArchiveFault(error, what);
+      throw asArchiveFault(error, summary);
     }
   }
 
-  #layOut(): Promise<void> {
-    const make = async () => {
-      for (const folder of [this.#blobs, this.#manifests, join(this.#directory, 'incoming')]) await makeFolder(folder);
+  #ensureLayout(): Promise<void> {
+    const createFolders = async () => {
+      for (const folder of [this.#blobs, this.#manifests, join(this.#directory, 'incoming')])
+        await createFolderDurably(folder);
     };
-    this.#laidOut ??= make().catch((error: unknown) => {
-      this.#laidOut = null;
+    this.#layoutReady ??= createFolders().catch((error: unknown) => {
+      this.#layoutReady = null;
       throw error;
     });
-    return this.#laidOut;
+    return this.#layoutReady;
   }
 
   async #beginWriting(): Promise<void> {
-    await this.#layOut();
+    await this.#ensureLayout();
     await this.#writer.ready();
   }
 
-  #alone<T>(work: () => Promise<T>): Promise<T> {
+  #withLock<T>(work: () => Promise<T>): Promise<T> {
     return withStoreLock(join(this.#directory, 'lock'), LOCK_TIMEOUT_MS, work);
   }
 
-  async #read(id: string): Promise<ReadArchive | ReadGroup> {
+  async #readManifest(id: string): Promise<ReadArchive | ReadGroup> {
     return readManifest((await this.manifest(id)).bytes);
   }
 
-  async #ids(): Promise<readonly string[]> {
+  async #listIds(): Promise<readonly string[]> {
     const names = await readdir(this.#manifests).catch((error: unknown) => {
-      // Nothing was ever put. Anything else is "could not look", never "there is none".
+      // Only a missing directory means that the store is empty. Any other error leaves its content unknown.
       if (codeOf(error) === 'ENOENT') return [];
       throw error;
     });
     return names.flatMap((name) => (/^[0-9a-f]{64}\.json$/.test(name) ? [name.slice(0, 64)] : []));
   }
 
-  async #listOne(id: string): Promise<Listed | null> {
-    const facts = await stat(this.#manifestPath(id), { bigint: true }).catch((error: unknown) => {
+  async #readSummary(id: string): Promise<Listed | null> {
+    const stats = await stat(this.#manifestPath(id), { bigint: true }).catch((error: unknown) => {
       if (codeOf(error) === 'ENOENT') return null;
       throw error;
     });
-    // Removed since the folder was read.
-    if (facts === null) return null;
-    const mark = `${facts.ino} ${facts.size} ${facts.ctimeNs}`;
-    const known = this.#listed.get(id);
-    if (known?.facts === mark) return known.listed;
+    // The archive was removed after the directory was listed.
+    if (stats === null) return null;
+    const version = `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
+    const cached = this.#summaries.get(id);
+    if (cached?.version === version) return cached.listed;
     let listed: Listed;
     try {
-      listed = summaryOf(await this.#read(id));
+      listed = summaryOf(await this.#readManifest(id));
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
       if (fault.code === 'ARCHIVE_MISSING') return null;
       return { kind: 'damaged', id, code: fault.code, why: fault.message };
     }
-    this.#listed.set(id, { facts: mark, listed });
+    this.#summaries.set(id, { version, listed });
     return listed;
   }
 
   async #write(path: string, bytes: Uint8Array): Promise<void> {
-    const part = await this.#writer.fresh();
+    const tempPath = await this.#writer.fresh();
     try {
-      const file = await open(part, 'wx', FILE_MODE);
+      const file = await open(tempPath, 'wx', FILE_MODE);
       try {
         await file.writeFile(bytes);
         await file.sync();
       } finally {
         await file.close();
       }
-      await putInPlace(part, path);
+      await renameDurably(tempPath, path);
     } finally {
-      await rm(part, { force: true }).catch(() => {});
+      await rm(tempPath, { force: true }).catch(() => {});
     }
   }
 
-  /** Of archives whose manifest a crash kept from being written, or whose removal it cut short. */
-  async #dropSignatures(ids: ReadonlySet<string>): Promise<void> {
+  /** Removes signatures without a manifest, which an interrupted write or removal leaves behind. */
+  async #removeOrphanedSignatures(ids: ReadonlySet<string>): Promise<void> {
     for (const name of await readdir(this.#manifests))
       if (/^[0-9a-f]{64}\.sig$/.test(name) && !ids.has(name.slice(0, 64)))
         await removed(unlink(join(this.#manifests, name)));
   }
 
-  async #dropBlobs(needed: ReadonlySet<string>): Promise<Collected> {
+  async #removeUnreferencedBlobs(needed: ReadonlySet<string>): Promise<Collected> {
     let blobs = 0;
     let sizeBytes = 0;
     for (const folder of await readdir(this.#blobs)) {
@@ -324,10 +329,10 @@ export class DirStore implements ArchiveStore {
       for (const digest of await readdir(join(this.#blobs, folder))) {
         if (!DIGEST.test(digest) || needed.has(digest)) continue;
         const path = join(this.#blobs, folder, digest);
-        const facts = await stat(path).catch(() => null);
-        if (!facts?.isFile() || !(await removed(unlink(path)))) continue;
+        const stats = await stat(path).catch(() => null);
+        if (!stats?.isFile() || !(await removed(unlink(path)))) continue;
         blobs += 1;
-        sizeBytes += facts.size;
+        sizeBytes += stats.size;
       }
     }
     return { blobs, sizeBytes };
@@ -336,11 +341,11 @@ export class DirStore implements ArchiveStore {
 
 const signaturePath = (manifestPath: string): string => manifestPath.replace(/\.json$/, '.sig');
 
-/** Of that size, when one is named. */
+/** Whether `path` is a regular file and, if `sizeBytes` is given, has that size. */
 async function isFile(path: string, sizeBytes?: number): Promise<boolean> {
   try {
-    const facts = await stat(path);
-    return facts.isFile() && (sizeBytes === undefined || facts.size === sizeBytes);
+    const stats = await stat(path);
+    return stats.isFile() && (sizeBytes === undefined || stats.size === sizeBytes);
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return false;
     throw error;
@@ -357,33 +362,33 @@ async function exists(path: string): Promise<boolean> {
   }
 }
 
-/** Hashes a chunk while it is being written. */
-async function writePart(
-  part: string,
+/** Writes `source` to a new file, syncs it and returns its digest. Each chunk is hashed while it is being written. */
+async function writeBlobFile(
+  tempPath: string,
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal | undefined,
   maxBytes: number,
 ): Promise<BlobRef> {
-  const onDisk = async <T>(work: Promise<T>): Promise<T> => {
+  const mapDiskError = async <T>(work: Promise<T>): Promise<T> => {
     try {
       return await work;
     } catch (error) {
-      throw asArchiveFault(error, 'a blob could not be written');
+      throw asArchiveFault(error, 'cannot write a blob to the archive store');
     }
   };
-  const file = await onDisk(open(part, 'wx', FILE_MODE));
+  const file = await mapDiskError(open(tempPath, 'wx', FILE_MODE));
   const hash = createHash('sha256');
   let sizeBytes = 0;
   try {
     for await (const chunk of untilAborted(source, signal)) {
       sizeBytes += chunk.length;
       if (sizeBytes > maxBytes)
-        throw new Fault('ARCHIVE_DAMAGED', `a blob is longer than the ${maxBytes} bytes it should have`);
+        throw new Fault('ARCHIVE_DAMAGED', `the blob is larger than the expected ${maxBytes} bytes`);
       const writing = writeAll(file, chunk);
       hash.update(chunk);
-      await onDisk(writing);
+      await mapDiskError(writing);
     }
-    await onDisk(file.sync());
+    await mapDiskError(file.sync());
     return { digest: hash.digest('hex'), sizeBytes };
   } finally {
     await file.close();
@@ -391,23 +396,24 @@ async function writePart(
 }
 
 async function writeAll(file: FileHandle, chunk: Uint8Array): Promise<void> {
-  for (let at = 0; at < chunk.length; ) at += (await file.write(chunk, at, chunk.length - at)).bytesWritten;
+  for (let offset = 0; offset < chunk.length; )
+    offset += (await file.write(chunk, offset, chunk.length - offset)).bytesWritten;
 }
 
-async function putInPlace(part: string, path: string): Promise<void> {
+async function renameDurably(tempPath: string, path: string): Promise<void> {
   const folder = dirname(path);
-  await makeFolder(folder);
-  await rename(part, path);
+  await createFolderDurably(folder);
+  await rename(tempPath, path);
   await syncFolder(folder);
 }
 
-/** The names of new folders are on disk when it returns. */
-async function makeFolder(folder: string): Promise<void> {
+/** Creates a directory and its parents, and syncs the new entries so that they survive a power cut. */
+async function createFolderDurably(folder: string): Promise<void> {
   const first = await mkdir(folder, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
-  for (let made = folder; ; made = dirname(made)) {
-    await syncFolder(dirname(made));
-    if (made === first || made === dirname(made)) return;
+  for (let created = folder; ; created = dirname(created)) {
+    await syncFolder(dirname(created));
+    if (created === first || created === dirname(created)) return;
   }
 }
 
@@ -420,8 +426,8 @@ async function syncFolder(folder: string): Promise<void> {
   }
 }
 
-/** Null when there is no such file. */
-async function readBounded(path: string, maxBytes: number): Promise<Uint8Array | null> {
+/** Returns null if the file does not exist. */
+async function readBoundedFile(path: string, maxBytes: number): Promise<Uint8Array | null> {
   let file: FileHandle;
   try {
     file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
@@ -430,33 +436,35 @@ async function readBounded(path: string, maxBytes: number): Promise<Uint8Array |
     throw error;
   }
   try {
-    const facts = await file.stat();
-    if (!facts.isFile() || facts.size > maxBytes)
-      throw new Fault('ARCHIVE_DAMAGED', `${path} is none that was written here`, { data: { path } });
+    const stats = await file.stat();
+    if (!stats.isFile() || stats.size > maxBytes)
+      throw new Fault('ARCHIVE_DAMAGED', `${path} is not a regular file of at most ${maxBytes} bytes`, {
+        data: { path },
+      });
     return await file.readFile();
   } finally {
     await file.close();
   }
 }
 
-/** Reads ahead by one chunk, and compares the digest before it says that it has ended. */
-async function* readChecked(path: string, digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+/** Streams a blob, reading one chunk ahead. The stream ends normally only if the digest matches. */
+async function* readBlobFile(path: string, digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
   throwIfCancelled(signal);
   let file: FileHandle;
   try {
     file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   } catch (error) {
     if (codeOf(error) === 'ENOENT')
-      throw new Fault('ARCHIVE_MISSING', `the blob ${digest} is not in the store`, { data: { digest } });
-    throw asArchiveFault(error, `the blob ${digest} could not be read`);
+      throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
+    throw asArchiveFault(error, `cannot read blob ${digest}`);
   }
   const hash = createHash('sha256');
-  const next = async (): Promise<Uint8Array> => {
+  const readChunk = async (): Promise<Uint8Array> => {
     const buffer = Buffer.allocUnsafe(READ_BYTES);
     const { bytesRead } = await file.read(buffer, 0, READ_BYTES, null);
     return buffer.subarray(0, bytesRead);
   };
-  let reading = next();
+  let reading = readChunk();
   reading.catch(() => {});
   try {
     for (;;) {
@@ -464,17 +472,17 @@ async function* readChecked(path: string, digest: string, signal?: AbortSignal):
       try {
         chunk = await reading;
       } catch (error) {
-        throw asArchiveFault(error, `the blob ${digest} could not be read`);
+        throw asArchiveFault(error, `cannot read blob ${digest}`);
       }
       if (chunk.length === 0) break;
       throwIfCancelled(signal);
-      reading = next();
+      reading = readChunk();
       reading.catch(() => {});
       hash.update(chunk);
       yield chunk;
     }
     if (hash.digest('hex') !== digest)
-      throw new Fault('ARCHIVE_DAMAGED', `the blob ${digest} is not what it was`, { data: { digest } });
+      throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} does not match its digest`, { data: { digest } });
   } finally {
     await reading.catch(() => {});
     await file.close();

@@ -1,5 +1,5 @@
-// Open store: a remote archive store from the place that windlass.yaml names, and what it reads on the way: keys, certificates, known hosts.
-// They are read when the store is first asked, and again later; what is secret is told to the redactor before it is used.
+// Opens the S3 or SFTP archive store that windlass.yaml configures. Credentials, certificates and known hosts are read
+// on first use, and credentials are re-read later. Secrets are registered with the redactor before they are used.
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { InRepository } from '../../core/archive/payload.ts';
@@ -17,34 +17,34 @@ import { SftpObjects } from './sftp-objects.ts';
 const MAX_FILE_BYTES = 1024 * 1024;
 
 export interface StoreTools {
-  /** The value of `ref+…`. Throws a Fault when there is none. */
+  /** Resolves a `ref+...` secret reference. Throws a Fault if it has no value. */
   readonly secret: (ref: string) => Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly redactor: { add(value: string): void };
   readonly holdsElsewhere?: (place: InRepository) => Promise<boolean>;
 }
 
-/** Nothing is asked before the store is. */
-export function openRemoteStore(place: S3Store | SftpStore, tools: StoreTools): ArchiveStore {
-  const { holdsElsewhere } = tools;
-  const rest = holdsElsewhere ? { holdsElsewhere } : {};
-  if (place.kind === 'sftp')
+/** Reads no file and opens no connection until the store is first used. */
+export function openRemoteStore(config: S3Store | SftpStore, deps: StoreTools): ArchiveStore {
+  const { holdsElsewhere } = deps;
+  const repositoryOptions = holdsElsewhere ? { holdsElsewhere } : {};
+  if (config.kind === 'sftp')
     return new RemoteStore({
-      ...rest,
+      ...repositoryOptions,
       objects: new SftpObjects({
         place: {
-          host: place.host,
-          port: place.port,
-          username: place.username,
-          path: place.path,
-          hostKeys: () => hostKeysOf(place),
-          login: () => loginOf(place, tools),
+          host: config.host,
+          port: config.port,
+          username: config.username,
+          path: config.path,
+          hostKeys: () => loadHostKeys(config),
+          login: () => loadSftpLogin(config, deps),
         },
       }),
     });
-  const { endpoint, bucket, region, prefix, pathStyle, caFile } = place;
+  const { endpoint, bucket, region, prefix, pathStyle, caFile } = config;
   return new RemoteStore({
-    ...rest,
+    ...repositoryOptions,
     objects: new S3Objects({
       place: {
         endpoint,
@@ -52,47 +52,54 @@ export function openRemoteStore(place: S3Store | SftpStore, tools: StoreTools): 
         region,
         prefix,
         pathStyle,
-        ca: caFile === null ? null : () => textOf(caFile, 'the certificate of the S3 server'),
-        credentials: () => credentialsOf(place, tools),
+        ca: caFile === null ? null : () => readConfigFile(caFile, 'the S3 CA certificate'),
+        credentials: () => loadS3Credentials(config, deps),
       },
     }),
   });
 }
 
-async function credentialsOf({ credentials }: S3Store, { secret, env, redactor }: StoreTools): Promise<S3Credentials> {
+async function loadS3Credentials(
+  { credentials }: S3Store,
+  { secret, env, redactor }: StoreTools,
+): Promise<S3Credentials> {
   if (credentials.kind === 'refs')
     return { accessKeyId: await secret(credentials.accessKey), secretAccessKey: await secret(credentials.secretKey) };
-  const [from, found] =
+  const [source, variables] =
     credentials.kind === 'env'
       ? ['the environment', new Map(Object.entries(env))]
-      : [credentials.path, assignmentsOf(await textOf(credentials.path, 'the credentials of the S3 store', true))];
-  const of = (name: string): string | undefined => found.get(name) || found.get(name.toLowerCase()) || undefined;
-  const accessKeyId = of('AWS_ACCESS_KEY_ID');
-  const secretAccessKey = of('AWS_SECRET_ACCESS_KEY');
-  const sessionToken = of('AWS_SESSION_TOKEN');
+      : [credentials.path, parseAssignments(await readConfigFile(credentials.path, 'the S3 credentials file', true))];
+  const getVariable = (name: string): string | undefined =>
+    variables.get(name) || variables.get(name.toLowerCase()) || undefined;
+  const accessKeyId = getVariable('AWS_ACCESS_KEY_ID');
+  const secretAccessKey = getVariable('AWS_SECRET_ACCESS_KEY');
+  const sessionToken = getVariable('AWS_SESSION_TOKEN');
   if (accessKeyId === undefined || secretAccessKey === undefined)
-    throw new Fault('ARCHIVE_DENIED', `${from} names no AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the S3 store`);
+    throw new Fault(
+      'ARCHIVE_DENIED',
+      `no credentials for the S3 store: ${source} must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`,
+    );
   redactor.add(secretAccessKey);
   if (sessionToken !== undefined) redactor.add(sessionToken);
   return { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
 }
 
-/** `NAME=value` lines, also those of a shared credentials file with one section. */
-function assignmentsOf(text: string): ReadonlyMap<string, string> {
-  const found = new Map<string, string>();
+/** Parses `NAME=value` lines. An AWS shared credentials file with a single section is accepted too. */
+function parseAssignments(text: string): ReadonlyMap<string, string> {
+  const variables = new Map<string, string>();
   let sections = 0;
   for (const line of text.split('\n')) {
     if (/^\s*\[/.test(line) && ++sections > 1)
-      throw new Fault('ARCHIVE_DENIED', 'the file of the S3 credentials holds several sections: keep one');
+      throw new Fault('ARCHIVE_DENIED', 'the S3 credentials file has several sections; keep only one');
     const [, name, value] = /^\s*(?:export\s+)?([A-Za-z_]+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
-    if (name !== undefined && value !== undefined) found.set(name, value.replace(/^(["'])(.*)\1$/, '$2'));
+    if (name !== undefined && value !== undefined) variables.set(name, value.replace(/^(["'])(.*)\1$/, '$2'));
   }
-  return found;
+  return variables;
 }
 
-async function loginOf(place: SftpStore, { secret, redactor }: StoreTools): Promise<SftpLogin> {
-  const { sshKeyFile, passphrase, password } = place;
-  const privateKey = sshKeyFile === null ? null : await textOf(sshKeyFile, 'the SSH key of the store', true);
+async function loadSftpLogin(config: SftpStore, { secret, redactor }: StoreTools): Promise<SftpLogin> {
+  const { sshKeyFile, passphrase, password } = config;
+  const privateKey = sshKeyFile === null ? null : await readConfigFile(sshKeyFile, 'the SSH key file', true);
   if (privateKey !== null) redactor.add(privateKey);
   return {
     ...(privateKey === null ? {} : { privateKey }),
@@ -101,30 +108,31 @@ async function loginOf(place: SftpStore, { secret, redactor }: StoreTools): Prom
   };
 }
 
-async function hostKeysOf({ hostKey, host, port }: SftpStore): Promise<HostKeys> {
+async function loadHostKeys({ hostKey, host, port }: SftpStore): Promise<HostKeys> {
   if (hostKey.kind === 'pinned') return pinnedKey(hostKey.fingerprint);
-  const keys = knownHostKeys(await textOf(hostKey.path, 'the file of known hosts'), host, port);
+  const keys = knownHostKeys(await readConfigFile(hostKey.path, 'the known hosts file'), host, port);
   if (keys !== null) return keys;
   throw new Fault(
     'ARCHIVE_DENIED',
-    `${hostKey.path} knows no key of ${host}${port === 22 ? '' : ` port ${port}`}: compare the server's key, then add it with ssh-keyscan`,
+    `${hostKey.path} has no host key for ${host}${port === 22 ? '' : ` port ${port}`}; verify the server's key, then add it with ssh-keyscan`,
   );
 }
 
-async function textOf(path: string, what: string, isSecret = false): Promise<string> {
-  const refuse = (why: string): Fault => new Fault('ARCHIVE_DENIED', `${what}, ${path}, ${why}`, { data: { path } });
+async function readConfigFile(path: string, description: string, isSecret = false): Promise<string> {
+  const fileFault = (problem: string): Fault =>
+    new Fault('ARCHIVE_DENIED', `${description} ${path} ${problem}`, { data: { path } });
   try {
     const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
     try {
-      const facts = await file.stat();
-      if (!facts.isFile() || facts.size > MAX_FILE_BYTES) throw refuse('is no file of a sensible size');
-      if (isSecret && (facts.mode & 0o077) !== 0) throw refuse('may be read by others: chmod 600 it');
+      const stats = await file.stat();
+      if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw fileFault('is not a regular file of at most 1 MiB');
+      if (isSecret && (stats.mode & 0o077) !== 0) throw fileFault('is accessible to other users; run chmod 600 on it');
       return (await file.readFile('utf8')).slice(0, MAX_FILE_BYTES);
     } finally {
       await file.close();
     }
   } catch (error) {
     if (error instanceof Fault) throw error;
-    throw refuse(`cannot be read: ${codeOf(error)}`);
+    throw fileFault(`cannot be read: ${codeOf(error)}`);
   }
 }

@@ -1,103 +1,110 @@
-// Remote attempt: one call to a store on another machine: with a deadline, tried again a bounded number of times while what failed may pass.
-// It never takes a failed call for an answer.
+// Runs calls to a remote archive store with a deadline, and retries transient failures with backoff.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
 import { throwIfCancelled } from './archive-fault.ts';
 
-/** It may work when it is tried again. The message says why it did not, without what it was. */
+/** A failure that may succeed on retry. The message gives only the cause; the caller adds the operation. */
 export class Passing extends Error {
-  override readonly name = 'Passing';
+  override readonly name = 'TransientError';
 }
 
 export interface Patience {
   readonly tries: number;
-  /** Of one try. */
+  /** The time limit for one attempt. */
   readonly deadlineMs: number;
-  /** Before the second try; doubled before each further one. */
+  /** The delay before the first retry. It doubles for each further retry. */
   readonly pauseMs: number;
-  /** Since the first try began: no further one begins later. Default: twice the deadline. */
+  /** No retry starts later than this after the first attempt began. Defaults to twice the deadline. */
   readonly lastTryMs?: number;
 }
 
 export const PATIENCE: Patience = { tries: 5, deadlineMs: 60_000, pauseMs: 300 };
-const MOST_PAUSE_MS = 10_000;
+const MAX_BACKOFF_MS = 10_000;
 
-/** `work` stops when its signal says so, and throws Passing for what may pass. Throws ARCHIVE_UNREACHABLE after the last try. */
+/** Retries `work` while it throws TransientError. Throws ARCHIVE_UNREACHABLE after the last attempt. */
 export async function attempt<T>(
-  what: string,
-  patience: Patience,
+  summary: string,
+  policy: Patience,
   signal: AbortSignal | undefined,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const beganMs = performance.now();
-  const lastTryMs = patience.lastTryMs ?? 2 * patience.deadlineMs;
-  for (let tried = 1; ; tried++) {
+  const startedMs = performance.now();
+  const lastTryMs = policy.lastTryMs ?? 2 * policy.deadlineMs;
+  for (let attempts = 1; ; attempts++) {
     throwIfCancelled(signal);
     try {
-      return await withDeadline(patience.deadlineMs, signal, work);
+      return await withDeadline(policy.deadlineMs, signal, work);
     } catch (error) {
       throwIfCancelled(signal);
       if (!(error instanceof Passing)) throw error;
-      // Whoever answers byte by byte would else take the deadline as often as there are tries.
-      if (tried >= patience.tries || performance.now() - beganMs >= lastTryMs) throw unreachable(what, error, tried);
+      // Limit the total time too, or a very slow server would use up the full deadline on every attempt.
+      if (attempts >= policy.tries || performance.now() - startedMs >= lastTryMs)
+        throw unreachable(summary, error, attempts);
     }
-    await pause(patience, tried, signal);
+    await pause(policy, attempts, signal);
   }
 }
 
-export const unreachable = (what: string, why: Error, tries: number): Fault =>
-  new Fault('ARCHIVE_UNREACHABLE', `${what}: ${why.message}${tries > 1 ? ` (tried ${tries} times)` : ''}`, {
-    cause: why,
+export const unreachable = (summary: string, cause: Error, tries: number): Fault =>
+  new Fault('ARCHIVE_UNREACHABLE', `${summary}: ${cause.message}${tries > 1 ? ` (tried ${tries} times)` : ''}`, {
+    cause,
   });
 
-export async function pause(patience: Patience, tried: number, signal: AbortSignal | undefined): Promise<void> {
-  const pauseMs = Math.min(MOST_PAUSE_MS, patience.pauseMs * 2 ** (tried - 1)) * (0.75 + Math.random() / 2);
+export async function pause(policy: Patience, attempts: number, signal: AbortSignal | undefined): Promise<void> {
+  const pauseMs = Math.min(MAX_BACKOFF_MS, policy.pauseMs * 2 ** (attempts - 1)) * (0.75 + Math.random() / 2);
   await sleep(pauseMs, undefined, signal ? { signal } : {}).catch(() => throwIfCancelled(signal));
 }
 
-/** Ends when the time is over, also when `work` does not hear its signal. */
+/** Rejects at the deadline or on cancellation, even if `work` ignores its abort signal. */
 export async function withDeadline<T>(
   deadlineMs: number,
   signal: AbortSignal | undefined,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const own = new AbortController();
-  let leave: (error: Error) => void = () => {};
-  const left = new Promise<never>((_, reject) => {
-    leave = reject;
+  const controller = new AbortController();
+  let interrupt: (error: Error) => void = () => {};
+  const interrupted = new Promise<never>((_, reject) => {
+    interrupt = reject;
   });
-  const late = setTimeout(() => {
-    const error = new Passing(`no answer within ${deadlineMs / 1000} s`);
-    own.abort(error);
-    leave(error);
+  const timer = setTimeout(() => {
+    const error = new Passing(`no response within ${deadlineMs / 1000} s`);
+    controller.abort(error);
+    interrupt(error);
   }, deadlineMs);
   const onAbort = (): void => {
-    own.abort(signal?.reason);
-    leave(new Fault('CANCELLED', 'the archive store was told to stop', { cause: signal?.reason }));
+    controller.abort(signal?.reason);
+    interrupt(new Fault('CANCELLED', 'the archive store operation was cancelled', { cause: signal?.reason }));
   };
   signal?.addEventListener('abort', onAbort, { once: true });
   try {
-    const working = work(own.signal);
+    const working = work(controller.signal);
     working.catch(() => {});
-    return await Promise.race([working, left]);
+    return await Promise.race([working, interrupted]);
   } finally {
-    clearTimeout(late);
+    clearTimeout(timer);
     signal?.removeEventListener('abort', onAbort);
   }
 }
 
-/** At most `width` at once. The first error is thrown once none of the others is at work any more. */
-export async function eachOf<T>(items: Iterable<T>, width: number, work: (item: T) => Promise<void>): Promise<void> {
+/**
+ * Runs at most `concurrency` calls at once. After a failure it waits for the running calls, then throws the first
+ * error.
+ */
+export async function eachOf<T>(
+  items: Iterable<T>,
+  concurrency: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
   const iterator = items[Symbol.iterator]();
-  let failed: { readonly error: unknown } | null = null;
-  const walk = async (): Promise<void> => {
-    for (let next = iterator.next(); !next.done && failed === null; next = iterator.next())
+  let failure: { readonly error: unknown } | null = null;
+  const runWorker = async (): Promise<void> => {
+    for (let next = iterator.next(); !next.done && failure === null; next = iterator.next())
       try {
         await work(next.value);
       } catch (error) {
-        failed ??= { error };
+        failure ??= { error };
       }
   };
-  await Promise.all(Array.from({ length: width }, walk));
-  if (failed !== null) throw (failed as { readonly error: unknown }).error;
+  await Promise.all(Array.from({ length: concurrency }, runWorker));
+  if (failure !== null) throw (failure as { readonly error: unknown }).error;
 }

@@ -1,56 +1,70 @@
-// Remote objects: the few things that a store asks of another machine, by S3 or SFTP alike. Absent is an answer of the other side; whatever
-// else keeps a call from being answered is thrown.
+// The object storage interface that a remote archive store needs, implemented for S3 and SFTP. An object counts as
+// missing only when the server reports that; every other failure is thrown.
 import type { BlobRef } from '../../core/archive/manifest.ts';
 
-/** A list of more is none of a store: it is refused rather than held in memory. */
+/** Bounds the memory that a listing takes. No real archive store has more objects. */
 export const MOST_KEYS = 5_000_000;
 
-/** Of what is written at once, until it is in place. It may be a note, which nothing keeps from being collected before it is there: so it is
- * taken away only when it is old. */
+/**
+ * The folder for temporary files of small writes. Writing a marker is not itself protected by a marker, so garbage
+ * collection removes these files only when they are old.
+ */
 export const SMALL_PARTS = 'notes/parts/';
 
 export interface ObjectFacts {
   readonly key: string;
   readonly sizeBytes: number;
-  /** By the clock of the other side. */
+  /** The modification time according to the server's clock. */
   readonly changedAtMs: number;
-  /** Another one when the content is another one; null when that cannot be told. */
+  /** A value that changes with the content, such as an ETag, or null if the server has none. */
   readonly mark: string | null;
 }
 
 export interface Upload {
   write(chunk: Uint8Array): Promise<void>;
-  /** Visible under its key, whole, when it returns. */
+  /** Completes the upload and makes it visible under `key` atomically. */
   putInPlace(key: string): Promise<void>;
-  /** Takes away what was sent, as far as the other side can be reached. Nothing after `putInPlace`. */
+  /** Removes the uploaded data if the server is reachable. It has no effect after `commit`. */
   discard(): Promise<void>;
 }
 
-/** Faults: ARCHIVE_UNREACHABLE, ARCHIVE_DENIED, ARCHIVE_NO_SPACE, ARCHIVE_FAILED, CANCELLED. Keys: a-z, 0-9, `.`, `-`, `_` and `/`. */
+/**
+ * Keys consist of a-z, 0-9, `.`, `-`, `_` and `/`. Methods throw ARCHIVE_UNREACHABLE, ARCHIVE_DENIED, ARCHIVE_NO_SPACE,
+ * ARCHIVE_FAILED or CANCELLED.
+ */
 export interface RemoteObjects {
-  /** For people: the place without anything secret. */
+  /** The store's URL without credentials, for messages. */
   readonly place: string;
-  /** Null when there is none. Throws ARCHIVE_DAMAGED when it is longer. */
+  /** Returns null if the object does not exist. Throws ARCHIVE_DAMAGED if it exceeds `maxBytes`. */
   read(key: string, maxBytes: number): Promise<Uint8Array | null>;
-  /** From that byte on. Null when there is none. One try: what breaks off throws Passing. */
+  /** Returns null if the object does not exist. It does not retry: an interrupted transfer throws TransientError. */
   stream(key: string, fromByte: number, signal: AbortSignal | undefined): Promise<AsyncIterable<Uint8Array> | null>;
-  /** Null when there is none. */
+  /** Returns null if the object does not exist. */
   sizeOf(key: string): Promise<number | null>;
-  /** Whole or not at all, over what is there. Returns when, by the clock of the other side. */
+  /** Creates or replaces the object atomically. Returns the time of the write according to the server's clock. */
   write(key: string, bytes: Uint8Array): Promise<number>;
-  /** False when there is one, which stays; true also where the other side does not know the difference. */
+  /**
+   * Leaves an existing object unchanged and returns false. A server without conditional writes overwrites it, and the
+   * result is true.
+   */
   create(key: string, bytes: Uint8Array): Promise<boolean>;
-  /** `name` is one of its own for what is not in place yet. With `expected` that alone will be put in place, under `key`. */
+  /**
+   * Starts an upload under the unique `tempKey`. With `target`, the caller promises to commit only that blob under that
+   * key, so an implementation can upload to it directly.
+   */
   upload(
-    name: string,
-    announced: { readonly key: string; readonly expected: BlobRef } | null,
+    tempKey: string,
+    target: { readonly key: string; readonly expected: BlobRef } | null,
     signal: AbortSignal | undefined,
   ): Upload;
-  /** False when there was none. */
+  /** Returns false if the object did not exist. */
   remove(key: string): Promise<boolean>;
-  /** Everything below a key that ends in `/`. Throws ARCHIVE_FAILED when that is more than `MOST_KEYS`, never a part of it. */
+  /**
+   * Lists all objects below a prefix that ends in `/`. Beyond `MAX_LISTED_KEYS` it throws ARCHIVE_FAILED instead of
+   * returning a partial list.
+   */
   list(folder: string): Promise<readonly ObjectFacts[]>;
-  /** Takes away unfinished uploads that have no key yet. */
+  /** Aborts old incomplete uploads, which `list` does not show. */
   sweep(olderThanMs: number): Promise<void>;
   freeBytes(): Promise<number | null>;
   close(): Promise<void>;

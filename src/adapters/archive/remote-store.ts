@@ -1,5 +1,6 @@
-// Remote store: archives on another machine, laid out as in a directory store. Nobody there can hold a lock for us, so writers and collectors
-// leave notes for each other, each written before its owner looks for those of the others: one of two always sees the other.
+// Stores archives on an S3 or SFTP server, in the same layout as the directory store. These servers offer no locks, so
+// writers and garbage collectors coordinate through marker objects. Each writes its own marker before it lists the
+// others, so of two concurrent processes at least one sees the other.
 import { createHash, randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -34,64 +35,69 @@ import { untilAborted } from './until-aborted.ts';
 const BLOBS = 'blobs/sha256/';
 const MANIFESTS = 'manifests/';
 const INCOMING = 'incoming/';
-/** A note of each writer that has put what no manifest names yet; it holds the archives that a new group will name. */
+/**
+ * Holds a marker for each writer with blobs that no manifest references yet. The marker lists the members of any group
+ * archive being stored.
+ */
 const WRITERS = 'notes/writers/';
-/** A note of each collector at work. */
+/** Holds a marker for each running garbage collection or removal. */
 const COLLECTORS = 'notes/collectors/';
 
-/** A writer's note is written again so often while it has something to keep … */
-const BEAT_MS = 5 * 60_000;
-/** … and counts for so long, by the clock of the other side. */
-const WRITER_MS = 60 * 60_000;
-/** A collector's note counts longer than the collector itself relies on it, also when its last removal is answered late. */
-const COLLECTOR_MS = 10 * 60_000;
-const COLLECTOR_TRUSTS_MS = 2 * 60_000;
-const WAIT_MS = 20 * 60_000;
+/** How often a writer renews its marker while it retains blobs. */
+const HEARTBEAT_MS = 5 * 60_000;
+/** How long a writer's marker is valid, according to the server's clock. */
+const WRITER_TTL_MS = 60 * 60_000;
+/**
+ * A collector's marker stays valid well after the collector stops deleting, because its last deletion may be delayed.
+ */
+const COLLECTOR_TTL_MS = 10 * 60_000;
+const DELETE_WINDOW_MS = 2 * 60_000;
+const COLLECTOR_WAIT_MS = 20 * 60_000;
 const POLL_MS = 250;
-const FORGOTTEN_MS = 7 * 86_400_000;
-const WIDTH = 8;
-const NOTE_BYTES = 1024 * 1024;
-/** Less than this within a deadline is a server that will never be done, although it is never silent. */
-const PACE_BYTES = 16 * 1024;
+const ABANDONED_AFTER_MS = 7 * 86_400_000;
+const CONCURRENCY = 8;
+const MAX_MARKER_BYTES = 1024 * 1024;
+/** A download must deliver this much per deadline. A slower server would never time out, yet never finish. */
+const MIN_PROGRESS_BYTES = 16 * 1024;
 
-interface Note {
+interface WriterMarker {
   readonly key: string;
-  /** By our own clock. */
+  /** The time of the write according to the local monotonic clock. */
   readonly writtenMs: number;
-  /** By the clock of the other side. */
-  readonly thereMs: number;
+  /** The time of the write according to the server's clock. */
+  readonly serverMs: number;
 }
 
 export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
   readonly patience?: Patience;
-  /** Does the repository beside hold this blob? Without one, everything that a manifest names must be here. */
+  /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
   readonly holdsElsewhere?: (place: InRepository) => Promise<boolean>;
 }
 
 export class RemoteStore implements ArchiveStore {
   readonly #objects: RemoteObjects;
-  readonly #patience: Patience;
-  readonly #holdsElsewhere: (place: InRepository) => Promise<boolean>;
-  readonly #name = randomBytes(12).toString('hex');
-  readonly #kept = new Set<string>();
-  readonly #listed = new Map<string, { readonly mark: string; readonly listed: Listed }>();
-  #working = 0;
-  #uploads = 0;
-  #notes = 0;
-  /** Of notes that may be there. */
-  readonly #keys = new Set<string>();
-  #note: Promise<Note> | null = null;
-  /** Archives that a group is about to name. */
-  readonly #names = new Set<string>();
-  /** Settled when this very object has collected: its own note does not keep it from that. */
+  readonly #retry: Patience;
+  readonly #isInRepository: (place: InRepository) => Promise<boolean>;
+  readonly #writerId = randomBytes(12).toString('hex');
+  readonly #retainedBlobs = new Set<string>();
+  readonly #summaries = new Map<string, { readonly mark: string; readonly listed: Listed }>();
+  #activeWrites = 0;
+  #uploadCount = 0;
+  #markerCount = 0;
+  /** The keys of this writer's markers that may still exist on the server. */
+  readonly #markerKeys = new Set<string>();
+  #marker: Promise<WriterMarker> | null = null;
+  /** The members of group archives that are being stored. They must not be removed meanwhile. */
+  readonly #pendingMembers = new Set<string>();
+  /** This instance's running garbage collection. It ignores the instance's own marker, so local writes wait for it. */
   #collecting: Promise<void> | null = null;
-  #beat: NodeJS.Timeout | null = null;
+  #heartbeat: NodeJS.Timeout | null = null;
 
   constructor({ objects, patience = PATIENCE, holdsElsewhere }: RemoteStoreOptions) {
     this.#objects = objects;
-    this.#patience = patience;
-    this.#holdsElsewhere = holdsElsewhere ?? (async () => false);
+    this.#retry = patience;
+    this.#isInRepository = holdsElsewhere ?? (async () => false);
   }
 
   // --- blobs
@@ -99,28 +105,28 @@ export class RemoteStore implements ArchiveStore {
   async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
     throwIfCancelled(signal);
     if (expected !== undefined) checked(expected.digest);
-    return await this.#asWriter('a blob could not be put', async () => {
-      const announced = expected === undefined ? null : { key: blobKey(expected.digest), expected };
-      const name = `${INCOMING}${this.#name}-${this.#uploads++}.part`;
-      const upload = this.#objects.upload(name, announced, signal);
+    return await this.#asWriter('cannot store a blob', async () => {
+      const target = expected === undefined ? null : { key: blobKey(expected.digest), expected };
+      const tempKey = `${INCOMING}${this.#writerId}-${this.#uploadCount++}.part`;
+      const upload = this.#objects.upload(tempKey, target, signal);
       try {
         const hash = createHash('sha256');
         let sizeBytes = 0;
         for await (const chunk of untilAborted(source, signal)) {
           sizeBytes += chunk.length;
           if (expected !== undefined && sizeBytes > expected.sizeBytes)
-            throw new Fault('ARCHIVE_DAMAGED', `a blob is longer than the ${expected.sizeBytes} bytes it should have`);
+            throw new Fault('ARCHIVE_DAMAGED', `the blob is larger than the expected ${expected.sizeBytes} bytes`);
           hash.update(chunk);
           if (chunk.length > 0) await upload.write(chunk);
         }
         const digest = hash.digest('hex');
         if (expected !== undefined && (digest !== expected.digest || sizeBytes !== expected.sizeBytes))
-          throw new Fault('ARCHIVE_DAMAGED', `a blob is not what its digest says: ${expected.digest}`, {
+          throw new Fault('ARCHIVE_DAMAGED', `blob ${expected.digest} does not match its digest`, {
             data: { expected: expected.digest, found: digest },
           });
         throwIfCancelled(signal);
         await upload.putInPlace(blobKey(digest));
-        this.#kept.add(digest);
+        this.#retainedBlobs.add(digest);
         return { digest, sizeBytes };
       } catch (error) {
         await upload.discard().catch(() => {});
@@ -131,19 +137,19 @@ export class RemoteStore implements ArchiveStore {
 
   async hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
     const key = blobKey(digest);
-    const isThere = async (): Promise<boolean> => {
-      const found = await this.#objects.sizeOf(key);
-      return found !== null && (sizeBytes === undefined || found === sizeBytes);
+    const exists = async (): Promise<boolean> => {
+      const storedBytes = await this.#objects.sizeOf(key);
+      return storedBytes !== null && (sizeBytes === undefined || storedBytes === sizeBytes);
     };
-    if (!(await isThere())) return false;
+    if (!(await exists())) return false;
     try {
-      return await this.#asWriter('a blob could not be looked for', async () => {
-        if (!(await isThere())) return false;
-        this.#kept.add(digest);
+      return await this.#asWriter(`cannot look up blob ${digest}`, async () => {
+        if (!(await exists())) return false;
+        this.#retainedBlobs.add(digest);
         return true;
       });
     } catch (error) {
-      // Who cannot write into the store cannot keep anything either, and will not name it.
+      // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
       if (error instanceof Fault && error.code === 'ARCHIVE_DENIED') return true;
       throw error;
     }
@@ -151,68 +157,71 @@ export class RemoteStore implements ArchiveStore {
 
   async *readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const key = blobKey(digest);
-    const what = `the blob ${digest} could not be read`;
+    const summary = `cannot read blob ${digest}`;
     const hash = createHash('sha256');
-    let at = 0;
-    for (let tried = 1; ; tried++) {
+    let offset = 0;
+    for (let attempts = 1; ; attempts++) {
       throwIfCancelled(signal);
-      const began = at;
+      const startOffset = offset;
       let stream: AsyncIterable<Uint8Array> | null;
       try {
-        stream = await this.#objects.stream(key, at, signal);
+        stream = await this.#objects.stream(key, offset, signal);
         if (stream === null) break;
-        for await (const chunk of paced(untilAborted(stream, signal), this.#patience.deadlineMs)) {
+        for await (const chunk of requireProgress(untilAborted(stream, signal), this.#retry.deadlineMs)) {
           throwIfCancelled(signal);
-          at += chunk.length;
+          offset += chunk.length;
           hash.update(chunk);
           yield chunk;
         }
         if (hash.digest('hex') === digest) return;
-        throw new Fault('ARCHIVE_DAMAGED', `the blob ${digest} is not what it was`, { data: { digest } });
+        throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} does not match its digest`, { data: { digest } });
       } catch (error) {
         throwIfCancelled(signal);
-        if (!(error instanceof Passing)) throw asArchiveFault(error, what);
-        // What went on well is a new beginning: a long blob may break off often.
-        if (at - began >= PACE_BYTES) tried = 1;
-        if (tried >= this.#patience.tries) throw unreachable(what, error, tried);
+        if (!(error instanceof Passing)) throw asArchiveFault(error, summary);
+        // Progress resets the retry count, because a large download may be interrupted many times.
+        if (offset - startOffset >= MIN_PROGRESS_BYTES) attempts = 1;
+        if (attempts >= this.#retry.tries) throw unreachable(summary, error, attempts);
       }
-      await pause(this.#patience, tried, signal);
+      await pause(this.#retry, attempts, signal);
     }
-    throw new Fault('ARCHIVE_MISSING', `the blob ${digest} is not in the store`, { data: { digest } });
+    throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    for (const digest of digests) this.#kept.delete(checked(digest));
-    await this.#leave();
+    for (const digest of digests) this.#retainedBlobs.delete(checked(digest));
+    await this.#unregisterIfIdle();
   }
 
   // --- manifests
 
   async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
-    const read = readSigned(bytes, signature);
-    const members = read.kind === 'group' ? read.manifest.members.map((one) => one.archive) : [];
+    const parsed = readSigned(bytes, signature);
+    const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
     return await this.#asWriter(
-      'a manifest could not be stored',
+      `cannot store the manifest of archive ${parsed.id}`,
       async () => {
-        await checkWhole(read, {
-          isHere: async ({ digest, sizeBytes }) => (await this.#objects.sizeOf(blobKey(digest))) === sizeBytes,
-          holdsElsewhere: this.#holdsElsewhere,
-          member: (id) => this.#read(id),
+        await checkWhole(parsed, {
+          hasBlob: async ({ digest, sizeBytes }) => (await this.#objects.sizeOf(blobKey(digest))) === sizeBytes,
+          holdsElsewhere: this.#isInRepository,
+          member: (id) => this.#readManifest(id),
         });
-        const { writtenMs } = await this.#enter();
-        if (performance.now() - writtenMs > WRITER_MS / 2)
-          throw new Fault('ARCHIVE_FAILED', 'looking for the blobs of an archive took too long to rely on it');
-        if (!(await this.#isWhole(read.id))) {
-          // The signature first: what is listed by its manifest has one.
-          await this.#objects.write(signatureKey(read.id), Buffer.from(signature, 'utf8'));
-          if (!(await this.#objects.create(manifestKey(read.id), bytes))) {
-            const there = await this.#objects.read(manifestKey(read.id), MAX_MANIFEST_BYTES).catch(damagedAsNull);
-            if (there === null || archiveIdOf(there) !== read.id)
-              await this.#objects.write(manifestKey(read.id), bytes);
+        const { writtenMs } = await this.#registerWriter();
+        if (performance.now() - writtenMs > WRITER_TTL_MS / 2)
+          throw new Fault(
+            'ARCHIVE_FAILED',
+            `cannot store archive ${parsed.id}: checking its blobs took so long that they may have been garbage-collected`,
+          );
+        if (!(await this.#hasIntactManifest(parsed.id))) {
+          // Write the signature first, so that every listed manifest has one.
+          await this.#objects.write(signatureKey(parsed.id), Buffer.from(signature, 'utf8'));
+          if (!(await this.#objects.create(manifestKey(parsed.id), bytes))) {
+            const existing = await this.#objects.read(manifestKey(parsed.id), MAX_MANIFEST_BYTES).catch(ignoreDamaged);
+            if (existing === null || archiveIdOf(existing) !== parsed.id)
+              await this.#objects.write(manifestKey(parsed.id), bytes);
           }
         }
-        for (const { digest } of blobsOf(read)) this.#kept.delete(digest);
-        return read.id;
+        for (const { digest } of blobsOf(parsed)) this.#retainedBlobs.delete(digest);
+        return parsed.id;
       },
       members,
     );
@@ -220,7 +229,7 @@ export class RemoteStore implements ArchiveStore {
 
   async manifest(id: string): Promise<StoredManifest> {
     const key = manifestKey(id);
-    return await this.#says('a manifest could not be read', async () => {
+    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
       return await storedManifest(id, {
         manifest: () => this.#objects.read(key, MAX_MANIFEST_BYTES),
         signature: () => this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES),
@@ -229,51 +238,55 @@ export class RemoteStore implements ArchiveStore {
   }
 
   async list(): Promise<readonly Listed[]> {
-    return await this.#says('archives could not be listed', async () => {
-      const found: Listed[] = [];
-      await eachOf(await this.#manifests(), WIDTH, async ({ id, mark }) => {
-        const listed = await this.#listOne(id, mark);
-        if (listed !== null) found.push(listed);
+    return await this.#mapErrors('cannot list archives', async () => {
+      const archives: Listed[] = [];
+      await eachOf(await this.#listManifests(), CONCURRENCY, async ({ id, mark }) => {
+        const listed = await this.#readSummary(id, mark);
+        if (listed !== null) archives.push(listed);
       });
-      return newestFirst(found);
+      return newestFirst(archives);
     });
   }
 
   async remove(id: string): Promise<boolean> {
     const key = manifestKey(id);
-    return await this.#says('an archive could not be removed', async () => {
+    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
       if ((await this.#objects.sizeOf(key)) === null) return false;
       return await this.#asCollector(async ({ others }) => {
-        const inUse = new Fault('ARCHIVE_IN_USE', `a group archive that names ${id} is being stored`, {
-          data: { archive: id },
-        });
-        if (this.#names.has(id)) throw inUse;
-        for (const other of others) {
-          const names = await this.#objects.read(other.key, NOTE_BYTES);
-          if (names !== null && Buffer.from(names).toString('latin1').includes(id)) throw inUse;
+        const inUse = new Fault(
+          'ARCHIVE_IN_USE',
+          `cannot remove archive ${id}: a group archive that includes it is being stored`,
+          {
+            data: { archive: id },
+          },
+        );
+        if (this.#pendingMembers.has(id)) throw inUse;
+        for (const writer of otherWriters) {
+          const memberIds = await this.#objects.read(writer.key, MAX_MARKER_BYTES);
+          if (memberIds !== null && Buffer.from(memberIds).toString('latin1').includes(id)) throw inUse;
         }
         refuseNamed(id, await this.list());
-        const wasThere = await this.#objects.remove(key);
+        const existed = await this.#objects.remove(key);
         await this.#objects.remove(signatureKey(id));
-        this.#listed.delete(id);
-        return wasThere;
+        this.#summaries.delete(id);
+        return existed;
       });
     });
   }
 
-  // --- the whole
+  // --- maintenance
 
-  /** While another writer is at work nothing is removed: it is not known what it is about to name. */
+  /** Removes nothing while a writer is active, because its next manifest may reference any blob. */
   async collect(pins: Iterable<string> = []): Promise<Collected> {
     const pinned = new Set(pins);
     while (this.#collecting !== null) await this.#collecting;
-    if (this.#working > 0) return { blobs: 0, sizeBytes: 0 };
+    if (this.#activeWrites > 0) return { blobs: 0, sizeBytes: 0 };
     let done = (): void => {};
     this.#collecting = new Promise((resolve) => {
       done = resolve;
     });
     try {
-      return await this.#says('the archive store could not be collected', () => this.#collect(pinned));
+      return await this.#mapErrors('cannot garbage-collect the archive store', () => this.#collect(pinned));
     } finally {
       this.#collecting = null;
       done();
@@ -281,185 +294,203 @@ export class RemoteStore implements ArchiveStore {
   }
 
   async #collect(pinned: ReadonlySet<string>): Promise<Collected> {
-    const sum = { blobs: 0, sizeBytes: 0 };
+    const total = { blobs: 0, sizeBytes: 0 };
     for (;;) {
       const { blobs, sizeBytes, isDone } = await this.#collectRound(pinned);
-      sum.blobs += blobs;
-      sum.sizeBytes += sizeBytes;
-      if (isDone || blobs === 0) return sum;
+      total.blobs += blobs;
+      total.sizeBytes += sizeBytes;
+      if (isDone || blobs === 0) return total;
     }
   }
 
   async #collectRound(pinned: ReadonlySet<string>): Promise<Collected & { readonly isDone: boolean }> {
-    // Notes of writers before manifests: who is seen in neither has named nothing.
-    return await this.#asCollector(async ({ others, isTrusted }) => {
-      const manifests = await this.#manifests();
-      const needed = new Set([...pinned, ...this.#kept]);
-      // Also when nothing will be removed: what cannot be read is to be said.
-      await eachOf(manifests, WIDTH, async ({ id }) => {
-        for (const blob of blobsOf(await this.#read(id))) needed.add(blob.digest);
+    // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
+    // lists.
+    return await this.#asCollector(async ({ otherWriters, mayDelete }) => {
+      const manifests = await this.#listManifests();
+      const needed = new Set([...pinned, ...this.#retainedBlobs]);
+      // Read the manifests even if nothing will be removed, so that a damaged one is reported.
+      await eachOf(manifests, CONCURRENCY, async ({ id }) => {
+        for (const blob of blobsOf(await this.#readManifest(id))) needed.add(blob.digest);
       });
-      if (others.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
+      if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
       let blobs = 0;
       let sizeBytes = 0;
-      await eachOf(await this.#objects.list(BLOBS), WIDTH, async ({ key, sizeBytes: size }) => {
+      await eachOf(await this.#objects.list(BLOBS), CONCURRENCY, async ({ key, sizeBytes: size }) => {
         const digest = key.slice(-64);
-        if (key !== keyOfBlob(digest) || needed.has(digest)) return;
-        if (!isTrusted() || !(await this.#objects.remove(key))) return;
+        if (key !== uncheckedBlobKey(digest) || needed.has(digest)) return;
+        if (!mayDelete() || !(await this.#objects.remove(key))) return;
         blobs += 1;
         sizeBytes += size;
       });
-      await this.#dropLeftovers(new Set(manifests.map(({ id }) => id)), isTrusted);
-      return { blobs, sizeBytes, isDone: isTrusted() };
+      await this.#removeLeftovers(new Set(manifests.map(({ id }) => id)), mayDelete);
+      return { blobs, sizeBytes, isDone: mayDelete() };
     });
   }
 
   verify(id: string, signal?: AbortSignal): Promise<Verification> {
     const readBlob = (digest: string) => this.readBlob(digest, signal);
-    return verifyArchive(id, { read: (one) => this.#read(one), readBlob, judge: judged });
+    return verifyArchive(id, {
+      read: (archiveId) => this.#readManifest(archiveId),
+      readBlob,
+      classifyError: classifyRemoteReadError,
+    });
   }
 
   async freeBytes(): Promise<number | null> {
-    return await this.#says('free space could not be asked for', () => this.#objects.freeBytes());
+    return await this.#mapErrors('cannot query the free space of the archive store', () => this.#objects.freeBytes());
   }
 
   async close(): Promise<void> {
-    this.#kept.clear();
+    this.#retainedBlobs.clear();
     try {
-      await this.#leave();
+      await this.#unregisterIfIdle();
     } finally {
       await this.#objects.close();
     }
   }
 
-  // --- notes
+  // --- markers
 
-  /** Under a note that collectors heed; `names` are archives that must not be removed meanwhile. */
-  async #asWriter<T>(what: string, work: () => Promise<T>, names: readonly string[] = []): Promise<T> {
+  /** Runs `work` under a writer marker. The archives in `memberIds` cannot be removed meanwhile. */
+  async #asWriter<T>(summary: string, work: () => Promise<T>, memberIds: readonly string[] = []): Promise<T> {
     while (this.#collecting !== null) await this.#collecting;
-    this.#working += 1;
-    for (const name of names) this.#names.add(name);
+    this.#activeWrites += 1;
+    for (const memberId of memberIds) this.#pendingMembers.add(memberId);
     try {
-      return await this.#says(what, async () => {
-        await this.#enter(names.length > 0);
+      return await this.#mapErrors(summary, async () => {
+        await this.#registerWriter(memberIds.length > 0);
         return await work();
       });
     } finally {
-      for (const name of names) this.#names.delete(name);
-      this.#working -= 1;
-      await this.#leave();
+      for (const memberId of memberIds) this.#pendingMembers.delete(memberId);
+      this.#activeWrites -= 1;
+      await this.#unregisterIfIdle();
     }
   }
 
-  /** When it returns every collector heeds our note. */
-  async #enter(isNew = false): Promise<Note> {
-    const known = isNew ? null : await this.#note?.catch(() => null);
-    if (known && performance.now() - known.writtenMs < 2 * BEAT_MS) return known;
-    const before = this.#note ?? Promise.resolve(null);
-    const begun = before.catch(() => null).then(() => this.#begin());
-    this.#note = begun;
-    this.#beat ??= setInterval(() => this.#again(), BEAT_MS).unref();
-    return await begun;
+  /**
+   * Ensures that this writer has a current marker, and that no collector that could have missed it is still running.
+   */
+  async #registerWriter(forceNewMarker = false): Promise<WriterMarker> {
+    const current = forceNewMarker ? null : await this.#marker?.catch(() => null);
+    if (current && performance.now() - current.writtenMs < 2 * HEARTBEAT_MS) return current;
+    const previous = this.#marker ?? Promise.resolve(null);
+    const acquiring = previous.catch(() => null).then(() => this.#acquireMarker());
+    this.#marker = acquiring;
+    this.#heartbeat ??= setInterval(() => this.#renewMarker(), HEARTBEAT_MS).unref();
+    return await acquiring;
   }
 
-  /** Never two at once. */
-  async #begin(): Promise<Note> {
-    const note = await this.#writeNote();
-    const endMs = performance.now() + WAIT_MS;
-    // Those that come later see the note.
-    for (let waited = await this.#collectors(note); waited.length > 0; ) {
+  /** Writes a marker and waits for the running collectors. Calls must not overlap. */
+  async #acquireMarker(): Promise<WriterMarker> {
+    const marker = await this.#writeMarker();
+    const endMs = performance.now() + COLLECTOR_WAIT_MS;
+    // Wait only for the collectors that are running now. Later ones see the marker.
+    for (let pending = await this.#listCollectors(marker); pending.length > 0; ) {
       if (performance.now() > endMs)
-        throw new Fault('LOCK_HELD', `the archive store ${this.#objects.place} is being collected all the time`);
+        throw new Fault(
+          'LOCK_HELD',
+          `timed out waiting for garbage collection of the archive store ${this.#objects.place}`,
+        );
       await sleep(POLL_MS * (0.5 + Math.random()));
-      const still = new Set(await this.#collectors(note));
-      waited = waited.filter((one) => still.has(one));
+      const running = new Set(await this.#listCollectors(marker));
+      pending = pending.filter((key) => running.has(key));
     }
-    await this.#dropNotes(note.key);
-    return note;
+    await this.#removeMarkers(marker.key);
+    return marker;
   }
 
-  /** Under a key of its own, so that at no moment there is none. */
-  async #writeNote(): Promise<Note> {
-    const key = `${WRITERS}${this.#name}-${this.#notes++}`;
-    this.#keys.add(key);
+  /** Uses a new key each time, so that the previous marker stays in place until the new one exists. */
+  async #writeMarker(): Promise<WriterMarker> {
+    const key = `${WRITERS}${this.#writerId}-${this.#markerCount++}`;
+    this.#markerKeys.add(key);
     const writtenMs = performance.now();
-    const thereMs = await this.#objects.write(key, Buffer.from(JSON.stringify([...this.#names])));
-    return { key, writtenMs, thereMs };
+    const serverMs = await this.#objects.write(key, Buffer.from(JSON.stringify([...this.#pendingMembers])));
+    return { key, writtenMs, serverMs };
   }
 
-  async #dropNotes(but: string | null): Promise<void> {
-    for (const key of [...this.#keys])
-      if (key !== but) {
-        this.#keys.delete(key);
-        // One that stays keeps collectors from their work until it is old, and harms nobody else.
+  async #removeMarkers(exceptKey: string | null): Promise<void> {
+    for (const key of [...this.#markerKeys])
+      if (key !== exceptKey) {
+        this.#markerKeys.delete(key);
+        // A leftover marker only delays garbage collection until it expires.
         await this.#objects.remove(key).catch(() => {});
       }
   }
 
-  /** A beat that comes so late that the note may have lost its force is none: who works then begins anew. */
-  #again(): void {
-    if (this.#note === null) return;
-    this.#note = this.#note.then(async (known) => {
-      if (performance.now() - known.writtenMs > WRITER_MS / 2) return known;
-      const written = await this.#writeNote().catch(() => null);
-      if (written === null) return known;
-      // Left meanwhile.
-      if (!this.#keys.has(known.key)) await this.#dropNotes(null);
-      else await this.#dropNotes(written.key);
+  /**
+   * Renews the marker, unless it may have expired already. In that case the next write registers again and waits for
+   * collectors.
+   */
+  #renewMarker(): void {
+    if (this.#marker === null) return;
+    this.#marker = this.#marker.then(async (current) => {
+      if (performance.now() - current.writtenMs > WRITER_TTL_MS / 2) return current;
+      const written = await this.#writeMarker().catch(() => null);
+      if (written === null) return current;
+      // The writer may have unregistered during the renewal.
+      if (!this.#markerKeys.has(current.key)) await this.#removeMarkers(null);
+      else await this.#removeMarkers(written.key);
       return written;
     });
-    this.#note.catch(() => {});
+    this.#marker.catch(() => {});
   }
 
-  /** Collectors at work. */
-  async #collectors(note: Note): Promise<readonly string[]> {
-    const nowMs = note.thereMs + (performance.now() - note.writtenMs);
-    const found = await this.#objects.list(COLLECTORS);
-    return found.filter((one) => nowMs - one.changedAtMs < COLLECTOR_MS).map((one) => one.key);
+  /** Returns the marker keys of the running collectors. */
+  async #listCollectors(marker: WriterMarker): Promise<readonly string[]> {
+    const nowMs = marker.serverMs + (performance.now() - marker.writtenMs);
+    const markers = await this.#objects.list(COLLECTORS);
+    return markers
+      .filter((collector) => nowMs - collector.changedAtMs < COLLECTOR_TTL_MS)
+      .map((collector) => collector.key);
   }
 
-  /** Takes the note away when nothing is kept and nobody writes. */
-  async #leave(): Promise<void> {
-    if (this.#note === null || this.#kept.size > 0 || this.#working > 0) return;
-    this.#note = null;
-    if (this.#beat !== null) clearInterval(this.#beat);
-    this.#beat = null;
-    await this.#dropNotes(null);
+  /** Removes the marker once no blob is retained and no write is running. */
+  async #unregisterIfIdle(): Promise<void> {
+    if (this.#marker === null || this.#retainedBlobs.size > 0 || this.#activeWrites > 0) return;
+    this.#marker = null;
+    if (this.#heartbeat !== null) clearInterval(this.#heartbeat);
+    this.#heartbeat = null;
+    await this.#removeMarkers(null);
   }
 
   async #asCollector<T>(
-    work: (alone: { readonly others: readonly ObjectFacts[]; readonly isTrusted: () => boolean }) => Promise<T>,
+    work: (collector: {
+      readonly otherWriters: readonly ObjectFacts[];
+      readonly mayDelete: () => boolean;
+    }) => Promise<T>,
   ): Promise<T> {
     const key = `${COLLECTORS}${randomBytes(12).toString('hex')}`;
-    const beganMs = performance.now();
+    const startedMs = performance.now();
     const nowMs = await this.#objects.write(key, Buffer.from('{}'));
     try {
-      const notes = await this.#objects.list(WRITERS);
-      const others = notes.filter(
-        (one) => !one.key.startsWith(`${WRITERS}${this.#name}`) && nowMs - one.changedAtMs < WRITER_MS,
+      const markers = await this.#objects.list(WRITERS);
+      const otherWriters = markers.filter(
+        (marker) => !marker.key.startsWith(`${WRITERS}${this.#writerId}`) && nowMs - marker.changedAtMs < WRITER_TTL_MS,
       );
-      return await work({ others, isTrusted: () => performance.now() - beganMs < COLLECTOR_TRUSTS_MS });
+      return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
     } finally {
       await this.#objects.remove(key).catch(() => {});
     }
   }
 
-  // --- parts
+  // --- internals
 
-  async #says<T>(what: string, work: () => Promise<T>): Promise<T> {
+  async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      if (error instanceof Passing) throw unreachable(what, error, 1);
+      if (error instanceof Passing) throw unreachable(summary, error, 1);
       throw error;
     }
   }
 
-  async #read(id: string): Promise<ReadArchive | ReadGroup> {
+  async #readManifest(id: string): Promise<ReadArchive | ReadGroup> {
     return readManifest((await this.manifest(id)).bytes);
   }
 
-  async #isWhole(id: string): Promise<boolean> {
+  async #hasIntactManifest(id: string): Promise<boolean> {
     try {
       await this.manifest(id);
       return true;
@@ -470,53 +501,53 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  async #manifests(): Promise<readonly { readonly id: string; readonly mark: string | null }[]> {
+  async #listManifests(): Promise<readonly { readonly id: string; readonly mark: string | null }[]> {
     return (await this.#objects.list(MANIFESTS)).flatMap(({ key, mark }) => {
       const id = /^manifests\/([0-9a-f]{64})\.json$/.exec(key)?.[1];
       return id === undefined ? [] : [{ id, mark }];
     });
   }
 
-  async #listOne(id: string, mark: string | null): Promise<Listed | null> {
-    const known = this.#listed.get(id);
-    if (mark !== null && known?.mark === mark) return known.listed;
+  async #readSummary(id: string, version: string | null): Promise<Listed | null> {
+    const cached = this.#summaries.get(id);
+    if (version !== null && cached?.mark === version) return cached.listed;
     let listed: Listed;
     try {
-      listed = summaryOf(await this.#read(id));
+      listed = summaryOf(await this.#readManifest(id));
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
       if (fault.code === 'ARCHIVE_MISSING') return null;
       if (!isContentFault(fault)) throw fault;
       return { kind: 'damaged', id, code: fault.code, why: fault.message };
     }
-    if (mark !== null) this.#listed.set(id, { mark, listed });
+    if (version !== null) this.#summaries.set(id, { mark: version, listed });
     return listed;
   }
 
-  /** What writers left that have ended: parts, signatures without a manifest, old notes. */
-  async #dropLeftovers(ids: ReadonlySet<string>, isTrusted: () => boolean): Promise<void> {
-    const drop = async (key: string): Promise<void> => {
-      if (isTrusted()) await this.#objects.remove(key);
+  /** Removes what crashed writers left behind: temporary files, signatures without a manifest, and old markers. */
+  async #removeLeftovers(ids: ReadonlySet<string>, mayDelete: () => boolean): Promise<void> {
+    const remove = async (key: string): Promise<void> => {
+      if (mayDelete()) await this.#objects.remove(key);
     };
-    for (const { key } of await this.#objects.list(INCOMING)) await drop(key);
+    for (const { key } of await this.#objects.list(INCOMING)) await remove(key);
     for (const { key } of await this.#objects.list(MANIFESTS)) {
       const id = /^manifests\/([0-9a-f]{64})\.sig$/.exec(key)?.[1];
-      if (id !== undefined && !ids.has(id)) await drop(key);
+      if (id !== undefined && !ids.has(id)) await remove(key);
     }
-    const notes: ObjectFacts[] = [];
-    for (const folder of [WRITERS, COLLECTORS, SMALL_PARTS]) notes.push(...(await this.#objects.list(folder)));
-    const newestMs = notes.reduce((newest, one) => Math.max(newest, one.changedAtMs), 0);
-    for (const one of notes) if (newestMs - one.changedAtMs > FORGOTTEN_MS) await drop(one.key);
-    await this.#objects.sweep(FORGOTTEN_MS);
+    const markers: ObjectFacts[] = [];
+    for (const folder of [WRITERS, COLLECTORS, SMALL_PARTS]) markers.push(...(await this.#objects.list(folder)));
+    const newestMs = markers.reduce((newest, marker) => Math.max(newest, marker.changedAtMs), 0);
+    for (const marker of markers) if (newestMs - marker.changedAtMs > ABANDONED_AFTER_MS) await remove(marker.key);
+    await this.#objects.sweep(ABANDONED_AFTER_MS);
   }
 }
 
-const keyOfBlob = (digest: string): string => `${BLOBS}${digest.slice(0, 2)}/${digest}`;
-const blobKey = (digest: string): string => keyOfBlob(checked(digest));
+const uncheckedBlobKey = (digest: string): string => `${BLOBS}${digest.slice(0, 2)}/${digest}`;
+const blobKey = (digest: string): string => uncheckedBlobKey(checked(digest));
 const manifestKey = (id: string): string => `${MANIFESTS}${checked(id)}.json`;
 const signatureKey = (id: string): string => `${MANIFESTS}${id}.sig`;
 
-/** It was read, and is not what it should be: nothing that passes. */
+/** These faults mean that an object was read and its content is wrong, so a retry cannot help. */
 const CONTENT_FAULTS: ReadonlySet<string> = new Set([
   'ARCHIVE_DAMAGED',
   'ARCHIVE_INVALID',
@@ -525,30 +556,33 @@ const CONTENT_FAULTS: ReadonlySet<string> = new Set([
 ]);
 const isContentFault = (fault: Fault): boolean => CONTENT_FAULTS.has(fault.code);
 
-/** Throws Passing when the source keeps us waiting so long for the next `PACE_BYTES`. The reader's own time does not count. */
-async function* paced(source: AsyncIterable<Uint8Array>, windowMs: number): AsyncGenerator<Uint8Array> {
+/**
+ * Throws TransientError if `MIN_PROGRESS_BYTES` take longer than `windowMs` to arrive. Time spent in the consumer does
+ * not count.
+ */
+async function* requireProgress(source: AsyncIterable<Uint8Array>, windowMs: number): AsyncGenerator<Uint8Array> {
   let bytes = 0;
   let waitedMs = 0;
-  let askedMs = performance.now();
+  let requestedMs = performance.now();
   for await (const chunk of source) {
     bytes += chunk.length;
-    waitedMs += performance.now() - askedMs;
-    if (bytes >= PACE_BYTES) [bytes, waitedMs] = [0, 0];
+    waitedMs += performance.now() - requestedMs;
+    if (bytes >= MIN_PROGRESS_BYTES) [bytes, waitedMs] = [0, 0];
     else if (waitedMs > windowMs)
-      throw new Passing(`the server sent less than ${PACE_BYTES / 1024} KiB within ${windowMs / 1000} s`);
+      throw new Passing(`the server sent less than ${MIN_PROGRESS_BYTES / 1024} KiB within ${windowMs / 1000} s`);
     yield chunk;
-    askedMs = performance.now();
+    requestedMs = performance.now();
   }
 }
 
-/** A store that does not answer says nothing about what it holds. */
-function judged(error: unknown): 'missing' | 'damaged' {
+/** Rethrows connection and permission errors, which reveal nothing about the stored content. */
+function classifyRemoteReadError(error: unknown): 'missing' | 'damaged' {
   const fault = asFault(error, 'ARCHIVE_FAILED');
   if (fault.code !== 'ARCHIVE_MISSING' && !isContentFault(fault)) throw fault;
   return whatOf(fault);
 }
 
-function damagedAsNull(error: unknown): null {
+function ignoreDamaged(error: unknown): null {
   if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') return null;
   throw error;
 }

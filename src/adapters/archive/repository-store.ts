@@ -1,51 +1,58 @@
-// Repository store: an archive store whose payloads may lie in a repository beside it. Under one digest there is one blob, wherever it
-// lies: who reads, exports, copies or verifies an archive need not know. The store's own copy, if it has one, goes first.
+// Wraps an archive store so that payloads in a restic repository are read, exported and verified like its own blobs.
+// The store's own copy of a blob takes precedence.
 import { readManifest } from '../../core/archive/manifest.ts';
 import type { InRepository } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, Verification } from '../../ports/archive.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
 
-interface Kept {
+interface RepositoryBlob {
   readonly sizeBytes: number;
   readonly places: readonly InRepository[];
 }
 
-/** `repository` null: there is none, and what lies in one is said to be out of reach. */
+/** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
 export function withRepository(store: ArchiveStore, repository: BlobRepository | null): ArchiveStore {
-  const readId = async (id: string) => readManifest((await store.manifest(id)).bytes);
+  const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
 
-  /** Of all archives: digest → where it lies. Manifests are small, and this is asked only for what the store itself has not. */
-  async function keptIn(): Promise<ReadonlyMap<string, Kept>> {
-    const found = new Map<string, Kept>();
-    // One that is removed meanwhile names nothing any more.
+  /**
+   * Maps digests to restic snapshots across all archives. It needs no cache: manifests are small, and only blobs that
+   * the store lacks are looked up.
+   */
+  async function indexRepositoryBlobs(): Promise<ReadonlyMap<string, RepositoryBlob>> {
+    const index = new Map<string, RepositoryBlob>();
+    // Skip archives that were removed after the listing.
     for (const { kind, id } of await store.list())
-      if (kind === 'archive') noteKept(found, await readId(id).catch(whenMissing));
-    return found;
+      if (kind === 'archive') addRepositoryBlobs(index, await loadManifest(id).catch(ignoreMissing));
+    return index;
   }
 
-  async function* readKept(digest: string, missing: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    const kept = (await keptIn()).get(digest);
-    if (kept === undefined) throw missing;
+  async function* readFromRepository(
+    digest: string,
+    missingError: unknown,
+    signal?: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
+    const blob = (await indexRepositoryBlobs()).get(digest);
+    if (blob === undefined) throw missingError;
     if (repository === null)
       throw new Fault(
         'REPOSITORY_REFUSED',
-        'this payload lies in a restic repository, and windlass.yaml names none: set `archives.restic`',
-        { data: { digest, repository: kept.places[0]?.repository ?? null } },
+        'the payload is stored in a restic repository, but none is configured; set `archives.restic` in windlass.yaml',
+        { data: { digest, repository: blob.places[0]?.repository ?? null } },
       );
-    const { sizeBytes, places } = kept;
-    let error: unknown = missing;
-    for (const place of places) {
-      let isBegun = false;
+    const { sizeBytes, places } = blob;
+    let error: unknown = missingError;
+    for (const location of places) {
+      let hasYielded = false;
       try {
-        for await (const chunk of repository.read(place, { digest, sizeBytes }, signal)) {
-          isBegun = true;
+        for await (const chunk of repository.read(location, { digest, sizeBytes }, signal)) {
+          hasYielded = true;
           yield chunk;
         }
         return;
       } catch (cause) {
-        // The same data may lie in a later snapshot as well; what was begun cannot be taken back.
-        if (isBegun || !isGone(cause)) throw cause;
+        // Another snapshot may have the same data, but it can be used only if no chunk has been yielded yet.
+        if (hasYielded || !isMissingOrDamaged(cause)) throw cause;
         error = cause;
       }
     }
@@ -53,57 +60,59 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
   }
 
   async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    const own = store.readBlob(digest, signal)[Symbol.asyncIterator]();
-    let isOver = false;
+    const chunks = store.readBlob(digest, signal)[Symbol.asyncIterator]();
+    let isFinished = false;
     try {
       let step: IteratorResult<Uint8Array>;
       try {
-        step = await own.next();
+        step = await chunks.next();
       } catch (error) {
-        isOver = true;
+        isFinished = true;
         if (!isMissing(error)) throw error;
-        yield* readKept(digest, error, signal);
+        yield* readFromRepository(digest, error, signal);
         return;
       }
-      for (; !step.done; step = await own.next()) yield step.value;
-      isOver = true;
+      for (; !step.done; step = await chunks.next()) yield step.value;
+      isFinished = true;
     } finally {
-      if (!isOver) await own.return?.();
+      if (!isFinished) await chunks.return?.();
     }
   }
 
   async function hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
     if (await store.hasBlob(digest, sizeBytes)) return true;
     if (repository === null) return false;
-    for (const place of (await keptIn()).get(digest)?.places ?? []) if (await repository.holds(place)) return true;
+    for (const location of (await indexRepositoryBlobs()).get(digest)?.places ?? [])
+      if (await repository.holds(location)) return true;
     return false;
   }
 
-  /** What the store lacks is read where it lies. */
+  /** Verifies in the repository the blobs that the store reports as missing. */
   async function verify(id: string, signal?: AbortSignal): Promise<Verification> {
     const verification = await store.verify(id, signal);
-    const kept = new Map<string, Kept>();
-    const read = await readId(id);
-    if (read.kind === 'archive') noteKept(kept, read);
+    const repositoryBlobs = new Map<string, RepositoryBlob>();
+    const parsed = await loadManifest(id);
+    if (parsed.kind === 'archive') addRepositoryBlobs(repositoryBlobs, parsed);
     else
-      for (const { archive } of read.manifest.members) {
-        const member = await readId(archive).catch(() => null);
-        if (member?.kind === 'archive') noteKept(kept, member);
+      for (const { archive } of parsed.manifest.members) {
+        const member = await loadManifest(archive).catch(() => null);
+        if (member?.kind === 'archive') addRepositoryBlobs(repositoryBlobs, member);
       }
-    const wrong: Verification['wrong'][number][] = [];
+    const problems: Verification['wrong'][number][] = [];
     let sizeBytes = verification.sizeBytes;
-    for (const one of verification.wrong) {
-      if (one.kind !== 'blob' || one.what !== 'missing' || !kept.has(one.digest)) wrong.push(one);
+    for (const problem of verification.wrong) {
+      if (problem.kind !== 'blob' || problem.what !== 'missing' || !repositoryBlobs.has(problem.digest))
+        problems.push(problem);
       else
         try {
-          for await (const chunk of readBlob(one.digest, signal)) sizeBytes += chunk.length;
+          for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
         } catch (error) {
-          // A repository that cannot be asked tells nothing of what is in it.
+          // An unreachable repository is an error, not evidence that the blob is missing.
           if (!isMissing(error) && !isDamaged(error)) throw error;
-          wrong.push({ digest: one.digest, kind: 'blob', what: isMissing(error) ? 'missing' : 'damaged' });
+          problems.push({ digest: problem.digest, kind: 'blob', what: isMissing(error) ? 'missing' : 'damaged' });
         }
     }
-    return { ...verification, sizeBytes, wrong };
+    return { ...verification, sizeBytes, wrong: problems };
   }
 
   return {
@@ -113,14 +122,15 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
     release: (digests) => store.release(digests),
     async putManifest(bytes, signature) {
       const id = await store.putManifest(bytes, signature);
-      await repository?.named(placesOf(readManifest(bytes)));
+      await repository?.named(listSnapshots(readManifest(bytes)));
       return id;
     },
     manifest: (id) => store.manifest(id),
     list: () => store.list(),
     async remove(id) {
-      // Before it goes: afterwards nobody knows what it named. Of a damaged one that is not known already: space is lost, nothing else.
-      const places = repository === null ? [] : placesOf(await readId(id).catch(whenUnreadable));
+      // Record the snapshots before removing the manifest that lists them. Those of a damaged manifest stay in the
+      // repository, which only wastes space.
+      const places = repository === null ? [] : listSnapshots(await loadManifest(id).catch(ignoreUnreadable));
       await repository?.unneeded(places);
       return await store.remove(id);
     },
@@ -132,10 +142,10 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
           if (listed.kind === 'damaged')
             throw new Fault(
               'ARCHIVE_DAMAGED',
-              `the manifest of ${listed.id} cannot be read, so it is not known which snapshots are needed`,
+              `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
               { data: { archive: listed.id } },
             );
-          for (const { snapshot } of placesOf(await readId(listed.id))) snapshots.add(snapshot);
+          for (const { snapshot } of listSnapshots(await loadManifest(listed.id))) snapshots.add(snapshot);
         }
         return snapshots;
       });
@@ -147,30 +157,30 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
   };
 }
 
-type Read = ReturnType<typeof readManifest>;
+type ParsedManifest = ReturnType<typeof readManifest>;
 
-const placesOf = (read: Read | null): readonly InRepository[] =>
-  read?.kind === 'archive' ? read.manifest.payloads.flatMap(({ restic }) => restic ?? []) : [];
+const listSnapshots = (parsed: ParsedManifest | null): readonly InRepository[] =>
+  parsed?.kind === 'archive' ? parsed.manifest.payloads.flatMap(({ restic }) => restic ?? []) : [];
 
-function noteKept(found: Map<string, Kept>, read: Read | null): void {
-  for (const { blob, restic } of read?.kind === 'archive' ? read.manifest.payloads : []) {
+function addRepositoryBlobs(index: Map<string, RepositoryBlob>, parsed: ParsedManifest | null): void {
+  for (const { blob, restic } of parsed?.kind === 'archive' ? parsed.manifest.payloads : []) {
     if (restic === undefined) continue;
-    const { sizeBytes, places } = found.get(blob.digest) ?? { sizeBytes: blob.sizeBytes, places: [] };
-    found.set(blob.digest, { sizeBytes, places: [...places, restic] });
+    const { sizeBytes, places } = index.get(blob.digest) ?? { sizeBytes: blob.sizeBytes, places: [] };
+    index.set(blob.digest, { sizeBytes, places: [...places, restic] });
   }
 }
 
 const isMissing = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_MISSING';
 const isDamaged = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_DAMAGED';
-const isGone = (error: unknown): boolean => isMissing(error) || isDamaged(error);
+const isMissingOrDamaged = (error: unknown): boolean => isMissing(error) || isDamaged(error);
 
-/** A store that does not answer now says it in a moment. */
-function whenUnreadable(error: unknown): null {
+/** Rethrows connection and permission errors, because the manifest may be readable on a later attempt. */
+function ignoreUnreadable(error: unknown): null {
   if (error instanceof Fault && error.code !== 'ARCHIVE_UNREACHABLE' && error.code !== 'ARCHIVE_DENIED') return null;
   throw error;
 }
 
-function whenMissing(error: unknown): null {
+function ignoreMissing(error: unknown): null {
   if (isMissing(error)) return null;
   throw error;
 }

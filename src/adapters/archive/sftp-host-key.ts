@@ -1,9 +1,9 @@
-// SFTP host key: whose key a server must show: one that is pinned by its fingerprint, or one of a known_hosts file. Nothing is learnt at the
-// first contact, and a revoked key never counts.
+// Verifies an SFTP server's host key against a pinned fingerprint or a known_hosts file. There is no trust on first
+// use, and a revoked key is never accepted.
 import { createHash, createHmac } from 'node:crypto';
 
 export interface HostKeys {
-  /** Key types that the server may show, in the words of SSH; null = any. */
+  /** The SSH host key algorithms to negotiate, or null if the key's type is unknown. */
   readonly types: readonly string[] | null;
   isKnown(key: Uint8Array): boolean;
 }
@@ -12,11 +12,13 @@ export const fingerprintOf = (key: Uint8Array): string =>
   `SHA256:${createHash('sha256').update(key).digest('base64').replace(/=+$/, '')}`;
 
 export function pinnedKey(fingerprint: string): HostKeys {
-  const wanted = fingerprint.replace(/=+$/, '');
-  return { types: null, isKnown: (key) => fingerprintOf(key) === wanted };
+  const expected = fingerprint.replace(/=+$/, '');
+  return { types: null, isKnown: (key) => fingerprintOf(key) === expected };
 }
 
-/** Of a known_hosts file. Null when it names no key of this server. Lines with certificate authorities are passed over. */
+/**
+ * Reads a server's keys from a known_hosts file, or returns null if it has none. `@cert-authority` lines are ignored.
+ */
 export function knownHostKeys(text: string, host: string, port: number): HostKeys | null {
   const names = port === 22 ? [host.toLowerCase()] : [`[${host.toLowerCase()}]:${port}`];
   const known = new Map<string, string>();
@@ -25,7 +27,7 @@ export function knownHostKeys(text: string, host: string, port: number): HostKey
     const fields = line.trim().split(/\s+/);
     const marker = fields[0]?.startsWith('@') ? fields.shift() : undefined;
     const [patterns = '', type = '', key = ''] = fields;
-    if (patterns === '' || patterns.startsWith('#') || key === '' || !names.some((one) => matches(patterns, one)))
+    if (patterns === '' || patterns.startsWith('#') || key === '' || !names.some((name) => matchesHost(patterns, name)))
       continue;
     const bytes = Buffer.from(key, 'base64').toString('base64');
     if (marker === '@revoked') revoked.add(bytes);
@@ -34,49 +36,49 @@ export function knownHostKeys(text: string, host: string, port: number): HostKey
   for (const key of revoked) known.delete(key);
   if (known.size === 0) return null;
   return {
-    types: [...new Set([...known.values()].flatMap(signaturesOf))],
+    types: [...new Set([...known.values()].flatMap(listSignatureAlgorithms))],
     isKnown: (key) => known.has(Buffer.from(key).toString('base64')),
   };
 }
 
-/** An RSA key signs by SHA-2; its SHA-1 signature is not taken. */
-const signaturesOf = (type: string): readonly string[] =>
+/** RSA keys must sign with SHA-2. The `ssh-rsa` algorithm uses SHA-1 and is not accepted. */
+const listSignatureAlgorithms = (type: string): readonly string[] =>
   type === 'ssh-rsa' ? ['rsa-sha2-512', 'rsa-sha2-256'] : [type];
 
-function matches(patterns: string, name: string): boolean {
+function matchesHost(patterns: string, name: string): boolean {
   if (patterns.startsWith('|1|')) {
     const [, , salt = '', hash = ''] = patterns.split('|');
     return createHmac('sha1', Buffer.from(salt, 'base64')).update(name).digest('base64') === hash;
   }
   let isMatch = false;
   for (const pattern of patterns.toLowerCase().split(',')) {
-    const isNot = pattern.startsWith('!');
-    if (!globMatches(isNot ? pattern.slice(1) : pattern, name)) continue;
-    if (isNot) return false;
+    const isNegated = pattern.startsWith('!');
+    if (!globMatches(isNegated ? pattern.slice(1) : pattern, name)) continue;
+    if (isNegated) return false;
     isMatch = true;
   }
   return isMatch;
 }
 
-/** `*` and `?` only; without going back more than once, so that no pattern takes long. */
+/** Supports `*` and `?`. It backtracks only to the last `*`, so no pattern takes exponential time. */
 function globMatches(pattern: string, name: string): boolean {
-  let at = 0;
-  let inName = 0;
-  let star = -1;
-  let from = 0;
-  while (inName < name.length) {
-    const wanted = pattern[at];
-    if (wanted === '*') {
-      star = at++;
-      from = inName;
-    } else if (wanted === '?' || wanted === name[inName]) {
-      at += 1;
-      inName += 1;
-    } else if (star >= 0) {
-      at = star + 1;
-      inName = ++from;
+  let patternIndex = 0;
+  let nameIndex = 0;
+  let starIndex = -1;
+  let retryIndex = 0;
+  while (nameIndex < name.length) {
+    const expected = pattern[patternIndex];
+    if (expected === '*') {
+      starIndex = patternIndex++;
+      retryIndex = nameIndex;
+    } else if (expected === '?' || expected === name[nameIndex]) {
+      patternIndex += 1;
+      nameIndex += 1;
+    } else if (starIndex >= 0) {
+      patternIndex = starIndex + 1;
+      nameIndex = ++retryIndex;
     } else return false;
   }
-  while (pattern[at] === '*') at += 1;
-  return at === pattern.length;
+  while (pattern[patternIndex] === '*') patternIndex += 1;
+  return patternIndex === pattern.length;
 }

@@ -1,11 +1,11 @@
-// SFTP link: one connection to an SFTP server, made when it is needed and left when it rests. Each call has a deadline; a server whose key is
-// not known beforehand is not talked to.
+// Manages one SFTP connection, which is opened on demand and closed when idle. Every request has a deadline, and a
+// server with an unknown host key is rejected.
 import type { Client, ConnectConfig, SFTPWrapper } from 'ssh2';
 import { asFault, Fault } from '../../core/fault.ts';
 import { Passing, withDeadline } from './remote-attempt.ts';
 import { fingerprintOf, type HostKeys } from './sftp-host-key.ts';
 
-const REST_MS = 30_000;
+const IDLE_CLOSE_MS = 30_000;
 const KEEPALIVE_MS = 15_000;
 
 export interface SftpLogin {
@@ -18,19 +18,19 @@ export interface SftpPlace {
   readonly host: string;
   readonly port: number;
   readonly username: string;
-  /** Of the store; relative to the home folder unless it begins with `/`. */
+  /** The store's root directory. A relative path starts at the user's home directory. */
   readonly path: string;
-  /** Read at each connection. */
+  /** The host keys and the login are loaded again for each connection. */
   readonly hostKeys: () => Promise<HostKeys>;
   readonly login: () => Promise<SftpLogin>;
 }
 
-/** What the server answered; numbers as in the draft of SFTP version 3. */
+/** An error response from the server, with its SFTP version 3 status code. */
 export class SftpRefusal extends Error {
-  override readonly name = 'SftpRefusal';
+  override readonly name = 'SftpStatusError';
   readonly status: number;
-  constructor(status: number, said: string) {
-    super(said);
+  constructor(status: number, message: string) {
+    super(message);
     this.status = status;
   }
 }
@@ -40,19 +40,22 @@ export const SFTP_STATUS = { eof: 1, noSuchFile: 2, denied: 3, failure: 4, unsup
 interface Session {
   readonly client: Client;
   readonly sftp: SFTPWrapper;
-  /** Calls without an answer yet. */
+  /** The reject functions of the requests in flight. */
   readonly waiting: Set<(error: Error) => void>;
   ended: Error | null;
 }
 
-/** Of an open file. It means something within its own connection only: in the next one the same words may name another file. */
+/**
+ * An open file or directory. It is bound to its connection, because another connection may reuse the raw handle for a
+ * different file.
+ */
 export interface SftpHandle {
   readonly raw: Buffer;
   readonly session: object;
 }
 
-/** Of a pinned key, whose type its fingerprint does not tell: everything but signatures by SHA-1. */
-const STRONG_TYPES: readonly string[] = [
+/** A pinned fingerprint does not reveal the key type, so every algorithm that avoids SHA-1 is offered. */
+const HOST_KEY_ALGORITHMS: readonly string[] = [
   'ssh-ed25519',
   'ecdsa-sha2-nistp256',
   'ecdsa-sha2-nistp384',
@@ -61,86 +64,90 @@ const STRONG_TYPES: readonly string[] = [
   'rsa-sha2-256',
 ];
 
-type Ask<T> = (sftp: SFTPWrapper, done: (error: Error | null | undefined, value?: T) => void) => void;
+type SftpRequest<T> = (sftp: SFTPWrapper, done: (error: Error | null | undefined, value?: T) => void) => void;
 
 export class SftpLink {
-  readonly #place: SftpPlace;
+  readonly #config: SftpPlace;
   readonly #deadlineMs: number;
   #session: Promise<Session> | null = null;
-  #rest: NodeJS.Timeout | null = null;
-  #calls = 0;
+  #idleTimer: NodeJS.Timeout | null = null;
+  #activeCalls = 0;
 
-  constructor(place: SftpPlace, deadlineMs: number) {
-    this.#place = place;
+  constructor(config: SftpPlace, deadlineMs: number) {
+    this.#config = config;
     this.#deadlineMs = deadlineMs;
   }
 
-  /** Throws Passing for what may pass, SftpRefusal for what the server refused, Faults. */
-  async ask<T>(ask: Ask<T>, signal?: AbortSignal): Promise<T> {
-    return await this.#counted(async () => this.#askIn(await this.#open(signal), ask, signal));
+  /** Throws TransientError for a network failure, SftpStatusError for an error response, and otherwise a Fault. */
+  async ask<T>(request: SftpRequest<T>, signal?: AbortSignal): Promise<T> {
+    return await this.#trackActivity(async () =>
+      this.#sendWithDeadline(await this.#getSession(signal), request, signal),
+    );
   }
 
   async open(path: string, flags: 'r' | 'wx', mode: number, signal?: AbortSignal): Promise<SftpHandle> {
-    return await this.#handle((sftp, done) => sftp.open(path, flags, { mode }, done as never), signal);
+    return await this.#openHandle((sftp, done) => sftp.open(path, flags, { mode }, done as never), signal);
   }
 
   async openFolder(path: string): Promise<SftpHandle> {
-    return await this.#handle((sftp, done) => sftp.opendir(path, done as never), undefined);
+    return await this.#openHandle((sftp, done) => sftp.opendir(path, done as never), undefined);
   }
 
-  async #handle(ask: Ask<Buffer>, signal: AbortSignal | undefined): Promise<SftpHandle> {
-    return await this.#counted(async () => {
-      const session = await this.#open(signal);
-      return { raw: await this.#askIn(session, ask, signal), session };
+  async #openHandle(request: SftpRequest<Buffer>, signal: AbortSignal | undefined): Promise<SftpHandle> {
+    return await this.#trackActivity(async () => {
+      const session = await this.#getSession(signal);
+      return { raw: await this.#sendWithDeadline(session, request, signal), session };
     });
   }
 
-  /** Throws Passing when the connection of the handle has ended. */
+  /** Throws TransientError if the handle's connection has closed. */
   async askOf<T>(
     handle: SftpHandle,
-    ask: (sftp: SFTPWrapper, raw: Buffer, done: (error: Error | null | undefined, value?: T) => void) => void,
+    request: (sftp: SFTPWrapper, raw: Buffer, done: (error: Error | null | undefined, value?: T) => void) => void,
     signal?: AbortSignal,
   ): Promise<T> {
     const session = handle.session as Session;
-    return await this.#counted(() => this.#askIn<T>(session, (sftp, done) => ask(sftp, handle.raw, done), signal));
+    return await this.#trackActivity(() =>
+      this.#sendWithDeadline<T>(session, (sftp, done) => request(sftp, handle.raw, done), signal),
+    );
   }
 
-  async #askIn<T>(session: Session, ask: Ask<T>, signal: AbortSignal | undefined): Promise<T> {
-    return await withDeadline(this.#deadlineMs, signal, (own) => {
-      own.addEventListener('abort', () => {
-        // Silent for too long, it is given up as a whole. Who only called it off leaves it to the others.
-        if (own.reason instanceof Passing) this.#end(session, own.reason);
+  async #sendWithDeadline<T>(session: Session, request: SftpRequest<T>, signal: AbortSignal | undefined): Promise<T> {
+    return await withDeadline(this.#deadlineMs, signal, (requestSignal) => {
+      requestSignal.addEventListener('abort', () => {
+        // A timeout closes the whole connection. A cancellation leaves it open for the other requests.
+        if (requestSignal.reason instanceof Passing) this.#endSession(session, requestSignal.reason);
       });
-      return askIn(session, ask);
+      return sendRequest(session, request);
     });
   }
 
-  async #counted<T>(work: () => Promise<T>): Promise<T> {
-    this.#calls += 1;
-    if (this.#rest !== null) clearTimeout(this.#rest);
-    this.#rest = null;
+  async #trackActivity<T>(work: () => Promise<T>): Promise<T> {
+    this.#activeCalls += 1;
+    if (this.#idleTimer !== null) clearTimeout(this.#idleTimer);
+    this.#idleTimer = null;
     try {
       return await work();
     } finally {
-      this.#calls -= 1;
-      if (this.#calls === 0 && this.#session !== null)
-        this.#rest = setTimeout(() => void this.close(), REST_MS).unref();
+      this.#activeCalls -= 1;
+      if (this.#activeCalls === 0 && this.#session !== null)
+        this.#idleTimer = setTimeout(() => void this.close(), IDLE_CLOSE_MS).unref();
     }
   }
 
   async close(): Promise<void> {
-    if (this.#rest !== null) clearTimeout(this.#rest);
-    this.#rest = null;
+    if (this.#idleTimer !== null) clearTimeout(this.#idleTimer);
+    this.#idleTimer = null;
     const session = await this.#session?.catch(() => null);
     this.#session = null;
-    if (session) this.#end(session, new Passing('the connection was closed'));
+    if (session) this.#endSession(session, new Passing('the connection was closed'));
   }
 
-  async #open(signal: AbortSignal | undefined): Promise<Session> {
-    const before = this.#session;
-    const known = await before?.catch(() => null);
-    if (known?.ended === null) return known;
-    if (this.#session === before) this.#session = null;
+  async #getSession(signal: AbortSignal | undefined): Promise<Session> {
+    const previous = this.#session;
+    const current = await previous?.catch(() => null);
+    if (current?.ended === null) return current;
+    if (this.#session === previous) this.#session = null;
     const opening = this.#session ?? this.#connect();
     this.#session = opening;
     opening.catch(() => {
@@ -149,45 +156,51 @@ export class SftpLink {
     return await withDeadline(this.#deadlineMs, signal, () => opening);
   }
 
-  #end(session: Session, why: Error): void {
-    session.ended ??= why;
+  #endSession(session: Session, reason: Error): void {
+    session.ended ??= reason;
     session.client.end();
     session.client.destroy();
-    for (const refuse of session.waiting) refuse(why);
+    for (const fail of session.waiting) fail(reason);
     session.waiting.clear();
   }
 
   async #connect(): Promise<Session> {
-    const { host, port, username } = this.#place;
+    const { host, port, username } = this.#config;
     const { default: ssh2 } = await import('ssh2');
-    const keys = await this.#place.hostKeys();
-    const login = await this.#place.login();
+    const keys = await this.#config.hostKeys();
+    const login = await this.#config.login();
     const client = new ssh2.Client();
-    const shown = `${host}:${port}`;
-    let strange: string | null = null;
-    const types = keys.types ?? STRONG_TYPES;
+    const address = `${host}:${port}`;
+    let unknownFingerprint: string | null = null;
+    const types = keys.types ?? HOST_KEY_ALGORITHMS;
     const seconds = (2 * this.#deadlineMs) / 1000;
     return await new Promise<Session>((resolve, reject) => {
       let session: Session | null = null;
-      // A server that lets us in and offers nothing, while it answers to our signs of life, would be waited for by every later call.
-      const late = setTimeout(() => fail(new Passing(`no SFTP within ${seconds} s`)), 2 * this.#deadlineMs);
+      // A server can accept the login and answer keepalives without ever starting SFTP. That would block all later
+      // requests.
+      const timer = setTimeout(
+        () => fail(new Passing(`the server did not start SFTP within ${seconds} s`)),
+        2 * this.#deadlineMs,
+      );
       const fail = (error: Error): void => {
-        clearTimeout(late);
-        if (session !== null) this.#end(session, asPassing(error));
+        clearTimeout(timer);
+        if (session !== null) this.#endSession(session, asTransient(error));
         else {
           client.destroy();
-          reject(asConnectFault(error, shown, strange));
+          reject(asConnectFault(error, address, unknownFingerprint));
         }
       };
       client.on('error', fail);
       client.on('close', () => fail(new Error('the connection was closed by the server')));
       client.on('ready', () => {
-        // Calls are small, and each waits for its answer.
+        // Requests are small and wait for their response, so Nagle's algorithm would only delay them.
         client.setNoDelay(true);
         client.sftp((error, sftp) => {
           if (error)
-            return fail(new Fault('ARCHIVE_DENIED', `${shown} offers no SFTP: ${error.message}`, { cause: error }));
-          clearTimeout(late);
+            return fail(
+              new Fault('ARCHIVE_DENIED', `${address} does not support SFTP: ${error.message}`, { cause: error }),
+            );
+          clearTimeout(timer);
           session = { client, sftp, waiting: new Set(), ended: null };
           sftp.on('error', fail);
           resolve(session);
@@ -204,67 +217,73 @@ export class SftpLink {
         algorithms: { serverHostKey: types as never },
         hostVerifier: (key: Buffer) => {
           if (keys.isKnown(key)) return true;
-          strange = fingerprintOf(key);
+          unknownFingerprint = fingerprintOf(key);
           return false;
         },
       };
       try {
         client.connect(config);
       } catch (error) {
-        // Of what it was given, such as a key in a format of its own.
+        // ssh2 throws synchronously for invalid options, such as a private key in an unsupported format.
         fail(error as Error);
       }
     });
   }
 }
 
-function askIn<T>(session: Session, ask: Ask<T>): Promise<T> {
+function sendRequest<T>(session: Session, request: SftpRequest<T>): Promise<T> {
   return new Promise<T>((resolve, reject) => {
     if (session.ended !== null) return reject(session.ended);
-    const refuse = (error: Error): void => {
-      session.waiting.delete(refuse);
+    const fail = (error: Error): void => {
+      session.waiting.delete(fail);
       reject(error);
     };
-    session.waiting.add(refuse);
+    session.waiting.add(fail);
     try {
-      ask(session.sftp, (error, value) => {
-        if (error) return refuse(asAnswer(error));
-        session.waiting.delete(refuse);
+      request(session.sftp, (error, value) => {
+        if (error) return fail(mapResponseError(error));
+        session.waiting.delete(fail);
         resolve(value as T);
       });
     } catch (error) {
-      // What the server did not offer is refused before it is sent.
-      refuse(new SftpRefusal(SFTP_STATUS.unsupported, (error as Error).message));
+      // ssh2 throws synchronously for an extension that the server did not advertise.
+      fail(new SftpRefusal(SFTP_STATUS.unsupported, (error as Error).message));
     }
   });
 }
 
-function asAnswer(error: Error): Error {
+function mapResponseError(error: Error): Error {
   const { code } = error as { code?: unknown };
-  // 6 and 7: no connection, connection lost.
+  // The statuses 6 (no connection) and 7 (connection lost) are transient.
   if (typeof code === 'number' && code !== 6 && code !== 7)
     return new SftpRefusal(code, error.message.replace(/[^\x20-\x7e]+/g, ' ').slice(0, 200));
-  return asPassing(error);
+  return asTransient(error);
 }
 
-const asPassing = (error: Error): Error =>
+const asTransient = (error: Error): Error =>
   error instanceof Fault || error instanceof Passing ? error : new Passing(error.message, { cause: error });
 
-function asConnectFault(error: Error, shown: string, strange: string | null): Error {
+function asConnectFault(error: Error, address: string, unknownFingerprint: string | null): Error {
   if (error instanceof Fault || error instanceof Passing) return error;
-  if (strange !== null)
-    return new Fault('ARCHIVE_DENIED', `${shown} shows another host key than the known one: ${strange}`, {
-      data: { fingerprint: strange },
-    });
+  if (unknownFingerprint !== null)
+    return new Fault(
+      'ARCHIVE_DENIED',
+      `host key verification failed for ${address}: the server presented the unknown key ${unknownFingerprint}`,
+      {
+        data: { fingerprint: unknownFingerprint },
+      },
+    );
   const { level } = error as { level?: string };
   if (level === 'client-authentication')
-    return new Fault('ARCHIVE_DENIED', `${shown} takes neither the key nor the password`, { cause: error });
+    return new Fault('ARCHIVE_DENIED', `authentication failed: ${address} rejected the SSH key or password`, {
+      cause: error,
+    });
   if (/host key format|Cannot parse privateKey|passphrase/i.test(error.message))
     return new Fault(
       'ARCHIVE_DENIED',
       /host key/i.test(error.message)
-        ? `${shown} shows no host key of a kind that is known of it`
-        : 'the SSH key of the store cannot be opened: another format, or another passphrase',
+        ? `host key verification failed for ${address}: the server offers no key of the expected type`
+        : 'cannot load the SSH key of the archive store: unsupported format or wrong passphrase',
     );
   return level === undefined || level.startsWith('client') || level === 'protocol' || level === 'handshake'
     ? new Passing(error.message, { cause: error })

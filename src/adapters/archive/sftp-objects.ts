@@ -1,5 +1,6 @@
-// SFTP objects: remote objects as files. Each is written beside its place, synced where the server can, and renamed; reads and writes keep
-// several packets under way, in flat memory. No link is made and none is needed.
+// Stores remote objects as files on an SFTP server. Each file is written to a temporary path, synced if the server
+// supports it, and renamed. Transfers keep several packets in flight in constant memory. The server need not support
+// links.
 import { createHash, randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { FileEntryWithStats, Stats } from 'ssh2';
@@ -10,43 +11,43 @@ import { MOST_KEYS, type ObjectFacts, type RemoteObjects, SMALL_PARTS, type Uplo
 import { SFTP_STATUS, type SftpHandle, SftpLink, type SftpPlace, SftpRefusal } from './sftp-link.ts';
 
 const PACKET_BYTES = 32 * 1024;
-const UNDER_WAY_BYTES = 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 const CHUNK_BYTES = 128 * 1024;
 const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
-/** Less than this counts as full when a write fails without a reason. */
-const FULL_BYTES = 4 * 1024 * 1024;
-const WIDTH = 8;
-/** Of one folder. What is left of a packet without `.` and `..` may be nothing. */
-const MOST_EMPTY_PACKETS = 100;
-/** Of later versions of the protocol. */
+/** When a write fails without a reason, less free space than this is reported as a full disk. */
+const MIN_FREE_BYTES = 4 * 1024 * 1024;
+const CONCURRENCY = 8;
+/** Stops an endless directory listing. A few empty packets are normal, because ssh2 filters out `.` and `..`. */
+const MAX_EMPTY_PACKETS = 100;
+/** The statuses for a full disk and an exceeded quota, which were added after SFTP version 3. */
 const NO_SPACE: ReadonlySet<number> = new Set([14, 15]);
 
 export interface SftpObjectsOptions {
   readonly place: SftpPlace;
   readonly patience?: Patience;
-  /** For tests: a shorter list. */
+  /** Lets tests lower the listing limit. */
   readonly mostKeys?: number;
 }
 
 export class SftpObjects implements RemoteObjects {
   readonly place: string;
   readonly #root: string;
-  readonly #link: SftpLink;
-  readonly #patience: Patience;
-  readonly #mostKeys: number;
+  readonly #connection: SftpLink;
+  readonly #retry: Patience;
+  readonly #maxKeys: number;
   readonly #folders = new Map<string, Promise<void>>();
 
   constructor({ place, patience = PATIENCE, mostKeys = MOST_KEYS }: SftpObjectsOptions) {
     this.#root = place.path;
-    this.#mostKeys = mostKeys;
-    this.#patience = patience;
-    this.#link = new SftpLink(place, patience.deadlineMs);
+    this.#maxKeys = mostKeys;
+    this.#retry = patience;
+    this.#connection = new SftpLink(place, patience.deadlineMs);
     this.place = `sftp://${place.host}:${place.port}/${place.path.replace(/^\//, '')}`;
   }
 
   async read(key: string, maxBytes: number): Promise<Uint8Array | null> {
-    return await this.#attempt(`${key} could not be read`, async () => {
+    return await this.#withRetry(`cannot read ${key}`, async () => {
       const chunks: Uint8Array[] = [];
       const stream = await this.#open(key, 0, undefined, maxBytes);
       if (stream === null) return null;
@@ -63,58 +64,56 @@ export class SftpObjects implements RemoteObjects {
     try {
       return await this.#open(key, fromByte, signal, Number.POSITIVE_INFINITY);
     } catch (error) {
-      throw this.#fault(`${key} could not be read`, error);
+      throw this.#mapError(`cannot read ${key}`, error);
     }
   }
 
   async sizeOf(key: string): Promise<number | null> {
-    return await this.#attempt(`${key} could not be looked for`, async () => (await this.#stat(key))?.size ?? null);
+    return await this.#withRetry(`cannot look up ${key}`, async () => (await this.#stat(key))?.size ?? null);
   }
 
   async write(key: string, bytes: Uint8Array): Promise<number> {
-    return await this.#attempt(`${key} could not be written`, async () => {
+    return await this.#withRetry(`cannot write ${key}`, async () => {
       await this.#put(key, bytes);
-      const facts = await this.#stat(key);
-      if (facts === null) throw new Passing('it was not there after it was written');
-      return facts.mtime * 1000;
+      const stats = await this.#stat(key);
+      if (stats === null) throw new Passing('the file disappeared after it was written');
+      return stats.mtime * 1000;
     });
   }
 
   async create(key: string, bytes: Uint8Array): Promise<boolean> {
-    return await this.#attempt(`${key} could not be written`, async () => {
+    return await this.#withRetry(`cannot write ${key}`, async () => {
       if ((await this.#stat(key)) !== null) return false;
       await this.#put(key, bytes);
       return true;
     });
   }
 
-  upload(name: string, _announced: unknown, signal: AbortSignal | undefined): Upload {
-    return new SftpUpload({ objects: this, name, signal });
+  upload(tempKey: string, _target: unknown, signal: AbortSignal | undefined): Upload {
+    return new SftpUpload({ objects: this, name: tempKey, signal });
   }
 
   async remove(key: string): Promise<boolean> {
-    return await this.#attempt(`${key} could not be removed`, () => this.#unlink(key));
+    return await this.#withRetry(`cannot remove ${key}`, () => this.#unlink(key));
   }
 
   async list(folder: string): Promise<readonly ObjectFacts[]> {
-    return await this.#attempt(`${folder} could not be listed`, () =>
-      this.#list(folder.replace(/\/$/, ''), 2, { seen: 0 }),
-    );
+    return await this.#withRetry(`cannot list ${folder}`, () => this.#list(folder.replace(/\/$/, ''), 2, { seen: 0 }));
   }
 
-  /** What is unfinished has a key here, and is collected as such. */
+  /** Does nothing: incomplete uploads are ordinary files here, which garbage collection finds by listing. */
   async sweep(): Promise<void> {}
 
   async freeBytes(): Promise<number | null> {
-    return await this.#attempt('free space could not be asked for', async () => {
+    return await this.#withRetry('cannot query free space', async () => {
       try {
-        // Of the next folder that is there.
+        // The store may not exist yet, so use its nearest existing parent.
         for (let path = this.#root; ; path = posix.dirname(path))
           try {
-            const found = await this.#link.ask<{ f_frsize: number; f_bsize: number; f_bavail: number }>((sftp, done) =>
-              sftp.ext_openssh_statvfs(path, done as never),
+            const stats = await this.#connection.ask<{ f_frsize: number; f_bsize: number; f_bavail: number }>(
+              (sftp, done) => sftp.ext_openssh_statvfs(path, done as never),
             );
-            return Number(found.f_bavail) * Number(found.f_frsize || found.f_bsize);
+            return Number(stats.f_bavail) * Number(stats.f_frsize || stats.f_bsize);
           } catch (error) {
             if (!isStatus(error, SFTP_STATUS.noSuchFile) || path === posix.dirname(path)) throw error;
           }
@@ -127,28 +126,32 @@ export class SftpObjects implements RemoteObjects {
 
   async close(): Promise<void> {
     this.#folders.clear();
-    await this.#link.close();
+    await this.#connection.close();
   }
 
-  // --- for uploads; each throws Passing, SftpRefusal or Faults
+  // --- used by SftpUpload; these methods throw TransientError, SftpStatusError or a Fault
 
   async openPart(key: string, signal: AbortSignal | undefined): Promise<SftpHandle> {
-    await this.#makeFolder(posix.dirname(this.pathOf(key)));
-    return await this.#link.open(this.pathOf(key), 'wx', FILE_MODE, signal);
+    await this.#ensureFolder(posix.dirname(this.pathOf(key)));
+    return await this.#connection.open(this.pathOf(key), 'wx', FILE_MODE, signal);
   }
 
-  async writeAt(handle: SftpHandle, bytes: Buffer, at: number, signal: AbortSignal | undefined): Promise<void> {
-    await this.#link.askOf<void>(
+  async writeAt(handle: SftpHandle, bytes: Buffer, offset: number, signal: AbortSignal | undefined): Promise<void> {
+    await this.#connection.askOf<void>(
       handle,
-      (sftp, raw, done) => sftp.write(raw, bytes, 0, bytes.length, at, done),
+      (sftp, raw, done) => sftp.write(raw, bytes, 0, bytes.length, offset, done),
       signal,
     );
   }
 
-  /** On the disk of the server when it returns, as far as it offers that. */
+  /** Syncs the file to disk if the server supports fsync, and closes it. */
   async closePart(handle: SftpHandle, signal: AbortSignal | undefined): Promise<void> {
     try {
-      await this.#link.askOf<void>(handle, (sftp, raw, done) => sftp.ext_openssh_fsync(raw, done as never), signal);
+      await this.#connection.askOf<void>(
+        handle,
+        (sftp, raw, done) => sftp.ext_openssh_fsync(raw, done as never),
+        signal,
+      );
     } catch (error) {
       if (!isStatus(error, SFTP_STATUS.unsupported)) throw error;
     }
@@ -156,32 +159,41 @@ export class SftpObjects implements RemoteObjects {
   }
 
   async giveUp(handle: SftpHandle, signal?: AbortSignal): Promise<void> {
-    await this.#link.askOf<void>(handle, (sftp, raw, done) => sftp.close(raw, done), signal);
+    await this.#connection.askOf<void>(handle, (sftp, raw, done) => sftp.close(raw, done), signal);
   }
 
-  /** A whole part under its key, over what is there. */
-  async putInPlace(part: string, key: string, sizeBytes: number, digest: string, signal?: AbortSignal): Promise<void> {
-    const found = await this.#stat(part);
-    if (found?.size !== sizeBytes)
-      throw new Fault('ARCHIVE_FAILED', `${this.place}: ${found?.size ?? 'no'} bytes were kept of ${sizeBytes}`);
-    const [from, to] = [this.pathOf(part), this.pathOf(key)];
-    await this.#makeFolder(posix.dirname(to));
+  /** Checks the size of a temporary file and renames it to `key`, replacing any existing file. */
+  async putInPlace(
+    tempKey: string,
+    key: string,
+    sizeBytes: number,
+    digest: string,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const stats = await this.#stat(tempKey);
+    if (stats?.size !== sizeBytes)
+      throw new Fault(
+        'ARCHIVE_FAILED',
+        `${this.place}: cannot write ${key}: the server stored ${stats?.size ?? 0} of ${sizeBytes} bytes`,
+      );
+    const [from, to] = [this.pathOf(tempKey), this.pathOf(key)];
+    await this.#ensureFolder(posix.dirname(to));
     try {
-      await this.#link.ask<void>((sftp, done) => sftp.ext_openssh_rename(from, to, done), signal);
+      await this.#connection.ask<void>((sftp, done) => sftp.ext_openssh_rename(from, to, done), signal);
       return;
     } catch (error) {
       if (!isStatus(error, SFTP_STATUS.unsupported)) throw error;
     }
     try {
-      await this.#link.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
+      await this.#connection.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
       return;
     } catch (error) {
-      // An old server renames over nothing that is there.
+      // Without the OpenSSH extension, a rename fails if the target exists.
       if (!(error instanceof SftpRefusal) || (await this.#stat(key)) === null) throw error;
     }
-    if ((await this.#digestOf(key)) === digest) return void (await this.#unlink(part));
+    if ((await this.#hashFile(key)) === digest) return void (await this.#unlink(tempKey));
     await this.#unlink(key);
-    await this.#link.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
+    await this.#connection.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
   }
 
   async discardPart(key: string): Promise<void> {
@@ -192,49 +204,49 @@ export class SftpObjects implements RemoteObjects {
     return posix.join(this.#root, key);
   }
 
-  /** The words of the server as a Fault. Passing and Faults stay what they are. */
-  #fault(what: string, error: unknown): unknown {
+  /** Converts an error response to a Fault. Other errors are returned unchanged. */
+  #mapError(summary: string, error: unknown): unknown {
     if (!(error instanceof SftpRefusal)) return error;
-    const words = `${this.place}: ${what}: ${error.message || `status ${error.status}`}`;
-    if (error.status === SFTP_STATUS.denied) return new Fault('ARCHIVE_DENIED', words, { cause: error });
-    if (NO_SPACE.has(error.status)) return new Fault('ARCHIVE_NO_SPACE', words, { cause: error });
-    return new Fault('ARCHIVE_FAILED', words, { cause: error });
+    const message = `${this.place}: ${summary}: ${error.message || `status ${error.status}`}`;
+    if (error.status === SFTP_STATUS.denied) return new Fault('ARCHIVE_DENIED', message, { cause: error });
+    if (NO_SPACE.has(error.status)) return new Fault('ARCHIVE_NO_SPACE', message, { cause: error });
+    return new Fault('ARCHIVE_FAILED', message, { cause: error });
   }
 
-  /** A full disk has no status of its own: it is looked for when a write fails. */
-  async writeFault(what: string, error: unknown): Promise<unknown> {
+  /** SFTP version 3 has no status for a full disk, so a failed write is followed by a check of the free space. */
+  async writeFault(summary: string, error: unknown): Promise<unknown> {
     if (isStatus(error, SFTP_STATUS.failure)) {
       const free = await this.freeBytes().catch(() => null);
       if (free === null)
         return new Fault(
           'ARCHIVE_FAILED',
-          `${this.place}: ${what}: the server does not say why; a full disk or quota looks like this`,
+          `${this.place}: ${summary}: the server gave no reason; check for a full disk or quota`,
           { cause: error },
         );
-      if (free < FULL_BYTES)
-        return new Fault('ARCHIVE_NO_SPACE', `${this.place}: ${what}: no space is left`, { cause: error });
+      if (free < MIN_FREE_BYTES)
+        return new Fault('ARCHIVE_NO_SPACE', `${this.place}: ${summary}: no space left on device`, { cause: error });
     }
-    return this.#fault(what, error);
+    return this.#mapError(summary, error);
   }
 
-  // --- parts
+  // --- internals
 
-  async #attempt<T>(what: string, work: () => Promise<T>): Promise<T> {
+  async #withRetry<T>(summary: string, work: () => Promise<T>): Promise<T> {
     try {
-      // Calls have deadlines of their own; here is one for all of them together.
-      const { deadlineMs } = this.#patience;
-      const patience = { lastTryMs: 2 * deadlineMs, ...this.#patience, deadlineMs: deadlineMs * 10 };
-      return await attempt(`${this.place}: ${what}`, patience, undefined, work);
+      // Each request has its own deadline. This longer one limits the whole operation.
+      const { deadlineMs } = this.#retry;
+      const policy = { lastTryMs: 2 * deadlineMs, ...this.#retry, deadlineMs: deadlineMs * 10 };
+      return await attempt(`${this.place}: ${summary}`, policy, undefined, work);
     } catch (error) {
-      throw this.#fault(what, error);
+      throw this.#mapError(summary, error);
     }
   }
 
   async #stat(key: string): Promise<Stats | null> {
     try {
-      const facts = await this.#link.ask<Stats>((sftp, done) => sftp.lstat(this.pathOf(key), done as never));
-      if (!facts.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} is no file`);
-      return facts;
+      const stats = await this.#connection.ask<Stats>((sftp, done) => sftp.lstat(this.pathOf(key), done as never));
+      if (!stats.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} is not a regular file`);
+      return stats;
     } catch (error) {
       if (isStatus(error, SFTP_STATUS.noSuchFile)) return null;
       throw error;
@@ -243,7 +255,7 @@ export class SftpObjects implements RemoteObjects {
 
   async #unlink(key: string): Promise<boolean> {
     try {
-      await this.#link.ask<void>((sftp, done) => sftp.unlink(this.pathOf(key), done));
+      await this.#connection.ask<void>((sftp, done) => sftp.unlink(this.pathOf(key), done));
       return true;
     } catch (error) {
       if (isStatus(error, SFTP_STATUS.noSuchFile)) return false;
@@ -252,8 +264,8 @@ export class SftpObjects implements RemoteObjects {
   }
 
   async #put(key: string, bytes: Uint8Array): Promise<void> {
-    const part = `${SMALL_PARTS}${randomBytes(12).toString('hex')}.part`;
-    const upload = new SftpUpload({ objects: this, name: part, signal: undefined });
+    const tempKey = `${SMALL_PARTS}${randomBytes(12).toString('hex')}.part`;
+    const upload = new SftpUpload({ objects: this, name: tempKey, signal: undefined });
     try {
       await upload.write(bytes);
       await upload.putInPlace(key);
@@ -263,85 +275,96 @@ export class SftpObjects implements RemoteObjects {
     }
   }
 
-  /** `count`: of all folders of one list together. */
+  /** `count` is shared by the recursive calls, so that the limit applies to the whole listing. */
   async #list(folder: string, depth: number, count: { seen: number }): Promise<readonly ObjectFacts[]> {
-    const found: ObjectFacts[] = [];
+    const objects: ObjectFacts[] = [];
     const folders: string[] = [];
-    for await (const { filename, attrs } of this.#entries(folder)) {
-      if (++count.seen > this.#mostKeys)
-        throw new Fault('ARCHIVE_FAILED', `${this.place}: ${folder} holds more than ${this.#mostKeys} files`);
+    for await (const { filename, attrs } of this.#readFolder(folder)) {
+      if (++count.seen > this.#maxKeys)
+        throw new Fault(
+          'ARCHIVE_FAILED',
+          `${this.place}: cannot list ${folder}: it contains more than ${this.#maxKeys} files`,
+        );
       if (!/^[a-z0-9][a-z0-9._-]{0,254}$/.test(filename)) continue;
       const key = `${folder}/${filename}`;
       if (attrs.isDirectory()) folders.push(key);
-      else if (attrs.isFile()) found.push({ key, sizeBytes: attrs.size, changedAtMs: attrs.mtime * 1000, mark: null });
+      else if (attrs.isFile())
+        objects.push({ key, sizeBytes: attrs.size, changedAtMs: attrs.mtime * 1000, mark: null });
     }
-    if (depth <= 1) return found;
-    const inner: ObjectFacts[][] = [found];
-    await eachOf(folders, WIDTH, async (one) => void inner.push([...(await this.#list(one, depth - 1, count))]));
-    return inner.flat();
+    if (depth <= 1) return objects;
+    const listings: ObjectFacts[][] = [objects];
+    await eachOf(
+      folders,
+      CONCURRENCY,
+      async (subfolder) => void listings.push([...(await this.#list(subfolder, depth - 1, count))]),
+    );
+    return listings.flat();
   }
 
-  /** A packet at a time, so that whoever reads may stop at too many. */
-  async *#entries(folder: string): AsyncGenerator<FileEntryWithStats> {
+  /** Reads a directory one packet at a time, so that the caller can stop at its limit. */
+  async *#readFolder(folder: string): AsyncGenerator<FileEntryWithStats> {
     let handle: SftpHandle;
     try {
-      handle = await this.#link.openFolder(this.pathOf(folder));
+      handle = await this.#connection.openFolder(this.pathOf(folder));
     } catch (error) {
-      // Nothing was ever put.
+      // Directories are created on the first write, so a missing one is empty.
       if (isStatus(error, SFTP_STATUS.noSuchFile)) return;
       throw error;
     }
     try {
-      for (let empty = 0; ; ) {
-        let some: readonly FileEntryWithStats[];
+      for (let emptyPackets = 0; ; ) {
+        let entries: readonly FileEntryWithStats[];
         try {
-          some = await this.#link.askOf<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
+          entries = await this.#connection.askOf<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
             sftp.readdir(raw as never, done as never),
           );
         } catch (error) {
           if (isStatus(error, SFTP_STATUS.eof)) return;
           throw error;
         }
-        if (some.length === 0 && ++empty > MOST_EMPTY_PACKETS)
-          throw new Fault('ARCHIVE_FAILED', `${this.place}: the list of ${folder} holds nothing and has no end`);
-        yield* some;
+        if (entries.length === 0 && ++emptyPackets > MAX_EMPTY_PACKETS)
+          throw new Fault(
+            'ARCHIVE_FAILED',
+            `${this.place}: cannot list ${folder}: the server keeps sending empty responses`,
+          );
+        yield* entries;
       }
     } finally {
-      // The list is read, or its error is on its way; the server closes what is left open.
+      // A failed close must not hide the result. The server closes leftover handles on disconnect.
       await this.giveUp(handle).catch(() => {});
     }
   }
 
-  #makeFolder(path: string): Promise<void> {
-    let made = this.#folders.get(path);
-    if (made === undefined) {
-      made = this.#make(path);
-      this.#folders.set(path, made);
-      made.catch(() => this.#folders.delete(path));
+  #ensureFolder(path: string): Promise<void> {
+    let creating = this.#folders.get(path);
+    if (creating === undefined) {
+      creating = this.#createFolder(path);
+      this.#folders.set(path, creating);
+      creating.catch(() => this.#folders.delete(path));
     }
-    return made;
+    return creating;
   }
 
-  async #make(path: string): Promise<void> {
+  async #createFolder(path: string): Promise<void> {
     const isFolder = async (): Promise<boolean> => {
       try {
-        return (await this.#link.ask<Stats>((sftp, done) => sftp.stat(path, done as never))).isDirectory();
+        return (await this.#connection.ask<Stats>((sftp, done) => sftp.stat(path, done as never))).isDirectory();
       } catch (error) {
         if (isStatus(error, SFTP_STATUS.noSuchFile)) return false;
         throw error;
       }
     };
     if (path === '.' || path === '/' || (await isFolder())) return;
-    await this.#make(posix.dirname(path));
+    await this.#createFolder(posix.dirname(path));
     try {
-      await this.#link.ask<void>((sftp, done) => sftp.mkdir(path, { mode: FOLDER_MODE }, done));
+      await this.#connection.ask<void>((sftp, done) => sftp.mkdir(path, { mode: FOLDER_MODE }, done));
     } catch (error) {
-      // Somebody else was faster.
+      // Another writer may have created the directory first.
       if (!(error instanceof SftpRefusal) || !(await isFolder())) throw error;
     }
   }
 
-  async #digestOf(key: string): Promise<string | null> {
+  async #hashFile(key: string): Promise<string | null> {
     const stream = await this.#open(key, 0, undefined, Number.POSITIVE_INFINITY);
     if (stream === null) return null;
     const hash = createHash('sha256');
@@ -355,67 +378,69 @@ export class SftpObjects implements RemoteObjects {
     signal: AbortSignal | undefined,
     maxBytes: number,
   ): Promise<AsyncIterable<Uint8Array> | null> {
-    const facts = await this.#stat(key);
-    if (facts === null) return null;
-    if (facts.size > maxBytes)
-      throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} has ${facts.size} bytes; ${maxBytes} are read`);
+    const stats = await this.#stat(key);
+    if (stats === null) return null;
+    if (stats.size > maxBytes)
+      throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} has ${stats.size} bytes; the limit is ${maxBytes}`);
     let handle: SftpHandle;
     try {
-      handle = await this.#link.open(this.pathOf(key), 'r', FILE_MODE, signal);
+      handle = await this.#connection.open(this.pathOf(key), 'r', FILE_MODE, signal);
     } catch (error) {
       if (isStatus(error, SFTP_STATUS.noSuchFile)) return null;
       throw error;
     }
-    const isDone = new AbortController();
-    const read = (at: number, length: number) => this.#readAt(handle, at, length, isDone.signal);
-    const leave = async (): Promise<void> => {
-      isDone.abort();
-      // What was read counts by its digest, not by how the file was closed.
+    const controller = new AbortController();
+    const read = (offset: number, length: number) => this.#readAt(handle, offset, length, controller.signal);
+    const close = async (): Promise<void> => {
+      controller.abort();
+      // A failed close does not matter, because the data is verified by its digest.
       await this.giveUp(handle).catch(() => {});
     };
-    const fault = (error: unknown) => this.#fault(`${key} could not be read`, error);
+    const mapError = (error: unknown) => this.#mapError(`cannot read ${key}`, error);
     return (async function* () {
-      const ahead: Promise<Buffer>[] = [];
-      let asked = fromByte;
-      const askOn = (): void => {
-        while (asked < facts.size && ahead.length < UNDER_WAY_BYTES / CHUNK_BYTES) {
-          const length = Math.min(CHUNK_BYTES, facts.size - asked);
-          const reading = read(asked, length);
+      const pendingReads: Promise<Buffer>[] = [];
+      let nextOffset = fromByte;
+      const readAhead = (): void => {
+        while (nextOffset < stats.size && pendingReads.length < MAX_IN_FLIGHT_BYTES / CHUNK_BYTES) {
+          const length = Math.min(CHUNK_BYTES, stats.size - nextOffset);
+          const reading = read(nextOffset, length);
           reading.catch(() => {});
-          ahead.push(reading);
-          asked += length;
+          pendingReads.push(reading);
+          nextOffset += length;
         }
       };
       try {
-        for (askOn(); ahead.length > 0; askOn()) {
+        for (readAhead(); pendingReads.length > 0; readAhead()) {
           throwIfCancelled(signal);
-          yield await (ahead.shift() as Promise<Buffer>);
+          yield await (pendingReads.shift() as Promise<Buffer>);
         }
       } catch (error) {
-        throw fault(error);
+        throw mapError(error);
       } finally {
-        await leave();
+        await close();
       }
     })();
   }
 
-  /** Its packets all at once. */
+  /** Reads a byte range, requesting all of its packets in parallel. */
   async #readAt(handle: SftpHandle, from: number, length: number, signal: AbortSignal): Promise<Buffer> {
     const buffer = Buffer.allocUnsafe(length);
-    const packet = async (at: number, end: number): Promise<void> => {
-      while (at < end) {
+    const readPacket = async (offset: number, end: number): Promise<void> => {
+      while (offset < end) {
         throwIfCancelled(signal);
-        const target = Buffer.allocUnsafe(end - at);
-        const count = await this.#link.askOf<number>(handle, (sftp, raw, done) =>
-          sftp.read(raw, target, 0, target.length, from + at, done as never),
+        const target = Buffer.allocUnsafe(end - offset);
+        const count = await this.#connection.askOf<number>(handle, (sftp, raw, done) =>
+          sftp.read(raw, target, 0, target.length, from + offset, done as never),
         );
-        if (!(count > 0)) throw new Fault('ARCHIVE_DAMAGED', `${this.place}: a file became shorter while it was read`);
-        target.copy(buffer, at, 0, count);
-        at += count;
+        if (!(count > 0))
+          throw new Fault('ARCHIVE_DAMAGED', `${this.place}: a file was truncated while it was being read`);
+        target.copy(buffer, offset, 0, count);
+        offset += count;
       }
     };
     const packets: Promise<void>[] = [];
-    for (let at = 0; at < length; at += PACKET_BYTES) packets.push(packet(at, Math.min(length, at + PACKET_BYTES)));
+    for (let offset = 0; offset < length; offset += PACKET_BYTES)
+      packets.push(readPacket(offset, Math.min(length, offset + PACKET_BYTES)));
     await Promise.all(packets);
     return buffer;
   }
@@ -430,26 +455,26 @@ interface SftpUploadInput {
 class SftpUpload implements Upload {
   readonly #input: SftpUploadInput;
   readonly #hash = createHash('sha256');
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #handle: SftpHandle | null = null;
-  #isMade = false;
+  #hasTempFile = false;
   #sentBytes = 0;
-  #wayBytes = 0;
-  #failed: { readonly error: unknown } | null = null;
+  #inFlightBytes = 0;
+  #failure: { readonly error: unknown } | null = null;
 
   constructor(input: SftpUploadInput) {
     this.#input = input;
   }
 
   async write(chunk: Uint8Array): Promise<void> {
-    await this.#says(async () => {
+    await this.#mapErrors(async () => {
       const handle = await this.#open();
       this.#hash.update(chunk);
-      for (let at = 0; at < chunk.length; at += PACKET_BYTES) {
-        // A copy: whoever gave the chunk may fill it again.
-        const bytes = Buffer.from(chunk.subarray(at, at + PACKET_BYTES));
-        while (this.#wayBytes + bytes.length > UNDER_WAY_BYTES) await Promise.race(this.#underWay);
-        this.#throwFailed();
+      for (let offset = 0; offset < chunk.length; offset += PACKET_BYTES) {
+        // Copy the bytes, because the caller may reuse its buffer.
+        const bytes = Buffer.from(chunk.subarray(offset, offset + PACKET_BYTES));
+        while (this.#inFlightBytes + bytes.length > MAX_IN_FLIGHT_BYTES) await Promise.race(this.#inFlight);
+        this.#throwIfFailed();
         this.#send(handle, bytes);
       }
     });
@@ -457,14 +482,14 @@ class SftpUpload implements Upload {
 
   async putInPlace(key: string): Promise<void> {
     const { objects, name, signal } = this.#input;
-    await this.#says(async () => {
+    await this.#mapErrors(async () => {
       const handle = await this.#open();
-      await Promise.all(this.#underWay);
-      this.#throwFailed();
+      await Promise.all(this.#inFlight);
+      this.#throwIfFailed();
       await objects.closePart(handle, signal);
       this.#handle = null;
       await objects.putInPlace(name, key, this.#sentBytes, this.#hash.digest('hex'), signal);
-      this.#isMade = false;
+      this.#hasTempFile = false;
     });
   }
 
@@ -472,12 +497,12 @@ class SftpUpload implements Upload {
     const { objects, name } = this.#input;
     if (this.#handle !== null) await objects.giveUp(this.#handle).catch(() => {});
     this.#handle = null;
-    if (this.#isMade) await objects.discardPart(name);
+    if (this.#hasTempFile) await objects.discardPart(name);
   }
 
   async #open(): Promise<SftpHandle> {
     if (this.#handle === null) {
-      this.#isMade = true;
+      this.#hasTempFile = true;
       this.#handle = await this.#input.objects.openPart(this.#input.name, this.#input.signal);
     }
     return this.#handle;
@@ -487,26 +512,26 @@ class SftpUpload implements Upload {
     const sending = this.#input.objects
       .writeAt(handle, bytes, this.#sentBytes, this.#input.signal)
       .catch((error: unknown) => {
-        this.#failed ??= { error };
+        this.#failure ??= { error };
       })
       .finally(() => {
-        this.#wayBytes -= bytes.length;
-        this.#underWay.delete(sending);
+        this.#inFlightBytes -= bytes.length;
+        this.#inFlight.delete(sending);
       });
     this.#sentBytes += bytes.length;
-    this.#wayBytes += bytes.length;
-    this.#underWay.add(sending);
+    this.#inFlightBytes += bytes.length;
+    this.#inFlight.add(sending);
   }
 
-  #throwFailed(): void {
-    if (this.#failed !== null) throw this.#failed.error;
+  #throwIfFailed(): void {
+    if (this.#failure !== null) throw this.#failure.error;
   }
 
-  async #says(work: () => Promise<void>): Promise<void> {
+  async #mapErrors(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
-      throw await this.#input.objects.writeFault('a file could not be written', error);
+      throw await this.#input.objects.writeFault('cannot upload a file', error);
     }
   }
 }

@@ -1,5 +1,5 @@
-// Signing: the controller's own key, which signs every manifest that it makes, and the check of such a signature. It lies in a
-// private file. Which keys are trusted is decided elsewhere.
+// Signs archive manifests with the controller's ed25519 key and verifies such signatures. The caller decides which keys
+// are trusted.
 import {
   createHash,
   createPrivateKey,
@@ -13,31 +13,34 @@ import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { createPrivateFile, type Refuse, readPrivateFile } from '../files/private-file.ts';
 
-const WORD = 'windlass-signature-v1';
+const SIGNATURE_FORMAT = 'windlass-signature-v1';
 const KEY_FILE = 'archive-signing.pem';
-/** What stands before the 32 bytes of an ed25519 key in its SPKI form. */
-const SPKI_HEAD = Buffer.from('302a300506032b6570032100', 'hex');
+/** The DER prefix that precedes the 32 key bytes in an ed25519 SPKI structure. */
+const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 
 export interface SigningKey {
-  /** 32 bytes, base64. */
+  /** The raw 32-byte key in base64. */
   readonly publicKey: string;
-  /** First 16 hex digits of the SHA-256 of the public key: for people. */
+  /** A short ID for display: the first 16 hex digits of the public key's SHA-256. */
   readonly keyId: string;
-  /** One line of text: the public key and the signature of `bytes`. */
+  /** Returns one line that contains the public key and the signature of `bytes`. */
   sign(bytes: Uint8Array): string;
 }
 
-/** The key in `directory`, made when there is none. Throws SIGNING_KEY_WRONG when it cannot be trusted, read or made. */
+/**
+ * Loads the key from `directory`, creating it if needed. Throws SIGNING_KEY_WRONG if the file is insecure or cannot be
+ * read or created.
+ */
 export function openSigningKey(directory: string): SigningKey {
   const path = join(directory, KEY_FILE);
-  const refuse: Refuse = (what, cause) =>
-    new Fault('SIGNING_KEY_WRONG', `the signing key ${path} ${what}`, { data: { path }, cause });
-  const key = parseKey(readPrivateFile(path, refuse) ?? createKey(path, refuse), refuse);
-  const publicKey = rawPublic(createPublicKey(key)).toString('base64');
+  const keyFault: Refuse = (problem, cause) =>
+    new Fault('SIGNING_KEY_WRONG', `the signing key ${path} ${problem}`, { data: { path }, cause });
+  const key = parseKey(readPrivateFile(path, keyFault) ?? createKey(path, keyFault), keyFault);
+  const publicKey = exportRawPublicKey(createPublicKey(key)).toString('base64');
   return {
     publicKey,
     keyId: keyIdOf(publicKey),
-    sign: (bytes) => `${WORD} ed25519 ${publicKey} ${sign(null, bytes, key).toString('base64')}\n`,
+    sign: (bytes) => `${SIGNATURE_FORMAT} ed25519 ${publicKey} ${sign(null, bytes, key).toString('base64')}\n`,
   };
 }
 
@@ -45,49 +48,50 @@ export const keyIdOf = (publicKey: string): string =>
   createHash('sha256').update(Buffer.from(publicKey, 'base64')).digest('hex').slice(0, 16);
 
 /**
- * The public key that made `signature` over `bytes`. Throws ARCHIVE_UNTRUSTED when it is none, is wrong, or is by a key that is not among
- * `trusted`; null trusts every key and only says whose it is.
+ * Verifies `signature` over `bytes` and returns the signer's public key. Throws ARCHIVE_UNTRUSTED if the signature is
+ * invalid or its key is not in `trusted`. If `trusted` is null, any key is accepted.
  */
 export function checkSignature(bytes: Uint8Array, signature: string, trusted: readonly string[] | null): string {
-  const refuse = (why: string) => new Fault('ARCHIVE_UNTRUSTED', `the signature of the archive ${why}`);
+  const signatureFault = (problem: string) => new Fault('ARCHIVE_UNTRUSTED', `the signature of the archive ${problem}`);
   const match = /^windlass-signature-v1 ed25519 ([A-Za-z0-9+/]{43}=) ([A-Za-z0-9+/]{86}==)\n$/.exec(signature);
-  if (!match) throw refuse('is malformed');
-  const [, publicKey, made] = match as unknown as [string, string, string];
+  if (!match) throw signatureFault('is malformed');
+  const [, publicKey, encodedSignature] = match as unknown as [string, string, string];
   const raw = Buffer.from(publicKey, 'base64');
-  // One key has one spelling, or a list of trusted ones could be passed by.
-  if (raw.toString('base64') !== publicKey) throw refuse('is malformed');
-  let isRight: boolean;
+  // Require canonical base64. Keys are compared as strings, so a second encoding could bypass a key list.
+  if (raw.toString('base64') !== publicKey) throw signatureFault('is malformed');
+  let isValid: boolean;
   try {
-    const key = createPublicKey({ key: Buffer.concat([SPKI_HEAD, raw]), format: 'der', type: 'spki' });
-    isRight = verify(null, bytes, key, Buffer.from(made, 'base64'));
+    const key = createPublicKey({ key: Buffer.concat([SPKI_PREFIX, raw]), format: 'der', type: 'spki' });
+    isValid = verify(null, bytes, key, Buffer.from(encodedSignature, 'base64'));
   } catch {
-    isRight = false;
+    isValid = false;
   }
-  if (!isRight) throw refuse('does not fit its manifest');
+  if (!isValid) throw signatureFault('does not match its manifest');
   if (trusted !== null && !trusted.includes(publicKey))
-    throw refuse(`was made by a key that is not trusted here (${keyIdOf(publicKey)})`);
+    throw signatureFault(`was made by an untrusted key (${keyIdOf(publicKey)})`);
   return publicKey;
 }
 
-const rawPublic = (key: KeyObject): Buffer => key.export({ format: 'der', type: 'spki' }).subarray(SPKI_HEAD.length);
+const exportRawPublicKey = (key: KeyObject): Buffer =>
+  key.export({ format: 'der', type: 'spki' }).subarray(SPKI_PREFIX.length);
 
-/** Of two processes at once the first one's counts, for both. */
-function createKey(path: string, refuse: Refuse): string {
+/** Reads the key back after creating it, so that two racing processes both use the one that was written first. */
+function createKey(path: string, keyFault: Refuse): string {
   const text = generateKeyPairSync('ed25519').privateKey.export({ format: 'pem', type: 'pkcs8' }) as string;
-  createPrivateFile(path, text, refuse);
-  const there = readPrivateFile(path, refuse);
-  if (there === null) throw refuse('is gone again');
-  return there;
+  createPrivateFile(path, text, keyFault);
+  const stored = readPrivateFile(path, keyFault);
+  if (stored === null) throw keyFault('disappeared after it was created');
+  return stored;
 }
 
-function parseKey(text: string, refuse: Refuse): KeyObject {
+function parseKey(text: string, keyFault: Refuse): KeyObject {
   let key: KeyObject;
   try {
     key = createPrivateKey(text);
   } catch {
-    // Without the cause: it may repeat the text.
-    throw refuse('does not hold a private key');
+    // Omit the cause, because its message may quote the key.
+    throw keyFault('does not contain a private key');
   }
-  if (key.asymmetricKeyType !== 'ed25519') throw refuse('is no ed25519 key');
+  if (key.asymmetricKeyType !== 'ed25519') throw keyFault('is not an ed25519 key');
   return key;
 }

@@ -1,5 +1,6 @@
-// Store lock: who changes what is listed, or collects, is alone; and who writes can be seen to live. SQLite holds the locks, so that the
-// system itself lets them go when a process dies, and they count in every container that sees the folder. Nothing is written into the files.
+// Exclusive file locks, which serialise changes to an archive store and show whether a writer is still running. They
+// use SQLite's locking on empty files, so the kernel releases them when a process exits, and they work across
+// containers that share the directory.
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
@@ -11,11 +12,11 @@ export interface HeldLock {
   release(): void;
 }
 
-/** Null when somebody holds it. The file is made when it is missing. */
+/** Returns null if the lock is already held. Creates the file if needed. */
 export function tryLock(path: string): HeldLock | null {
   const database = new DatabaseSync(path, { timeout: 0 });
   try {
-    // Without a journal: a full disk must not keep anybody from removing an archive.
+    // Keep the journal in memory, so that archives can still be removed when the disk is full.
     database.exec('PRAGMA journal_mode=MEMORY; BEGIN IMMEDIATE;');
     return { release: () => database.close() };
   } catch (error) {
@@ -40,9 +41,13 @@ async function acquire(path: string, timeoutMs: number): Promise<HeldLock> {
     const lock = tryLock(path);
     if (lock !== null) return lock;
     if (performance.now() > endMs)
-      throw new Fault('LOCK_HELD', `another process has been changing the archive store for ${timeoutMs / 1000} s`, {
-        data: { path },
-      });
+      throw new Fault(
+        'LOCK_HELD',
+        `timed out after ${timeoutMs / 1000} s waiting for another process to unlock the archive store`,
+        {
+          data: { path },
+        },
+      );
     await sleep(POLL_MS * (0.5 + Math.random()));
   }
 }

@@ -1,5 +1,4 @@
-// Store rules: what every archive store decides alike, wherever its files lie: what a signed manifest is, what an archive names and must be
-// there, what a listing says, what verifying finds. It opens no file and asks no server: whoever calls it says how.
+// The validation, listing and verification logic that all archive stores share. Each store passes in its own I/O.
 import {
   archiveIdOf,
   type BlobRef,
@@ -16,27 +15,32 @@ import { eachOf } from './remote-attempt.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
 export const MAX_SIGNATURE_BYTES = 4 * 1024;
-/** Looked for at once. */
-const WIDTH = 8;
+/** How many blobs are looked up in parallel. */
+const CONCURRENCY = 8;
 
-type Read = ReadArchive | ReadGroup;
-type Wrong = Verification['wrong'][number];
+type ParsedManifest = ReadArchive | ReadGroup;
+type VerificationProblem = Verification['wrong'][number];
 
 export function checked(digest: string): string {
   if (!DIGEST.test(digest))
-    throw new Fault('ARCHIVE_INVALID', 'an archive is named by all 64 hex digits of its id, and nothing shorter');
+    throw new Fault('ARCHIVE_INVALID', 'invalid archive ID or blob digest: expected 64 lowercase hex digits');
   return digest;
 }
 
-/** Before anything of it is stored. Throws ARCHIVE_INVALID. */
-export function readSigned(bytes: Uint8Array, signature: string): Read {
-  const read = readManifest(bytes);
+/** Parses a manifest that is about to be stored and checks that it has a signature. Throws ARCHIVE_INVALID. */
+export function readSigned(bytes: Uint8Array, signature: string): ParsedManifest {
+  const parsed = readManifest(bytes);
   if (signature === '' || Buffer.byteLength(signature) > MAX_SIGNATURE_BYTES)
-    throw new Fault('ARCHIVE_INVALID', 'an archive is only stored with its signature', { data: { archive: read.id } });
-  return read;
+    throw new Fault('ARCHIVE_INVALID', `cannot store archive ${parsed.id}: its signature is missing or too large`, {
+      data: { archive: parsed.id },
+    });
+  return parsed;
 }
 
-/** What lies under the id; each null when nothing does. Throws ARCHIVE_MISSING, ARCHIVE_DAMAGED. */
+/**
+ * Loads a manifest and checks it against its ID. The readers return null for a missing file. Throws ARCHIVE_MISSING or
+ * ARCHIVE_DAMAGED.
+ */
 export async function storedManifest(
   id: string,
   stored: {
@@ -44,108 +48,114 @@ export async function storedManifest(
     readonly signature: () => Promise<Uint8Array | null>;
   },
 ): Promise<StoredManifest> {
-  const missing = () => new Fault('ARCHIVE_MISSING', `there is no archive ${id}`, { data: { archive: id } });
+  const missingFault = () => new Fault('ARCHIVE_MISSING', `archive ${id} not found`, { data: { archive: id } });
   const bytes = await stored.manifest();
-  if (bytes === null) throw missing();
-  const signed = await stored.signature();
-  // Whoever removes an archive takes the manifest first: one that went between the two reads is gone, not damaged.
-  if (signed === null && (await stored.manifest()) === null) throw missing();
-  if (archiveIdOf(bytes) !== id || signed === null)
-    throw new Fault('ARCHIVE_DAMAGED', `the manifest of ${id} is not what it was`, { data: { archive: id } });
-  return { id, bytes, signature: Buffer.from(signed).toString('utf8') };
+  if (bytes === null) throw missingFault();
+  const signature = await stored.signature();
+  // Removal deletes the manifest first. If that is now missing too, the archive was removed between the reads and is
+  // not damaged.
+  if (signature === null && (await stored.manifest()) === null) throw missingFault();
+  if (archiveIdOf(bytes) !== id || signature === null)
+    throw new Fault('ARCHIVE_DAMAGED', `the manifest of archive ${id} does not match its ID or has no signature`, {
+      data: { archive: id },
+    });
+  return { id, bytes, signature: Buffer.from(signature).toString('utf8') };
 }
 
-export function summaryOf(read: Read): Listed {
-  const { id } = read;
-  if (read.kind === 'group') {
-    const { group, madeAtMs, members } = read.manifest;
+export function summaryOf(parsed: ParsedManifest): Listed {
+  const { id } = parsed;
+  if (parsed.kind === 'group') {
+    const { group, madeAtMs, members } = parsed.manifest;
     return { kind: 'group', id, group, madeAtMs, members };
   }
-  const { stack, group, purpose, madeAtMs } = read.manifest;
-  const blobs = blobsOf(read);
+  const { stack, group, purpose, madeAtMs } = parsed.manifest;
+  const blobs = blobsOf(parsed);
   const sizeBytes = blobs.reduce((sum, blob) => sum + blob.sizeBytes, 0);
   return { kind: 'archive', id, stack, group, purpose, madeAtMs, sizeBytes, blobs: blobs.length };
 }
 
-/** What is damaged tells no time and comes last. */
+/** Damaged archives have no timestamp and sort last. */
 export function newestFirst(listed: readonly Listed[]): readonly Listed[] {
-  const atMs = (one: Listed): number => (one.kind === 'damaged' ? 0 : one.madeAtMs);
-  return [...listed].sort((a, b) => atMs(b) - atMs(a) || (a.id < b.id ? -1 : 1));
+  const getTimestamp = (archive: Listed): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
+  return [...listed].sort((a, b) => getTimestamp(b) - getTimestamp(a) || (a.id < b.id ? -1 : 1));
 }
 
-/** Throws ARCHIVE_IN_USE when a group names it. */
+/** Throws ARCHIVE_IN_USE if the archive is a member of a group archive. */
 export function refuseNamed(id: string, listed: readonly Listed[]): void {
   for (const other of listed)
     if (other.kind === 'group' && other.members.some((member) => member.archive === id))
-      throw new Fault('ARCHIVE_IN_USE', `the group archive ${other.id} names ${id}`, {
+      throw new Fault('ARCHIVE_IN_USE', `cannot remove archive ${id}: it is a member of group archive ${other.id}`, {
         data: { archive: id, group: other.id },
       });
 }
 
-/** Everything that the manifest names must be there before it is. Throws ARCHIVE_MISSING, ARCHIVE_INVALID. */
+/** Checks that every blob and member that a manifest references exists. Throws ARCHIVE_MISSING or ARCHIVE_INVALID. */
 export async function checkWhole(
-  read: Read,
+  parsed: ParsedManifest,
   store: {
-    readonly isHere: (blob: BlobRef) => Promise<boolean>;
-    readonly holdsElsewhere: (place: InRepository) => Promise<boolean>;
-    readonly member: (id: string) => Promise<Read>;
+    readonly hasBlob: (blob: BlobRef) => Promise<boolean>;
+    readonly holdsElsewhere: (location: InRepository) => Promise<boolean>;
+    readonly member: (id: string) => Promise<ParsedManifest>;
   },
 ): Promise<void> {
-  const missing = (digest: string, what: string) =>
-    new Fault('ARCHIVE_MISSING', `the archive ${read.id} names ${what} that is not in the store: ${digest}`, {
-      data: { archive: read.id, digest },
+  const missingFault = (digest: string, kind: string) =>
+    new Fault('ARCHIVE_MISSING', `archive ${parsed.id} references ${kind} that is not in the store: ${digest}`, {
+      data: { archive: parsed.id, digest },
     });
-  await eachOf(blobsOf(read), WIDTH, async (blob) => {
-    if (await store.isHere(blob)) return;
-    const place = placeOf(read, blob.digest);
-    if (place === null || !(await store.holdsElsewhere(place))) throw missing(blob.digest, 'a blob');
+  await eachOf(blobsOf(parsed), CONCURRENCY, async (blob) => {
+    if (await store.hasBlob(blob)) return;
+    const location = placeOf(parsed, blob.digest);
+    if (location === null || !(await store.holdsElsewhere(location))) throw missingFault(blob.digest, 'a blob');
   });
-  for (const { stack, archive } of read.kind === 'group' ? read.manifest.members : []) {
+  for (const { stack, archive } of parsed.kind === 'group' ? parsed.manifest.members : []) {
     const member = await store.member(archive).catch((error: unknown) => {
-      throw asFault(error, 'ARCHIVE_FAILED').code === 'ARCHIVE_MISSING' ? missing(archive, 'an archive') : error;
+      throw asFault(error, 'ARCHIVE_FAILED').code === 'ARCHIVE_MISSING' ? missingFault(archive, 'an archive') : error;
     });
     if (member.kind !== 'archive' || member.manifest.stack !== stack)
-      throw new Fault('ARCHIVE_INVALID', `the archive ${archive} is none of the stack ${stack}`, {
-        data: { archive: read.id, member: archive },
+      throw new Fault('ARCHIVE_INVALID', `group member ${archive} is not an archive of stack ${stack}`, {
+        data: { archive: parsed.id, member: archive },
       });
   }
 }
 
-/** Reads everything again, of a group also its members. `judge` says what is wrong, or throws on what tells nothing of the blob. */
+/**
+ * Reads every blob of an archive, or of a group's members. `classifyError` reports a read error as missing or damaged,
+ * and rethrows errors that reveal nothing about the blob.
+ */
 export async function verifyArchive(
   id: string,
   store: {
-    readonly read: (id: string) => Promise<Read>;
+    readonly read: (id: string) => Promise<ParsedManifest>;
     readonly readBlob: (digest: string) => AsyncIterable<Uint8Array>;
-    readonly judge: (error: unknown) => Wrong['what'];
+    readonly classifyError: (error: unknown) => VerificationProblem['what'];
   },
 ): Promise<Verification> {
-  const read = await store.read(id);
-  const wrong: Wrong[] = [];
-  const blobs = new Map(blobsOf(read).map((blob) => [blob.digest, blob]));
-  for (const { archive } of read.kind === 'group' ? read.manifest.members : [])
+  const parsed = await store.read(id);
+  const problems: VerificationProblem[] = [];
+  const blobs = new Map(blobsOf(parsed).map((blob) => [blob.digest, blob]));
+  for (const { archive } of parsed.kind === 'group' ? parsed.manifest.members : [])
     try {
       for (const blob of blobsOf(await store.read(archive))) blobs.set(blob.digest, blob);
     } catch (error) {
-      wrong.push({ digest: archive, kind: 'manifest', what: store.judge(error) });
+      problems.push({ digest: archive, kind: 'manifest', what: store.classifyError(error) });
     }
   let sizeBytes = 0;
   for (const { digest, sizeBytes: expected } of blobs.values())
     try {
-      let found = 0;
-      for await (const chunk of store.readBlob(digest)) found += chunk.length;
-      sizeBytes += found;
-      if (found !== expected) wrong.push({ digest, kind: 'blob', what: 'damaged' });
+      let actualBytes = 0;
+      for await (const chunk of store.readBlob(digest)) actualBytes += chunk.length;
+      sizeBytes += actualBytes;
+      if (actualBytes !== expected) problems.push({ digest, kind: 'blob', what: 'damaged' });
     } catch (error) {
-      wrong.push({ digest, kind: 'blob', what: store.judge(error) });
+      problems.push({ digest, kind: 'blob', what: store.classifyError(error) });
     }
-  return { id, blobs: blobs.size, sizeBytes, wrong };
+  return { id, blobs: blobs.size, sizeBytes, wrong: problems };
 }
 
-export const whatOf = (error: unknown): Wrong['what'] => {
+export const whatOf = (error: unknown): VerificationProblem['what'] => {
   const fault = asFault(error, 'ARCHIVE_FAILED');
   if (fault.code === 'ARCHIVE_MISSING') return 'missing';
-  // A disk that cannot be read and a changed bit are the same to a restore; a wish to stop is neither.
+  // For a restore, an unreadable blob is as bad as a corrupted one. Only cancellation is not damage.
   if (fault.code === 'CANCELLED') throw fault;
   return 'damaged';
 };

@@ -1,11 +1,11 @@
-// Tar envelope: the outer tar of a .bak or .bkg, written and read as a stream. Only plain files with names that we choose; it never
-// touches the trees inside the blobs, and everything that our writer would not write is refused.
+// Streams the outer tar of a .bak or .bkg file. It contains only regular files with names that Windlass chooses, and
+// the reader rejects anything that the writer would not produce. The content of blobs is not inspected.
 import { Fault } from '../../core/fault.ts';
 
 const BLOCK = 512;
-/** What eleven octal digits hold; a larger size stands in a pax record. */
+/** The largest size that fits the header's 11 octal digits. Larger sizes need a pax record. */
 const MAX_OCTAL = 0o77777777777;
-/** A tar ends with two zero blocks and may be filled up to a record of twenty. */
+/** A tar ends with two zero blocks and may be padded to a record of 20 blocks. */
 const MAX_PADDING = 40 * BLOCK;
 const MAX_PAX_BYTES = 1_024;
 const SAFE_NAME = /^[a-z0-9][a-z0-9./-]{0,99}$/;
@@ -16,11 +16,11 @@ export interface EnvelopeFile {
   readonly content: AsyncIterable<Uint8Array>;
 }
 
-/** The same files give the same bytes. A content of another size than said is ARCHIVE_DAMAGED. */
+/** The output is deterministic. Throws ARCHIVE_DAMAGED if a file's content does not have its declared size. */
 export async function* writeEnvelope(files: AsyncIterable<EnvelopeFile>): AsyncGenerator<Uint8Array> {
   for await (const { name, sizeBytes, content } of files) {
-    if (!SAFE_NAME.test(name)) throw new Error(`no name for an envelope: ${name}`);
-    yield headerOf(name, sizeBytes);
+    if (!SAFE_NAME.test(name)) throw new Error(`invalid file name for an archive export: ${name}`);
+    yield encodeFileHeader(name, sizeBytes);
     let written = 0;
     for await (const chunk of content) {
       written += chunk.length;
@@ -28,7 +28,7 @@ export async function* writeEnvelope(files: AsyncIterable<EnvelopeFile>): AsyncG
       yield chunk;
     }
     if (written !== sizeBytes)
-      throw new Fault('ARCHIVE_DAMAGED', `${name} has not the ${sizeBytes} bytes that it should have`, {
+      throw new Fault('ARCHIVE_DAMAGED', `${name} does not have the expected size of ${sizeBytes} bytes`, {
         data: { name },
       });
     if (sizeBytes % BLOCK !== 0) yield Buffer.alloc(BLOCK - (sizeBytes % BLOCK));
@@ -36,16 +36,20 @@ export async function* writeEnvelope(files: AsyncIterable<EnvelopeFile>): AsyncG
   yield Buffer.alloc(2 * BLOCK);
 }
 
-function headerOf(name: string, sizeBytes: number): Uint8Array {
-  if (sizeBytes <= MAX_OCTAL) return block(name, sizeBytes, '0');
+function encodeFileHeader(name: string, sizeBytes: number): Uint8Array {
+  if (sizeBytes <= MAX_OCTAL) return encodeHeaderBlock(name, sizeBytes, '0');
   const record = paxRecord('size', String(sizeBytes));
   const padded = Buffer.alloc(Math.ceil(record.length / BLOCK) * BLOCK);
   padded.write(record, 'latin1');
-  // A reader that knows no pax sees a size of zero and stops at what follows, rather than at a wrong place.
-  return Buffer.concat([block(`pax/${name}`.slice(0, 100), record.length, 'x'), padded, block(name, 0, '0')]);
+  // A reader without pax support sees size zero and fails at the next block, instead of skipping to a wrong offset.
+  return Buffer.concat([
+    encodeHeaderBlock(`pax/${name}`.slice(0, 100), record.length, 'x'),
+    padded,
+    encodeHeaderBlock(name, 0, '0'),
+  ]);
 }
 
-/** `LENGTH KEY=VALUE\n`, where LENGTH counts itself. */
+/** Formats `LENGTH KEY=VALUE\n`, where LENGTH includes its own digits. */
 function paxRecord(key: string, value: string): string {
   const rest = ` ${key}=${value}\n`;
   let length = rest.length + 1;
@@ -53,87 +57,91 @@ function paxRecord(key: string, value: string): string {
   return `${length}${rest}`;
 }
 
-function block(name: string, sizeBytes: number, type: '0' | 'x'): Buffer {
+function encodeHeaderBlock(name: string, sizeBytes: number, type: '0' | 'x'): Buffer {
   const header = Buffer.alloc(BLOCK);
-  const octal = (value: number, at: number, width: number) =>
-    header.write(`${value.toString(8).padStart(width - 1, '0')}\0`, at, 'latin1');
+  const writeOctal = (value: number, offset: number, width: number) =>
+    header.write(`${value.toString(8).padStart(width - 1, '0')}\0`, offset, 'latin1');
   header.write(name, 0, 'latin1');
-  octal(0o644, 100, 8);
-  octal(0, 108, 8);
-  octal(0, 116, 8);
-  octal(sizeBytes, 124, 12);
-  octal(0, 136, 12);
+  writeOctal(0o644, 100, 8);
+  writeOctal(0, 108, 8);
+  writeOctal(0, 116, 8);
+  writeOctal(sizeBytes, 124, 12);
+  writeOctal(0, 136, 12);
   header.fill(' ', 148, 156);
   header.write(type, 156, 'latin1');
   header.write('ustar\x0000', 257, 'latin1');
-  octal(0, 329, 8);
-  octal(0, 337, 8);
-  header.write(`${sumOf(header).toString(8).padStart(6, '0')}\0 `, 148, 'latin1');
+  writeOctal(0, 329, 8);
+  writeOctal(0, 337, 8);
+  header.write(`${computeChecksum(header).toString(8).padStart(6, '0')}\0 `, 148, 'latin1');
   return header;
 }
 
-/** The field of the sum itself counts as spaces. */
-function sumOf(header: Uint8Array): number {
+/** Computes the header checksum, for which the checksum field itself counts as spaces. */
+function computeChecksum(header: Uint8Array): number {
   let sum = 0;
   for (let index = 0; index < BLOCK; index++) sum += index >= 148 && index < 156 ? 0x20 : header[index]!;
   return sum;
 }
 
 /**
- * The files one after the other; each content must be read to its end before the next file is asked for. Faults: ARCHIVE_INVALID for what is
- * no tar or ends too early, ARCHIVE_HOSTILE for what our writer never writes.
+ * Yields the files in order. The caller must read each file to its end before requesting the next. Throws
+ * ARCHIVE_INVALID for truncated or non-tar input, and ARCHIVE_HOSTILE for anything that `writeEnvelope` never produces.
  */
 export async function* readEnvelope(source: AsyncIterable<Uint8Array>): AsyncGenerator<EnvelopeFile> {
-  const reader = new Reader(source);
+  const reader = new ChunkReader(source);
   const seen = new Set<string>();
   try {
     for (;;) {
-      const header = await reader.exactly(BLOCK);
+      const header = await reader.readBytes(BLOCK);
       if (isZero(header)) break;
-      const file = await fileOf(header, reader);
-      if (seen.has(file.name)) throw hostile(`has ${file.name} twice`);
+      const file = await readFileHeader(header, reader);
+      if (seen.has(file.name)) throw hostileArchiveFault(`contains ${file.name} twice`);
       seen.add(file.name);
       let isRead = false;
       yield {
         name: file.name,
         sizeBytes: file.sizeBytes,
         content: (async function* () {
-          yield* reader.upTo(file.sizeBytes);
+          yield* reader.streamBytes(file.sizeBytes);
           isRead = true;
         })(),
       };
       if (!isRead) throw new Error(`the content of ${file.name} was not read`);
       const padding = (BLOCK - (file.sizeBytes % BLOCK)) % BLOCK;
-      if (!isZero(await reader.exactly(padding))) throw hostile('has something between its files');
+      if (!isZero(await reader.readBytes(padding)))
+        throw hostileArchiveFault('contains unexpected data between its files');
     }
-    if (!isZero(await reader.exactly(BLOCK))) throw new Fault('ARCHIVE_INVALID', 'the archive has no proper end');
+    if (!isZero(await reader.readBytes(BLOCK)))
+      throw new Fault('ARCHIVE_INVALID', 'the archive has no valid end marker');
     let padding = 0;
-    for (let chunk = await reader.some(); chunk !== null; chunk = await reader.some()) {
+    for (let chunk = await reader.readChunk(); chunk !== null; chunk = await reader.readChunk()) {
       padding += chunk.length;
-      if (padding > MAX_PADDING || !isZero(chunk)) throw hostile('has something behind its end');
+      if (padding > MAX_PADDING || !isZero(chunk))
+        throw hostileArchiveFault('contains unexpected data after its end marker');
     }
   } finally {
     await reader.close();
   }
 }
 
-async function fileOf(
+async function readFileHeader(
   header: Uint8Array,
-  reader: Reader,
+  reader: ChunkReader,
 ): Promise<{ readonly name: string; readonly sizeBytes: number }> {
   const { name, sizeBytes, type } = parseHeader(header);
   if (type === '0') return { name, sizeBytes };
-  if (sizeBytes === 0 || sizeBytes > MAX_PAX_BYTES) throw hostile('has a header that is too large');
-  const record = Buffer.from(await reader.exactly(sizeBytes)).toString('latin1');
-  if (!isZero(await reader.exactly((BLOCK - (sizeBytes % BLOCK)) % BLOCK)))
-    throw hostile('has something between its files');
+  if (sizeBytes === 0 || sizeBytes > MAX_PAX_BYTES) throw hostileArchiveFault('has an empty or oversized pax header');
+  const record = Buffer.from(await reader.readBytes(sizeBytes)).toString('latin1');
+  if (!isZero(await reader.readBytes((BLOCK - (sizeBytes % BLOCK)) % BLOCK)))
+    throw hostileArchiveFault('contains unexpected data between its files');
   const match = /^([0-9]{1,4}) size=([1-9][0-9]{0,15})\n$/.exec(record);
-  const large = Number(match?.[2]);
-  if (!match || Number(match[1]) !== record.length || !Number.isSafeInteger(large) || large <= MAX_OCTAL)
-    throw hostile('has a header that is none of ours');
-  const next = parseHeader(await reader.exactly(BLOCK));
-  if (next.type !== '0' || next.sizeBytes !== 0) throw hostile('has a header that is none of ours');
-  return { name: next.name, sizeBytes: large };
+  const paxSize = Number(match?.[2]);
+  if (!match || Number(match[1]) !== record.length || !Number.isSafeInteger(paxSize) || paxSize <= MAX_OCTAL)
+    throw hostileArchiveFault('has an unsupported pax header');
+  const next = parseHeader(await reader.readBytes(BLOCK));
+  if (next.type !== '0' || next.sizeBytes !== 0)
+    throw hostileArchiveFault('has an unexpected entry after a pax header');
+  return { name: next.name, sizeBytes: paxSize };
 }
 
 function parseHeader(bytes: Uint8Array): {
@@ -146,20 +154,20 @@ function parseHeader(bytes: Uint8Array): {
   if (text(257, 263) !== 'ustar\0')
     throw new Fault(
       'ARCHIVE_INVALID',
-      'this is no archive of Windlass, or not a whole one: what `windlass backups export` writes is imported',
+      'not a complete Windlass archive; only files from `windlass backups export` can be imported',
     );
   const sum = /^([0-7]{6})\0 $/.exec(text(148, 156));
-  if (!sum || Number.parseInt(sum[1]!, 8) !== sumOf(header))
-    throw new Fault('ARCHIVE_INVALID', 'the archive is damaged: a header has a wrong sum');
+  if (!sum || Number.parseInt(sum[1]!, 8) !== computeChecksum(header))
+    throw new Fault('ARCHIVE_INVALID', 'the archive is damaged: a tar header has a wrong checksum');
   const type = text(156, 157);
-  const shownName = JSON.stringify(text(0, 100).replace(/\0+$/, '')).slice(0, 120);
-  if (type !== '0' && type !== 'x') throw hostile(`has ${shownName}, which is no plain file`);
+  const quotedName = JSON.stringify(text(0, 100).replace(/\0+$/, '')).slice(0, 120);
+  if (type !== '0' && type !== 'x') throw hostileArchiveFault(`contains ${quotedName}, which is not a regular file`);
   const name = /^([^\0]+)\0*$/.exec(text(0, 100))?.[1] ?? '';
-  if (!SAFE_NAME.test(name)) throw hostile(`has a file that is none of ours: ${shownName}`);
+  if (!SAFE_NAME.test(name)) throw hostileArchiveFault(`contains a file with an invalid name: ${quotedName}`);
   const size = /^([0-7]{11})\0$/.exec(text(124, 136));
-  if (!size) throw hostile(`has ${shownName} with a size that is none`);
+  if (!size) throw hostileArchiveFault(`contains ${quotedName} with an invalid size`);
   if (text(157, 257) !== '\0'.repeat(100) || text(345, 500) !== '\0'.repeat(155))
-    throw hostile(`has ${shownName} with a link or prefix`);
+    throw hostileArchiveFault(`contains ${quotedName} with a link target or path prefix`);
   return { name, sizeBytes: Number.parseInt(size[1]!, 8), type };
 }
 
@@ -168,10 +176,10 @@ function isZero(bytes: Uint8Array): boolean {
   return true;
 }
 
-const hostile = (what: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${what}`);
+const hostileArchiveFault = (problem: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${problem}`);
 
-/** Takes a stream of chunks apart at given lengths, without copying what is large. */
-class Reader {
+/** Splits a stream of chunks at given lengths without copying file content. */
+class ChunkReader {
   readonly #iterator: AsyncIterator<Uint8Array>;
   #rest: Uint8Array = new Uint8Array(0);
   #isDone = false;
@@ -180,8 +188,8 @@ class Reader {
     this.#iterator = source[Symbol.asyncIterator]();
   }
 
-  /** What comes next; null at the end. */
-  async some(): Promise<Uint8Array | null> {
+  /** Returns the next non-empty chunk, or null at the end of the stream. */
+  async readChunk(): Promise<Uint8Array | null> {
     for (;;) {
       const rest = this.#rest;
       if (rest.length > 0) {
@@ -195,21 +203,21 @@ class Reader {
     }
   }
 
-  async *upTo(length: number): AsyncGenerator<Uint8Array> {
-    for (let left = length; left > 0; ) {
-      const chunk = await this.some();
-      if (chunk === null) throw new Fault('ARCHIVE_INVALID', 'the archive ends too early');
-      const taken = chunk.subarray(0, left);
+  async *streamBytes(length: number): AsyncGenerator<Uint8Array> {
+    for (let remaining = length; remaining > 0; ) {
+      const chunk = await this.readChunk();
+      if (chunk === null) throw new Fault('ARCHIVE_INVALID', 'the archive is truncated');
+      const taken = chunk.subarray(0, remaining);
       this.#rest = chunk.subarray(taken.length);
-      left -= taken.length;
+      remaining -= taken.length;
       yield taken;
     }
   }
 
-  /** Small things only. */
-  async exactly(length: number): Promise<Uint8Array> {
+  /** Buffers `length` bytes in memory, so it is meant for headers and padding only. */
+  async readBytes(length: number): Promise<Uint8Array> {
     const parts: Uint8Array[] = [];
-    for await (const part of this.upTo(length)) parts.push(part);
+    for await (const part of this.streamBytes(length)) parts.push(part);
     return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
   }
 

@@ -1,7 +1,7 @@
-// Until aborted: a stream that is left when the signal says so, also when its source hangs.
+// Makes a stream cancellable by an abort signal, even while its source hangs.
 import { Fault } from '../../core/fault.ts';
 
-/** What the source throws is thrown on as it is. */
+/** Throws CANCELLED on abort. Errors from the source are passed on unchanged. */
 export async function* untilAborted(
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal | undefined,
@@ -11,16 +11,17 @@ export async function* untilAborted(
     return;
   }
   const iterator = source[Symbol.asyncIterator]();
-  let leave: (() => void) | null = null;
-  const onAbort = () => leave?.();
+  let cancel: (() => void) | null = null;
+  const onAbort = () => cancel?.();
   signal.addEventListener('abort', onAbort, { once: true });
   let isDone = false;
   try {
     for (;;) {
-      // One promise a step: a race against one that lives on would keep every chunk until the end.
+      // Create a promise per chunk. Racing against one long-lived promise would keep every chunk in memory.
       const step = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
-        leave = () => reject(new Fault('CANCELLED', 'the archive store was told to stop', { cause: signal.reason }));
-        if (signal.aborted) leave();
+        cancel = () =>
+          reject(new Fault('CANCELLED', 'the archive store operation was cancelled', { cause: signal.reason }));
+        if (signal.aborted) cancel();
         else iterator.next().then(resolve, reject);
       });
       if (step.done) {
@@ -31,7 +32,7 @@ export async function* untilAborted(
     }
   } finally {
     signal.removeEventListener('abort', onAbort);
-    // Not waited for: it may hang in the very call that was given up.
+    // Do not await this: the source may still hang in the abandoned `next()` call.
     if (!isDone) iterator.return?.()?.catch(() => {});
   }
 }

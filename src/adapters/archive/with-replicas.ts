@@ -1,5 +1,5 @@
-// With replicas: an archive store that reads from its replicas what it lacks itself, as a restore does. Whatever is written, listed or removed
-// is its own; a replica that cannot be asked is never taken for one that lacks it.
+// Wraps an archive store so that reads, as in a restore, fall back to its replicas. Writes, listings and removals use
+// only the primary store. An unreachable replica is reported as an error, never as missing data.
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, Verification } from '../../ports/archive.ts';
 import type { Replica } from '../../ports/archive-house.ts';
@@ -7,21 +7,21 @@ import type { Replica } from '../../ports/archive-house.ts';
 export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]): ArchiveStore {
   if (replicas.length === 0) return store;
 
-  async function firstOf<T>(missing: unknown, ask: (store: ArchiveStore) => Promise<T>): Promise<T> {
-    let failed: unknown = null;
+  async function tryReplicas<T>(primaryError: unknown, query: (store: ArchiveStore) => Promise<T>): Promise<T> {
+    let firstError: unknown = null;
     for (const replica of replicas)
       try {
-        return await ask(replica.store);
+        return await query(replica.store);
       } catch (error) {
-        if (!isMissing(error)) failed ??= error;
+        if (!isMissing(error)) firstError ??= error;
       }
-    throw failed ?? missing;
+    throw firstError ?? primaryError;
   }
 
   async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    let { read, step } = await begin(store, digest, signal).catch((missing: unknown) => {
-      if (!isMissing(missing)) throw missing;
-      return firstOf(missing, (one) => begin(one, digest, signal));
+    let { read, step } = await openBlob(store, digest, signal).catch((primaryError: unknown) => {
+      if (!isMissing(primaryError)) throw primaryError;
+      return tryReplicas(primaryError, (replica) => openBlob(replica, digest, signal));
     });
     try {
       for (; !step.done; step = await read.next()) yield step.value;
@@ -30,34 +30,35 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     }
   }
 
-  /** What it lacks is read where it is. */
+  /** Verifies on the replicas whatever the primary store reports as missing. */
   async function verify(id: string, signal?: AbortSignal): Promise<Verification> {
-    let own: Verification;
+    let primary: Verification;
     try {
-      own = await store.verify(id, signal);
-    } catch (missing) {
-      if (!isMissing(missing)) throw missing;
-      return await firstOf(missing, (one) => one.verify(id, signal));
+      primary = await store.verify(id, signal);
+    } catch (primaryError) {
+      if (!isMissing(primaryError)) throw primaryError;
+      return await tryReplicas(primaryError, (replica) => replica.verify(id, signal));
     }
-    const wrong: Verification['wrong'][number][] = [];
-    let { blobs, sizeBytes } = own;
-    for (const one of own.wrong)
-      if (one.what !== 'missing') wrong.push(one);
+    const problems: Verification['wrong'][number][] = [];
+    let { blobs, sizeBytes } = primary;
+    for (const problem of primary.wrong)
+      if (problem.what !== 'missing') problems.push(problem);
       else
         try {
-          if (one.kind === 'blob') for await (const chunk of readBlob(one.digest, signal)) sizeBytes += chunk.length;
+          if (problem.kind === 'blob')
+            for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
           else {
-            const member = await verify(one.digest, signal);
+            const member = await verify(problem.digest, signal);
             blobs += member.blobs;
             sizeBytes += member.sizeBytes;
-            wrong.push(...member.wrong);
+            problems.push(...member.wrong);
           }
         } catch (error) {
-          if (isMissing(error)) wrong.push(one);
-          else if (isDamaged(error)) wrong.push({ ...one, what: 'damaged' });
+          if (isMissing(error)) problems.push(problem);
+          else if (isDamaged(error)) problems.push({ ...problem, what: 'damaged' });
           else throw error;
         }
-    return { ...own, blobs, sizeBytes, wrong };
+    return { ...primary, blobs, sizeBytes, wrong: problems };
   }
 
   return {
@@ -69,9 +70,9 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     async manifest(id) {
       try {
         return await store.manifest(id);
-      } catch (missing) {
-        if (!isMissing(missing)) throw missing;
-        return await firstOf(missing, (one) => one.manifest(id));
+      } catch (primaryError) {
+        if (!isMissing(primaryError)) throw primaryError;
+        return await tryReplicas(primaryError, (replica) => replica.manifest(id));
       }
     },
     list: () => store.list(),
@@ -89,8 +90,8 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
   };
 }
 
-/** A blob that is missing is known to be so with its first chunk. */
-async function begin(store: ArchiveStore, digest: string, signal: AbortSignal | undefined) {
+/** Reads the first chunk, because only that reveals whether the blob exists. */
+async function openBlob(store: ArchiveStore, digest: string, signal: AbortSignal | undefined) {
   const read = store.readBlob(digest, signal)[Symbol.asyncIterator]();
   return { read, step: await read.next() };
 }

@@ -1,38 +1,39 @@
-// Writer folder: where one writer keeps what it is just writing into the store, and an empty file for each blob that no manifest names yet.
-// It holds a lock in it while it lives, so that what a dead one left can be told from what a living one is writing.
+// A writer's private folder in a directory store. It holds temporary files, and an empty marker file for each blob that
+// no manifest references yet. The writer keeps a lock in it, which distinguishes active folders from those of crashed
+// processes.
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf } from './archive-fault.ts';
 import { type HeldLock, tryLock } from './store-lock.ts';
 
-const NAME = /^w-[0-9a-f]{24}$/;
+const FOLDER_NAME = /^w-[0-9a-f]{24}$/;
 const DIGEST = /^[0-9a-f]{64}$/;
-const OWNER = 'owner';
-/** A living writer that neither names nor releases a blob for so long has forgotten it. */
-const FORGOTTEN_MS = 7 * 86_400_000;
+const LOCK_FILE = 'owner';
+/** A marker expires after this long even if its writer is still running. */
+const MARKER_TTL_MS = 7 * 86_400_000;
 
 export class WriterFolder {
   readonly #incoming: string;
-  readonly #alone: <T>(work: () => Promise<T>) => Promise<T>;
-  #made: Promise<{ readonly folder: string; readonly lock: HeldLock }> | null = null;
+  readonly #withLock: <T>(work: () => Promise<T>) => Promise<T>;
+  #created: Promise<{ readonly folder: string; readonly lock: HeldLock }> | null = null;
 
-  /** `alone` runs its work under the store's lock. */
-  constructor(incoming: string, alone: <T>(work: () => Promise<T>) => Promise<T>) {
+  /** `withLock` runs its callback under the store's lock. */
+  constructor(incoming: string, withLock: <T>(work: () => Promise<T>) => Promise<T>) {
     this.#incoming = incoming;
-    this.#alone = alone;
+    this.#withLock = withLock;
   }
 
-  /** To be awaited before the store's lock is taken and anything below is called. */
+  /** Creates the folder. Await this before writing, and before taking the store's lock, which it needs itself. */
   async ready(): Promise<void> {
-    this.#made ??= this.#alone(() => this.#make()).catch((error: unknown) => {
-      this.#made = null;
+    this.#created ??= this.#withLock(() => this.#create()).catch((error: unknown) => {
+      this.#created = null;
       throw error;
     });
-    await this.#made;
+    await this.#created;
   }
 
-  /** Path of a file that does not exist yet. */
+  /** Returns an unused path for a temporary file. */
   async fresh(): Promise<string> {
     return join(await this.#folder(), `${randomBytes(12).toString('hex')}.part`);
   }
@@ -43,35 +44,37 @@ export class WriterFolder {
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    if (this.#made === null) return;
+    if (this.#created === null) return;
     const folder = await this.#folder();
     for (const digest of digests) await removed(unlink(join(folder, digest)));
   }
 
-  /** Digests that living writers keep. Under the store's lock, after `clean`. */
+  /** Returns the digests that running writers retain. Call it under the store's lock, after `removeAbandoned`. */
   async kept(nowMs: number): Promise<ReadonlySet<string>> {
-    const kept = new Set<string>();
-    for (const name of await namesIn(this.#incoming)) {
-      if (!NAME.test(name)) continue;
-      for (const digest of await namesIn(join(this.#incoming, name))) {
+    const retained = new Set<string>();
+    for (const name of await listFolder(this.#incoming)) {
+      if (!FOLDER_NAME.test(name)) continue;
+      for (const digest of await listFolder(join(this.#incoming, name))) {
         if (!DIGEST.test(digest)) continue;
-        const facts = await stat(join(this.#incoming, name, digest)).catch((error: unknown) => {
-          // Released since. What cannot be looked at is not known to be superfluous.
+        const stats = await stat(join(this.#incoming, name, digest)).catch((error: unknown) => {
+          // A missing marker was just released. After any other error the blob may still be needed.
           if (codeOf(error) === 'ENOENT') return null;
           throw error;
         });
-        if (facts !== null && nowMs - facts.mtimeMs < FORGOTTEN_MS) kept.add(digest);
+        if (stats !== null && nowMs - stats.mtimeMs < MARKER_TTL_MS) retained.add(digest);
       }
     }
-    return kept;
+    return retained;
   }
 
-  /** Takes away what writers left that have ended; what is no writer's folder is not touched. Under the store's lock. */
+  /**
+   * Removes the folders of writers that have exited, and leaves unknown entries alone. Call it under the store's lock.
+   */
   async clean(): Promise<void> {
-    for (const name of await namesIn(this.#incoming)) {
-      if (!NAME.test(name)) continue;
+    for (const name of await listFolder(this.#incoming)) {
+      if (!FOLDER_NAME.test(name)) continue;
       const folder = join(this.#incoming, name);
-      const lock = tryLock(join(folder, OWNER));
+      const lock = tryLock(join(folder, LOCK_FILE));
       if (lock === null) continue;
       lock.release();
       await rm(folder, { recursive: true, force: true });
@@ -79,31 +82,31 @@ export class WriterFolder {
   }
 
   async close(): Promise<void> {
-    if (this.#made === null) return;
-    const { folder, lock } = await this.#made;
-    this.#made = null;
+    if (this.#created === null) return;
+    const { folder, lock } = await this.#created;
+    this.#created = null;
     lock.release();
     await rm(folder, { recursive: true, force: true });
   }
 
   async #folder(): Promise<string> {
-    if (this.#made === null) throw new Error('the folder of a writer is asked for before it is ready');
-    return (await this.#made).folder;
+    if (this.#created === null) throw new Error('the writer folder was used before ensureCreated()');
+    return (await this.#created).folder;
   }
 
-  /** Under the store's lock, so that nobody sees the folder before its own lock is held. */
-  async #make(): Promise<{ readonly folder: string; readonly lock: HeldLock }> {
+  /** Runs under the store's lock, so that no other process sees the folder unlocked and removes it as abandoned. */
+  async #create(): Promise<{ readonly folder: string; readonly lock: HeldLock }> {
     await mkdir(this.#incoming, { recursive: true, mode: 0o700 });
     await this.clean();
     const folder = join(this.#incoming, `w-${randomBytes(12).toString('hex')}`);
     await mkdir(folder, { mode: 0o700 });
-    const lock = tryLock(join(folder, OWNER));
-    if (lock === null) throw new Error(`${folder} is locked although it is new`);
+    const lock = tryLock(join(folder, LOCK_FILE));
+    if (lock === null) throw new Error(`the new writer folder ${folder} is already locked`);
     return { folder, lock };
   }
 }
 
-async function namesIn(folder: string): Promise<readonly string[]> {
+async function listFolder(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder);
   } catch (error) {
@@ -112,7 +115,7 @@ async function namesIn(folder: string): Promise<readonly string[]> {
   }
 }
 
-/** False when there was nothing to remove. */
+/** Awaits a removal, and returns false if the file did not exist. */
 export async function removed(removal: Promise<void>): Promise<boolean> {
   try {
     await removal;

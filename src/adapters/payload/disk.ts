@@ -1,9 +1,9 @@
-// Disk: how much room there is where payloads will lie, as far as this process can see it. It reserves nothing.
+// Measures the free space where a payload will be written. It does not reserve any.
 import { stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Disk } from '../../ports/payloads.ts';
 
-/** Of the next folder that is there; null when it may not be looked at. */
+/** Inspects the file system of `folder` or of its nearest existing parent. Returns null if it is not accessible. */
 export async function diskAt(folder: string): Promise<Disk | null> {
   for (let path = folder; ; path = dirname(path))
     try {

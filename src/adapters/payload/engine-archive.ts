@@ -1,5 +1,6 @@
-// Engine archive: the engine's own archive API on a container that is made for it and never started. The last resort: it
-// loses attributes and parts of seconds when it reads, setuid bits when it writes, and says nothing of what it leaves out.
+// Transfers volume data through the Docker archive API (`docker cp`), using a container that is never started. This is
+// the last resort: reads lose extended attributes and sub-second times, writes lose setuid bits, and the engine does
+// not report the files that it skips.
 import { randomUUID } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import { type ApiClient, aborted } from '../compose/api-client.ts';
@@ -11,8 +12,9 @@ import { writeTar } from './tar-command.ts';
 import { folderOf, nameOf, type Place, type Way } from './way.ts';
 
 const MOUNT_POINT = '/payload';
-const REMOVE_MS = 30_000;
+const REMOVE_TIMEOUT_MS = 30_000;
 
+/** These sentences are stored in manifests, so they must not change. */
 export const ENGINE_LOSES_READING = [
   'extended attributes other than file capabilities',
   'access control lists',
@@ -24,15 +26,15 @@ export function openEngineArchive(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
   readonly env: Readonly<Record<string, string>>;
-  /** Any will do: nothing of it is run. Null = the first that the engine has. */
+  /** Any image works, because it is never run. If this one is null or missing, the engine's first image is used. */
   readonly image: string | null;
-  /** Of this process, for whoever sweeps. */
+  /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
 }): Way {
   const { programs, client, env, stallMs } = options;
 
-  async function imageOf(signal: AbortSignal): Promise<string | null> {
+  async function selectImage(signal: AbortSignal): Promise<string | null> {
     if (options.image !== null) {
       const path = `/images/${encodeURIComponent(options.image)}/json`;
       const { status } = await client.send({ method: 'GET', path, accept: [404], signal });
@@ -42,11 +44,12 @@ export function openEngineArchive(options: {
     return images[0]?.Id ?? null;
   }
 
-  async function container(place: Place, signal: AbortSignal): Promise<{ id: string; image: string }> {
-    if (place.kind !== 'volume') throw new Error('only volumes are reached this way');
-    const image = await imageOf(signal);
-    if (image === null) throw new Fault('PAYLOAD_NO_WAY', 'the engine has no image to make a helper of');
-    // Not to be called off in the middle: one that is made unseen would stay.
+  async function createContainer(location: Place, signal: AbortSignal): Promise<{ id: string; image: string }> {
+    if (location.kind !== 'volume') throw new Error('the engine-api transport supports only volumes');
+    const image = await selectImage(signal);
+    if (image === null)
+      throw new Fault('PAYLOAD_NO_WAY', 'cannot create a helper container: the Docker engine has no images');
+    // Pass no signal: a cancelled request could create a container whose ID is never received, and leak it.
     const { Id: id } = await client.json<{ Id: string }>({
       method: 'POST',
       path: '/containers/create',
@@ -58,7 +61,7 @@ export function openEngineArchive(options: {
         NetworkDisabled: true,
         HostConfig: {
           NetworkMode: 'none',
-          Mounts: [{ Type: 'volume', Source: place.name, Target: MOUNT_POINT, VolumeOptions: { NoCopy: true } }],
+          Mounts: [{ Type: 'volume', Source: location.name, Target: MOUNT_POINT, VolumeOptions: { NoCopy: true } }],
         },
       },
     });
@@ -71,44 +74,43 @@ export function openEngineArchive(options: {
       path: `/containers/${id}`,
       query: { force: true, v: false },
       accept: [404, 409],
-      signal: AbortSignal.timeout(REMOVE_MS),
+      signal: AbortSignal.timeout(REMOVE_TIMEOUT_MS),
     });
   }
 
   return {
     kind: 'engine-api',
     fidelity: 'portable',
-    async obstacle(place, { signal, excludes }) {
-      if (place.kind !== 'volume') return "the engine's archive API is used for volumes only";
-      if (excludes) return "the engine's archive API leaves nothing out";
-      return (await imageOf(signal)) === null ? 'the engine has no image to make a helper of' : null;
+    async obstacle(location, { signal, excludes }) {
+      if (location.kind !== 'volume') return 'the Docker archive API is used only for volumes';
+      if (excludes) return 'the Docker archive API cannot exclude files';
+      return (await selectImage(signal)) === null ? 'the Docker engine has no image for a helper container' : null;
     },
-    async *read(place, { signal, onNotCaptured, onStill }) {
-      const { id } = await container(place, signal);
+    async *read(location, { signal, onNotCaptured, onStill }) {
+      const { id } = await createContainer(location, signal);
       let hasFailed = false;
       try {
-        const answer = await client.stream({
+        const response = await client.stream({
           method: 'GET',
           path: `/containers/${id}/archive`,
           query: { path: `${MOUNT_POINT}/.` },
           signal,
         });
         try {
-          yield* moving(
-            answer as AsyncIterable<Buffer>,
-            stallMs,
-            `the reading of ${nameOf(place)} stood still`,
-            onStill,
-          );
-          if (!answer.complete) throw new Error('the answer was cut off');
+          yield* moving(response as AsyncIterable<Buffer>, stallMs, `reading ${nameOf(location)}`, onStill);
+          if (!response.complete) throw new Error('the response was truncated');
         } catch (cause) {
           if (signal.aborted) throw aborted(signal);
           if (cause instanceof Fault) throw cause;
-          throw new Fault('PAYLOAD_FAILED', `${nameOf(place)} could not be read as a whole from the engine`, { cause });
+          throw new Fault(
+            'PAYLOAD_FAILED',
+            `cannot read ${nameOf(location)}: the transfer from the Docker engine was interrupted`,
+            { cause },
+          );
         } finally {
-          answer.destroy();
+          response.destroy();
         }
-        for (const words of ENGINE_LOSES_READING) onNotCaptured(words);
+        for (const description of ENGINE_LOSES_READING) onNotCaptured(description);
       } catch (error) {
         hasFailed = true;
         throw error;
@@ -116,22 +118,23 @@ export function openEngineArchive(options: {
         await removeAfter(remove(id), hasFailed);
       }
     },
-    async write(place, tar, { signal, root }) {
-      const { id, image } = await container(place, signal);
+    async write(location, tar, { signal, root }) {
+      const { id, image } = await createContainer(location, signal);
       let hasFailed = false;
       try {
-        // The docker client, because it takes a body of unknown length.
+        // Use the docker CLI, because ApiClient cannot stream a request body of unknown length.
         const args = ['cp', '--quiet', '-', `${id}:${MOUNT_POINT}`];
         const child = await programs.spawnStream({ program: 'docker', args, cwd: '/', env, signal });
-        await writeTar(child, tar, { signal, what: nameOf(place), folder: folderOf(place), stallMs });
+        await writeTar(child, tar, { signal, what: nameOf(location), folder: folderOf(location), stallMs });
       } catch (error) {
         hasFailed = true;
         throw error;
       } finally {
         await removeAfter(remove(id), hasFailed);
       }
-      // The entry of the root itself is left out by the engine.
-      if (root !== null && place.kind === 'volume') await chownVolumeRoot(client, place.name, root, image, signal);
+      // The engine skips the tar entry for the root directory, so its owner is set separately.
+      if (root !== null && location.kind === 'volume')
+        await chownVolumeRoot(client, location.name, root, image, signal);
     },
   };
 }

@@ -1,5 +1,5 @@
-// Helper container: GNU tar of an image, run once on the volume or folder with no network, no log and only the rights that it needs.
-// The helper is always removed, also when this side was called off.
+// Transfers a volume or folder by running GNU tar in a temporary container with no network, no logging and minimal
+// capabilities. The container is always removed, even after cancellation.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
@@ -12,33 +12,33 @@ import { createArguments, extractArguments, readTar, TAR_ENVIRONMENT, writeTar }
 import { folderOf, nameOf, type Place, type Way } from './way.ts';
 
 const MOUNT_POINT = '/payload';
-const PROBE_MS = 60_000;
-const REMOVE_MS = 30_000;
+const PROBE_TIMEOUT_MS = 60_000;
+const REMOVE_TIMEOUT_MS = 30_000;
 const POLL_MS = 50;
 
-/** What reading everything takes: other users' files, and attributes that the kernel shows only to an administrator. */
-const READ_RIGHTS = ['DAC_READ_SEARCH', 'SYS_ADMIN'];
-const WRITE_RIGHTS = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 'MKNOD', 'SETFCAP'];
+/** Reading other users' files needs DAC_READ_SEARCH, and reading `trusted.*` attributes needs SYS_ADMIN. */
+const READ_CAPABILITIES = ['DAC_READ_SEARCH', 'SYS_ADMIN'];
+const WRITE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 'MKNOD', 'SETFCAP'];
 
 export function openHelperContainer(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
-  /** For the docker client: complete. */
+  /** The complete environment for the docker CLI. */
   readonly env: Readonly<Record<string, string>>;
-  /** Holds GNU tar; never pulled. */
+  /** An image that contains GNU tar. It is never pulled. */
   readonly image: string | null;
-  /** Of this process, for whoever sweeps. */
+  /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
 }): Way {
   const { programs, client, env, image, stallMs } = options;
-  const probed = new Map<string, boolean>();
+  const gnuTarByImage = new Map<string, boolean>();
 
-  function runArguments(
+  function buildRunArguments(
     name: string,
-    place: Place | null,
+    location: Place | null,
     mode: 'read' | 'write',
-    rights: readonly string[],
+    capabilities: readonly string[],
   ): string[] {
     return [
       'run',
@@ -50,7 +50,7 @@ export function openHelperContainer(options: {
       ...(mode === 'write' ? ['--interactive'] : []),
       '--pull=never',
       '--network=none',
-      // Else the engine would keep a copy of the whole stream.
+      // A log driver would store a copy of the whole tar stream.
       '--log-driver=none',
       '--user=0:0',
       '--workdir=/',
@@ -58,9 +58,9 @@ export function openHelperContainer(options: {
       '--security-opt=no-new-privileges',
       '--security-opt=label=disable',
       '--cap-drop=ALL',
-      ...rights.map((right) => `--cap-add=${right}`),
+      ...capabilities.map((capability) => `--cap-add=${capability}`),
       ...Object.entries(TAR_ENVIRONMENT).map(([key, value]) => `--env=${key}=${value}`),
-      ...(place === null ? [] : [`--mount=${mountOf(place, mode)}`]),
+      ...(location === null ? [] : [`--mount=${formatMount(location, mode)}`]),
       '--entrypoint=tar',
       image ?? '',
     ];
@@ -70,9 +70,9 @@ export function openHelperContainer(options: {
   const start = (args: readonly string[], signal: AbortSignal) =>
     programs.spawnStream({ program: 'docker', args, cwd: '/', env, signal });
 
-  /** Until it is gone: as long as it is there its volume cannot be removed. */
+  /** Waits until the container no longer exists, because it blocks the removal of its volume. */
   async function remove(name: string): Promise<void> {
-    const signal = AbortSignal.timeout(REMOVE_MS);
+    const signal = AbortSignal.timeout(REMOVE_TIMEOUT_MS);
     for (;;) {
       const { status } = await client.send({
         method: 'DELETE',
@@ -87,18 +87,18 @@ export function openHelperContainer(options: {
   }
 
   async function hasGnuTar(id: string, signal: AbortSignal): Promise<boolean> {
-    const known = probed.get(id);
-    if (known !== undefined) return known;
+    const cached = gnuTarByImage.get(id);
+    if (cached !== undefined) return cached;
     const name = newName();
     let hasFailed = false;
     try {
-      const args = [...runArguments(name, null, 'read', []), '--version'];
-      const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: PROBE_MS };
+      const args = [...buildRunArguments(name, null, 'read', []), '--version'];
+      const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: PROBE_TIMEOUT_MS };
       const { exitCode, stdout, stderr } = await programs.run(call);
       if (exitCode === 125) throw refusal(stderr, 'ENGINE_REFUSED', { exitCode });
-      const has = exitCode === 0 && stdout.includes('GNU tar');
-      probed.set(id, has);
-      return has;
+      const isGnuTar = exitCode === 0 && stdout.includes('GNU tar');
+      gnuTarByImage.set(id, isGnuTar);
+      return isGnuTar;
     } catch (error) {
       hasFailed = true;
       throw error;
@@ -110,39 +110,42 @@ export function openHelperContainer(options: {
   return {
     kind: 'helper-container',
     fidelity: 'exact',
-    async obstacle(_place, { signal }) {
-      if (image === null) return 'no helper image is named';
+    async obstacle(_location, { signal }) {
+      if (image === null) return 'no helper image is configured';
       const path = `/images/${encodeURIComponent(image)}/json`;
       const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
-      if (status === 404) return `the helper image ${image} is not on the engine`;
+      if (status === 404) return `the helper image ${image} is not present on the Docker engine`;
       const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
       return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
     },
-    async *read(place, { signal, exclude, allowChanging, onNotCaptured, onStill }) {
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill }) {
       const name = newName();
       let hasFailed = false;
       try {
         const create = createArguments(MOUNT_POINT, exclude);
-        const helper = await start([...runArguments(name, place, 'read', READ_RIGHTS), ...create], signal);
-        yield* readTar(helper, { signal, allowChanging, what: nameOf(place), stallMs, onNotCaptured, onStill });
+        const helper = await start(
+          [...buildRunArguments(name, location, 'read', READ_CAPABILITIES), ...create],
+          signal,
+        );
+        yield* readTar(helper, { signal, allowChanging, what: nameOf(location), stallMs, onNotCaptured, onStill });
       } catch (error) {
         hasFailed = true;
-        throw ofTheClient(error);
+        throw mapDockerError(error);
       } finally {
         await removeAfter(remove(name), hasFailed);
       }
     },
-    async write(place, tar, { signal, hasTrustedAttributes }) {
+    async write(location, tar, { signal, hasTrustedAttributes }) {
       const name = newName();
       let hasFailed = false;
-      const rights = hasTrustedAttributes ? [...WRITE_RIGHTS, 'SYS_ADMIN'] : WRITE_RIGHTS;
+      const capabilities = hasTrustedAttributes ? [...WRITE_CAPABILITIES, 'SYS_ADMIN'] : WRITE_CAPABILITIES;
       try {
         const extract = extractArguments(MOUNT_POINT);
-        const helper = await start([...runArguments(name, place, 'write', rights), ...extract], signal);
-        await writeTar(helper, tar, { signal, what: nameOf(place), folder: folderOf(place), stallMs });
+        const helper = await start([...buildRunArguments(name, location, 'write', capabilities), ...extract], signal);
+        await writeTar(helper, tar, { signal, what: nameOf(location), folder: folderOf(location), stallMs });
       } catch (error) {
         hasFailed = true;
-        throw ofTheClient(error);
+        throw mapDockerError(error);
       } finally {
         await removeAfter(remove(name), hasFailed);
       }
@@ -150,8 +153,8 @@ export function openHelperContainer(options: {
   };
 }
 
-/** The docker client's own failures are none of tar's. */
-function ofTheClient(error: unknown): unknown {
+/** Separates failures of `docker run` itself (exit codes 125 and 137) from those of tar. */
+function mapDockerError(error: unknown): unknown {
   if (!(error instanceof Fault) || (error.code !== 'PAYLOAD_FAILED' && error.code !== 'PAYLOAD_NO_SPACE')) return error;
   const { exitCode, complaints } = error.data;
   if (exitCode === 137) return new Fault('PAYLOAD_FAILED', 'the helper container was killed', { data: { exitCode } });
@@ -159,12 +162,12 @@ function ofTheClient(error: unknown): unknown {
   return refusal(complaints.join('\n'), 'ENGINE_REFUSED', { exitCode });
 }
 
-/** One line of CSV, as the docker client reads it. */
-function mountOf(place: Place, mode: 'read' | 'write'): string {
-  const field = (text: string): string => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
+/** Formats the value of `--mount`, which the docker CLI parses as CSV. */
+function formatMount(location: Place, mode: 'read' | 'write'): string {
+  const quoteField = (text: string): string => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
   const fields =
-    place.kind === 'volume'
-      ? ['type=volume', `source=${place.name}`, `target=${MOUNT_POINT}`, 'volume-nocopy']
-      : ['type=bind', `source=${place.path}`, `target=${MOUNT_POINT}`];
-  return [...fields, ...(mode === 'read' ? ['readonly'] : [])].map(field).join(',');
+    location.kind === 'volume'
+      ? ['type=volume', `source=${location.name}`, `target=${MOUNT_POINT}`, 'volume-nocopy']
+      : ['type=bind', `source=${location.path}`, `target=${MOUNT_POINT}`];
+  return [...fields, ...(mode === 'read' ? ['readonly'] : [])].map(quoteField).join(',');
 }

@@ -1,4 +1,4 @@
-// Host path: GNU tar of this host on the very folder, when this process is root and the engine's folders are really the ones it sees.
+// Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host.
 import { access, lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -15,10 +15,13 @@ import {
 } from './tar-command.ts';
 import { folderOf, nameOf, type Way } from './way.ts';
 
-const QUICK_MS = 30_000;
-const SYNC_MS = 15 * 60_000;
+const PROBE_TIMEOUT_MS = 30_000;
+const SYNC_TIMEOUT_MS = 15 * 60_000;
 
-/** The engine's own folder on this host. Null through a mounted socket of another host's engine, whose paths mean something else here. */
+/**
+ * Returns the engine's data root, or null if this process does not share its file system. A Unix socket is no proof of
+ * that, because it can be mounted or forwarded.
+ */
 export async function engineFolder(client: ApiClient, signal: AbortSignal): Promise<string | null> {
   if (!client.host.url.startsWith('unix:')) return null;
   const info = await client.json<{ ID?: string; DockerRootDir?: string }>({ method: 'GET', path: '/info', signal });
@@ -35,11 +38,20 @@ export function openHostPath(options: {
 }): Way {
   const { programs, client, stallMs } = options;
   const env = cleanEnvironment(TAR_ENVIRONMENT);
-  const program = (args: readonly string[], signal: AbortSignal) => ({ program: 'tar', args, cwd: '/', env, signal });
+  const tarCommand = (args: readonly string[], signal: AbortSignal) => ({
+    program: 'tar',
+    args,
+    cwd: '/',
+    env,
+    signal,
+  });
 
   async function hasGnuTar(signal: AbortSignal): Promise<boolean> {
     try {
-      const { exitCode, stdout } = await programs.run({ ...program(['--version'], signal), deadlineMs: QUICK_MS });
+      const { exitCode, stdout } = await programs.run({
+        ...tarCommand(['--version'], signal),
+        deadlineMs: PROBE_TIMEOUT_MS,
+      });
       return exitCode === 0 && stdout.includes('GNU tar');
     } catch (error) {
       if (error instanceof ProcessError && error.kind === 'missing') return false;
@@ -50,36 +62,37 @@ export function openHostPath(options: {
   return {
     kind: 'host-path',
     fidelity: 'exact',
-    async obstacle(place, { signal }) {
-      if (!options.isRoot) return 'this process is not root';
-      if (place.kind === 'volume' && !place.liesAtMountpoint) return 'the volume is mounted only for containers';
-      if ((await engineFolder(client, signal)) === null) return "the engine's folders are not those of this process";
-      const facts = await lstat(folderOf(place)).catch(() => null);
-      if (!facts?.isDirectory()) return `${folderOf(place)} is not to be seen from here`;
-      return (await hasGnuTar(signal)) ? null : 'there is no GNU tar here';
+    async obstacle(location, { signal }) {
+      if (!options.isRoot) return 'Windlass is not running as root';
+      if (location.kind === 'volume' && !location.liesAtMountpoint)
+        return 'the volume is mounted only while a container uses it';
+      if ((await engineFolder(client, signal)) === null) return "Windlass cannot access the Docker engine's data root";
+      const stats = await lstat(folderOf(location)).catch(() => null);
+      if (!stats?.isDirectory()) return `${folderOf(location)} is not an accessible directory`;
+      return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
     },
-    async *read(place, { signal, exclude, allowChanging, onNotCaptured, onStill }) {
-      const child = await programs.spawnStream(program(createArguments(folderOf(place), exclude), signal));
-      yield* readTar(child, { signal, allowChanging, what: nameOf(place), stallMs, onNotCaptured, onStill });
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill }) {
+      const child = await programs.spawnStream(tarCommand(createArguments(folderOf(location), exclude), signal));
+      yield* readTar(child, { signal, allowChanging, what: nameOf(location), stallMs, onNotCaptured, onStill });
     },
-    async write(place, tar, { signal }) {
-      const folder = folderOf(place);
+    async write(location, tar, { signal }) {
+      const folder = folderOf(location);
       await access(folder);
-      const child = await programs.spawnStream(program(extractArguments(folder), signal));
-      await writeTar(child, tar, { signal, what: nameOf(place), folder, stallMs });
-      // Whoever switches to the copy may remove the original: it must be on the disk by then.
+      const child = await programs.spawnStream(tarCommand(extractArguments(folder), signal));
+      await writeTar(child, tar, { signal, what: nameOf(location), folder, stallMs });
+      // The caller may delete the original after switching to this copy, so the copy must be on disk first.
       const synced = await programs.run({
         program: 'sync',
         args: ['--file-system', folder],
         cwd: '/',
         env,
         signal,
-        deadlineMs: SYNC_MS,
+        deadlineMs: SYNC_TIMEOUT_MS,
       });
       if (synced.exitCode !== 0) {
-        // A file system may promise more than it has, and say so only now.
-        if (isOfRoom(synced.stderr)) throw noRoom({ what: nameOf(place), folder }, synced.stderr.trim());
-        throw new Fault('PAYLOAD_FAILED', `${nameOf(place)} could not be brought to the disk: ${synced.stderr}`);
+        // A file system with delayed allocation may report a full disk only on sync.
+        if (isOfRoom(synced.stderr)) throw noRoom({ what: nameOf(location), folder }, synced.stderr.trim());
+        throw new Fault('PAYLOAD_FAILED', `cannot sync ${nameOf(location)} to disk: ${synced.stderr}`);
       }
     },
   };

@@ -1,5 +1,5 @@
-// Payloads on a real engine: picks the first way that can be gone, compresses and digests what it reads, and checks a blob as a whole
-// before it makes a target for it. What was written counts only when it reads back equal; else the target is removed.
+// Reads and restores the data of volumes and folders through the first usable transport. A restore validates the whole
+// blob before it creates the target, then reads the target back and removes it if it differs.
 import { createHash } from 'node:crypto';
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { basename, dirname, join, relative, sep } from 'node:path';
@@ -31,27 +31,27 @@ import { nameOf, type Place, type Way } from './way.ts';
 import { compressed, decompressed, tooLarge } from './zstd-stream.ts';
 
 export interface PayloadsOptions {
-  /** As for the runtime. */
+  /** The Docker engine's address, in the format of DOCKER_HOST. */
   readonly host?: string;
   readonly environment?: Environment;
   readonly programs: Programs;
-  /** An image on the engine that has GNU tar; null = no helper containers. */
+  /** A local image that contains GNU tar. Null disables the helper-container transport. */
   readonly helperImage: string | null;
-  /** Of this process: what it leaves when it is killed is known by it. */
+  /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner?: string;
-  /** Which ways are tried, in this order. */
+  /** The transports to try, in order. */
   readonly ways?: readonly Exclude<PayloadRecord['way'], 'memory'>[];
   readonly callMs?: number;
-  /** How long a read or write may stand still. Default 15 min. */
+  /** How long a transfer may make no progress. Defaults to 15 minutes. */
   readonly stallMs?: number;
-  /** Whether this process may read and own everything. Default: whether it is root. */
+  /** Whether this process may read and chown any file. Defaults to whether its UID is 0. */
   readonly isRoot?: boolean;
 }
 
-const DEFAULT_WAYS = ['host-path', 'helper-container', 'engine-api'] as const;
+const DEFAULT_TRANSPORTS = ['host-path', 'helper-container', 'engine-api'] as const;
 const DEFAULT_CALL_MS = 30_000;
-const ANSWER_BYTES = 64 * 1024 * 1024;
-const UNDO_MS = 60_000;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
+const UNDO_TIMEOUT_MS = 60_000;
 
 export function openPayloads(options: PayloadsOptions): Payloads {
   const environment = options.environment ?? process.env;
@@ -59,81 +59,84 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     options.host === undefined
       ? findHost(environment)
       : { ...findHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
-  const limits = { deadlineMs: options.callMs ?? DEFAULT_CALL_MS, maxBytes: ANSWER_BYTES, maxSockets: 8 };
+  const limits = { deadlineMs: options.callMs ?? DEFAULT_CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 };
   const client = openApiClient(host, limits);
   const volumes = openVolumes(client);
   const { programs, helperImage, owner = '' } = options;
   const env = clientEnvironment(environment, host);
   const { stallMs = STALL_MS } = options;
-  const all: Readonly<Record<(typeof DEFAULT_WAYS)[number], Way>> = {
+  const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], Way>> = {
     'host-path': openHostPath({ programs, client, isRoot: options.isRoot ?? process.getuid?.() === 0, stallMs }),
     'helper-container': openHelperContainer({ programs, client, env, image: helperImage, owner, stallMs }),
     'engine-api': openEngineArchive({ programs, client, env, image: helperImage, owner, stallMs }),
   };
-  const ways = (options.ways ?? DEFAULT_WAYS).map((kind) => all[kind]);
+  const transports = (options.ways ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
 
-  async function wayTo(
-    place: Place,
+  async function selectTransport(
+    location: Place,
     excludes: boolean,
     signal: AbortSignal,
-    onStill?: (words: string) => void,
+    onStall?: (message: string) => void,
   ): Promise<Way> {
     const obstacles: string[] = [];
-    for (const way of ways) {
-      const looking = way.obstacle(place, { signal, excludes });
-      const obstacle = await within(looking, stallMs, `the look at ${nameOf(place)} stood still`, onStill);
-      if (obstacle === null) return way;
-      obstacles.push(`${way.kind}: ${obstacle}`);
+    for (const transport of transports) {
+      const checking = transport.obstacle(location, { signal, excludes });
+      const obstacle = await within(checking, stallMs, `checking access to ${nameOf(location)}`, onStall);
+      if (obstacle === null) return transport;
+      obstacles.push(`${transport.kind}: ${obstacle}`);
     }
-    throw new Fault('PAYLOAD_NO_WAY', `${nameOf(place)} cannot be reached (${obstacles.join('; ')})`, {
+    throw new Fault('PAYLOAD_NO_WAY', `cannot access ${nameOf(location)} (${obstacles.join('; ')})`, {
       data: { obstacles },
     });
   }
 
-  const lookedFor = <T>(looking: Promise<T>, path: string, onStill?: (words: string) => void): Promise<T> =>
-    within(looking, stallMs, `the look at the folder ${path} stood still`, onStill);
+  const withFolderTimeout = <T>(checking: Promise<T>, path: string, onStall?: (message: string) => void): Promise<T> =>
+    within(checking, stallMs, `checking the folder ${path}`, onStall);
 
-  async function volumePlace(name: string, signal: AbortSignal): Promise<{ place: Place; createdAt: string }> {
-    const found = await volumes.find(name, signal);
-    if (found === null) {
-      throw new Fault('PAYLOAD_MISSING', `there is no volume ${name}`, { data: { volume: name } });
+  async function locateVolume(name: string, signal: AbortSignal): Promise<{ place: Place; createdAt: string }> {
+    const volume = await volumes.find(name, signal);
+    if (volume === null) {
+      throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist`, { data: { volume: name } });
     }
-    const { mountpoint, driver, driverOpts, createdAt } = found;
+    const { mountpoint, driver, driverOpts, createdAt } = volume;
     const liesAtMountpoint = driver === 'local' && driverOpts['device'] === undefined;
     return { place: { kind: 'volume', name, mountpoint, liesAtMountpoint }, createdAt };
   }
 
-  async function* plainOf(
+  async function* readSourceTar(
     source: PayloadSource,
     { signal, exclude = [], allowChanging = false, onStill }: ReadPayloadOptions,
     state: { way: Way | null; readonly notCaptured: string[] },
   ): AsyncGenerator<Buffer> {
     const isVolume = source.kind === 'volume';
     const { place, createdAt } = isVolume
-      ? await volumePlace(source.name, signal)
-      : { place: await lookedFor(folderPlace(source.path, source.within), source.path, onStill), createdAt: '' };
-    const way = await wayTo(place, exclude.length > 0, signal, onStill);
-    state.way = way;
-    const onNotCaptured = (words: string): void => void state.notCaptured.push(words);
-    yield* way.read(place, { signal, exclude, allowChanging, onNotCaptured, onStill });
-    // A container that names a volume makes it: what was read may be a new and empty one.
+      ? await locateVolume(source.name, signal)
+      : {
+          place: await withFolderTimeout(locateFolder(source.path, source.within), source.path, onStill),
+          createdAt: '',
+        };
+    const transport = await selectTransport(place, exclude.length > 0, signal, onStill);
+    state.way = transport;
+    const onNotCaptured = (message: string): void => void state.notCaptured.push(message);
+    yield* transport.read(place, { signal, exclude, allowChanging, onNotCaptured, onStill });
+    // Docker creates a missing volume when a container mounts it, so the data may have come from a new, empty volume.
     if (isVolume && (await volumes.find(source.name, signal))?.createdAt !== createdAt) {
-      throw new Fault('PAYLOAD_MISSING', `${nameOf(place)} was removed while it was read`);
+      throw new Fault('PAYLOAD_MISSING', `${nameOf(place)} was removed while it was being read`);
     }
   }
 
   function read(source: PayloadSource, readOptions: ReadPayloadOptions): PayloadReading {
     const { signal } = readOptions;
     const { promise: done, resolve, reject } = Promise.withResolvers<PayloadFacts>();
-    // Whoever iterates the stream hears of the failure there.
+    // The stream throws the same error, so the caller need not handle this rejection.
     done.catch(() => {});
     async function* stream(): AsyncGenerator<Uint8Array> {
       let isSettled = false;
       try {
         if (signal.aborted) throw aborted(signal);
         const state = { way: null as Way | null, notCaptured: [] as string[] };
-        const meter = new Meter({ onEntry: (entry) => refuseForGood(entry, source) });
-        const tar = meter.through(plainOf(source, readOptions, state));
+        const meter = new TarMeter({ onEntry: (entry) => assertRestorable(entry, source) });
+        const tar = meter.through(readSourceTar(source, readOptions, state));
         yield* readOptions.plain ? tar : compressed(tar);
         if (signal.aborted) throw aborted(signal);
         const { summary, ...plain } = meter.end();
@@ -146,64 +149,66 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           notCaptured: state.notCaptured,
         });
       } catch (error) {
-        const fault = faultOf(error, signal);
+        const fault = mapPayloadError(error, signal);
         isSettled = true;
         reject(fault);
         throw fault;
       } finally {
-        if (!isSettled) reject(new Fault('CANCELLED', 'the reading was left before its end'));
+        if (!isSettled) reject(new Fault('CANCELLED', 'the payload stream was closed before its end'));
       }
     }
     return { stream: stream(), done };
   }
 
-  /** A full pass over the blob before anything is made: whole, as recorded, and nothing in it that may not be written. */
+  /**
+   * Reads the whole blob before anything is created, and checks that it matches the manifest and has no unsafe entry.
+   */
   async function checkBlob(
     open: () => AsyncIterable<Uint8Array>,
     target: PayloadTarget,
     { signal, expected }: WritePayloadOptions,
   ): Promise<TarSummary> {
-    const meter = new Meter({ onEntry: entryRules(target), fingerprint: true });
-    const checked = meter.through(tarOf(untilAborted(open(), signal), expected));
+    const meter = new TarMeter({ onEntry: createEntryValidator(target), fingerprint: true });
+    const checked = meter.through(decodeBlob(untilAborted(open(), signal), expected));
     for await (const _ of checked);
     const { summary, plainDigest, plainBytes } = meter.end();
-    const differs =
+    const mismatch =
       plainDigest !== expected.plainDigest
         ? 'digest'
         : plainBytes !== expected.plainBytes
           ? 'size'
           : summary.entries.digest !== expected.entries.digest || summary.entries.count !== expected.entries.count
             ? 'list of entries'
-            : JSON.stringify(summary.root) !== JSON.stringify(rootOf(expected.root))
+            : JSON.stringify(summary.root) !== JSON.stringify(normalizeRoot(expected.root))
               ? 'root'
               : null;
-    if (differs !== null) {
-      throw new Fault('PAYLOAD_CORRUPT', `the stored payload is not the recorded one: its ${differs} differs`, {
+    if (mismatch !== null) {
+      throw new Fault('PAYLOAD_CORRUPT', `the stored payload does not match the manifest: its ${mismatch} differs`, {
         data: { rule: 'RECORD' },
       });
     }
     return summary;
   }
 
-  async function* extractable(
+  async function* streamValidatedTar(
     open: () => AsyncIterable<Uint8Array>,
     target: PayloadTarget,
     { signal, expected }: WritePayloadOptions,
   ): AsyncGenerator<Buffer> {
-    // Judged again, piece by piece before it is handed on: the blob may be another one by now.
-    const meter = new Meter({ onEntry: entryRules(target) });
-    yield* meter.through(tarOf(untilAborted(open(), signal), expected));
+    // Validate each chunk again before tar receives it, because the blob may have changed since the first pass.
+    const meter = new TarMeter({ onEntry: createEntryValidator(target) });
+    yield* meter.through(decodeBlob(untilAborted(open(), signal), expected));
     if (meter.end().plainDigest !== expected.plainDigest) {
-      throw new Fault('PAYLOAD_CORRUPT', 'the stored payload changed while it was written back', {
+      throw new Fault('PAYLOAD_CORRUPT', 'the stored payload changed while it was being restored', {
         data: { rule: 'RECORD' },
       });
     }
   }
 
-  async function readAgain(way: Way, place: Place, signal: AbortSignal) {
-    const meter = new Meter({ fingerprint: true });
+  async function summarizeTarget(transport: Way, location: Place, signal: AbortSignal) {
+    const meter = new TarMeter({ fingerprint: true });
     const options = { signal, exclude: [], allowChanging: false, onNotCaptured: () => {} };
-    for await (const _ of meter.through(way.read(place, options)));
+    for await (const _ of meter.through(transport.read(location, options)));
     return meter.end();
   }
 
@@ -217,61 +222,70 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     try {
       if (signal.aborted) throw aborted(signal);
       const summary = await checkBlob(open, target, writeOptions);
-      undo = await make(target, signal);
-      const place =
+      undo = await createTarget(target, signal);
+      const location =
         target.kind === 'volume'
-          ? (await volumePlace(target.name, signal)).place
-          : await lookedFor(folderPlace(target.path, target.within), target.path);
-      const way = await wayTo(place, false, signal);
-      if ((await readAgain(way, place, signal)).summary.entries.count !== 1) {
-        // What is in there came from elsewhere and is not ours to remove.
+          ? (await locateVolume(target.name, signal)).place
+          : await withFolderTimeout(locateFolder(target.path, target.within), target.path);
+      const transport = await selectTransport(location, false, signal);
+      if ((await summarizeTarget(transport, location, signal)).summary.entries.count !== 1) {
+        // This restore did not write the existing data, so it must not remove it.
         undo = null;
-        throw new Fault('PAYLOAD_EXISTS', `${nameOf(place)} is not empty and is left as it is`);
+        throw new Fault(
+          'PAYLOAD_EXISTS',
+          `cannot restore into ${nameOf(location)}: it is not empty, and was left unchanged`,
+        );
       }
       const hasTrustedAttributes = summary.holds.trustedAttributes;
-      const bytes = extractable(open, target, writeOptions);
-      await way.write(place, bytes, { signal, root: summary.root, hasTrustedAttributes });
-      const again = await readAgain(way, place, signal);
-      const fingerprint = (one: TarSummary): string => one.fingerprint?.[way.fidelity] ?? '';
-      const isSameTar = again.plainDigest === expected.plainDigest;
-      if (!isSameTar && fingerprint(again.summary) !== fingerprint(summary)) {
-        throw new Fault('PAYLOAD_UNVERIFIED', `what was written to ${nameOf(place)} does not read back equal`, {
-          data: {
-            entries: summary.entries.count,
-            entriesFound: again.summary.entries.count,
-            isListEqual: again.summary.entries.digest === summary.entries.digest,
+      const bytes = streamValidatedTar(open, target, writeOptions);
+      await transport.write(location, bytes, { signal, root: summary.root, hasTrustedAttributes });
+      const restored = await summarizeTarget(transport, location, signal);
+      const fingerprint = (listing: TarSummary): string => listing.fingerprint?.[transport.fidelity] ?? '';
+      const isSameTar = restored.plainDigest === expected.plainDigest;
+      if (!isSameTar && fingerprint(restored.summary) !== fingerprint(summary)) {
+        throw new Fault(
+          'PAYLOAD_UNVERIFIED',
+          `verification failed: the data restored to ${nameOf(location)} differs from the archive`,
+          {
+            data: {
+              entries: summary.entries.count,
+              entriesFound: restored.summary.entries.count,
+              isListEqual: restored.summary.entries.digest === summary.entries.digest,
+            },
           },
-        });
+        );
       }
       if (signal.aborted) throw aborted(signal);
       undo = null;
-      const notRestored = way.fidelity === 'exact' ? [] : lostByEngine(summary);
-      return { way: way.kind, verifiedBy: isSameTar ? 'bytes' : 'content', notRestored };
+      const notRestored = transport.fidelity === 'exact' ? [] : listEngineApiLosses(summary);
+      return { way: transport.kind, verifiedBy: isSameTar ? 'bytes' : 'content', notRestored };
     } catch (error) {
-      const fault = faultOf(error, signal);
-      const left = undo === null ? null : await undo().then(() => null, faultOfUndo);
-      if (left === null || !(fault instanceof Fault)) throw fault;
-      throw new Fault(fault.code, `${fault.message}; and what was written could not be removed: ${left}`, {
+      const fault = mapPayloadError(error, signal);
+      const undoError = undo === null ? null : await undo().then(() => null, getErrorMessage);
+      if (undoError === null || !(fault instanceof Fault)) throw fault;
+      throw new Fault(fault.code, `${fault.message}; the partly restored data could not be removed: ${undoError}`, {
         data: { ...fault.data, left: target.kind === 'volume' ? target.name : target.path },
         cause: fault,
       });
     }
   }
 
-  /** Gives back how to unmake it. */
-  async function make(target: PayloadTarget, signal: AbortSignal): Promise<() => Promise<void>> {
+  /** Creates the volume or folder, and returns a function that removes it. */
+  async function createTarget(target: PayloadTarget, signal: AbortSignal): Promise<() => Promise<void>> {
     if (target.kind === 'volume') {
       await volumes.create(target, signal);
-      return () => volumes.remove(target.name, AbortSignal.timeout(UNDO_MS));
+      return () => volumes.remove(target.name, AbortSignal.timeout(UNDO_TIMEOUT_MS));
     }
     const { path, within } = target;
-    await parentWithin(path, within);
+    await resolveWithin(path, within);
     await mkdir(path, { mode: 0o700 }).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
-      // An empty one may have been made by Compose or by hand; more is somebody's data.
+      // Compose or the operator may have created an empty folder. Anything else is data that must not be overwritten.
       const isFolder = (await lstat(path)).isDirectory();
       if (!isFolder || (await readdir(path)).length > 0) {
-        throw new Fault('PAYLOAD_EXISTS', `${path} is there already and is not an empty folder`, { data: { path } });
+        throw new Fault('PAYLOAD_EXISTS', `cannot restore into ${path}: it already exists and is not an empty folder`, {
+          data: { path },
+        });
       }
     });
     return () => rm(path, { recursive: true, force: true });
@@ -284,8 +298,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     removeVolume: (name, signal) => volumes.remove(name, signal),
     inspectVolume: (name, signal) => volumes.find(name, signal),
     volumeSizeBytes: (name, signal) => volumes.sizeBytes(name, signal),
-    async diskOf(where, signal) {
-      if (where !== 'volumes') return await diskAt(where.folder);
+    async diskOf(location, signal) {
+      if (location !== 'volumes') return await diskAt(location.folder);
       const folder = await engineFolder(client, signal);
       return folder === null ? null : await diskAt(join(folder, 'volumes'));
     },
@@ -294,15 +308,15 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   };
 }
 
-/** Never more than what the record names. */
-function tarOf(
+/** Returns the uncompressed tar, limited to the size that the manifest records. */
+function decodeBlob(
   blob: AsyncIterable<Uint8Array>,
   { format = 'tar+zstd', plainBytes }: WritePayloadOptions['expected'],
 ): AsyncIterable<Buffer> {
-  return format === 'tar' ? bounded(blob, plainBytes) : decompressed(blob, plainBytes);
+  return format === 'tar' ? limitSize(blob, plainBytes) : decompressed(blob, plainBytes);
 }
 
-async function* bounded(plain: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
+async function* limitSize(plain: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
   let sizeBytes = 0;
   for await (const chunk of plain) {
     sizeBytes += chunk.length;
@@ -311,8 +325,8 @@ async function* bounded(plain: AsyncIterable<Uint8Array>, maxBytes: number): Asy
   }
 }
 
-/** Digest, size and listing of a plain tar as it passes. */
-class Meter {
+/** Computes the digest, size and listing of an uncompressed tar stream. */
+class TarMeter {
   readonly #listing: TarListing;
   readonly #hash = createHash('sha256');
   #sizeBytes = 0;
@@ -321,7 +335,7 @@ class Meter {
     this.#listing = new TarListing(options);
   }
 
-  /** What the listing refuses is not handed on. */
+  /** Yields each chunk only after the listing has accepted it. */
   async *through(plain: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     for await (const chunk of plain) {
       this.#listing.write(chunk);
@@ -336,66 +350,76 @@ class Meter {
   }
 }
 
-/** A folder of the project is read by this host itself (Compose resolves paths through its links): no link may lead out of it. */
-function entryRules(target: PayloadTarget): (entry: TarEntry) => void {
+/** Symlinks in a project folder must stay inside it, because Compose follows them on the host. */
+function createEntryValidator(target: PayloadTarget): (entry: TarEntry) => void {
   const check = new EntryCheck({ ...ENTRY_LIMITS, symlinks: target.kind === 'volume' ? 'leaf' : 'inside' });
   return (entry) => {
-    const mistake = check.add(entry);
-    if (mistake === null) return;
-    throw new Fault('PAYLOAD_HOSTILE', `the archive is refused: ${mistake.summary}`, {
-      data: { rule: mistake.code, path: mistake.path },
+    const violation = check.add(entry);
+    if (violation === null) return;
+    throw new Fault('PAYLOAD_HOSTILE', `the archive contains an unsafe entry: ${violation.summary}`, {
+      data: { rule: violation.code, path: violation.path },
     });
   };
 }
 
-/** Better no archive than one that no restore takes. */
-function refuseForGood(entry: TarEntry, source: PayloadSource): void {
+/** Fails the backup on an entry that a restore would reject, instead of producing an unusable archive. */
+function assertRestorable(entry: TarEntry, source: PayloadSource): void {
   const { path, type } = entry;
   const { kind } = source;
-  const where = kind === 'volume' ? `the volume ${source.name}` : source.path;
-  const refuse = (what: string, cure = ''): never => {
-    const exclude = 'name it in `exclude:` under `backup:` of the stack';
-    throw new Fault('PAYLOAD_FAILED', `${path} of ${where} is ${what}, which is never restored: ${cure}${exclude}`, {
-      data: { path },
-    });
+  const sourceName = kind === 'volume' ? `the volume ${source.name}` : source.path;
+  const reject = (description: string, alternatives = ''): never => {
+    const exclude = 'add it to `backup.exclude` of the stack';
+    throw new Fault(
+      'PAYLOAD_FAILED',
+      `cannot back up ${sourceName}: ${path} is ${description}, which cannot be restored; ${alternatives}${exclude}`,
+      {
+        data: { path },
+      },
+    );
   };
-  if (type === 'character-device' || type === 'block-device') refuse('a device node');
+  if (type === 'character-device' || type === 'block-device') reject('a device node');
   if (kind === 'folder' && leavesTree(entry))
-    refuse('a link that leads out of its folder', 'keep the data in a volume, make the link one within, or ');
+    reject(
+      'a symlink that points outside the folder',
+      'keep the data in a volume, point the link inside the folder, or ',
+    );
 }
 
-function lostByEngine({ holds }: TarSummary): string[] {
+function listEngineApiLosses({ holds }: TarSummary): string[] {
   return [
     ...(holds.setuid ? ['setuid and setgid bits of files'] : []),
     ...(holds.attributes ? ['extended attributes and access control lists, which cannot be verified'] : []),
   ];
 }
 
-const rootOf = (root: PayloadRecord['root']) =>
+const normalizeRoot = (root: PayloadRecord['root']) =>
   root === null ? null : { uid: root.uid, gid: root.gid, mode: root.mode };
 
-/** A folder that no link leads to from inside the project folder. */
-async function folderPlace(path: string, within: string): Promise<Place> {
-  const missing = (why: string) => new Fault('PAYLOAD_MISSING', `the folder ${path} ${why}`, { data: { path } });
-  const facts = await lstat(path).catch(() => null);
-  if (facts === null) throw missing('is not there');
-  if (!facts.isDirectory()) throw missing('is no folder');
-  const real = await parentWithin(path, within);
-  return { kind: 'folder', path: real };
+/** Resolves an existing folder, which must not be a symlink and must be inside `within`. */
+async function locateFolder(path: string, within: string): Promise<Place> {
+  const missingFault = (problem: string) =>
+    new Fault('PAYLOAD_MISSING', `the folder ${path} ${problem}`, { data: { path } });
+  const stats = await lstat(path).catch(() => null);
+  if (stats === null) throw missingFault('does not exist');
+  if (!stats.isDirectory()) throw missingFault('is not a directory');
+  const realPath = await resolveWithin(path, within);
+  return { kind: 'folder', path: realPath };
 }
 
-async function parentWithin(path: string, within: string): Promise<string> {
+async function resolveWithin(path: string, within: string): Promise<string> {
   const parent = await realpath(dirname(path)).catch(() => null);
-  const outer = await realpath(within).catch(() => null);
-  if (parent === null || outer === null) {
-    throw new Fault('PAYLOAD_MISSING', `the folder ${path} has no parent`, { data: { path } });
+  const root = await realpath(within).catch(() => null);
+  if (parent === null || root === null) {
+    throw new Fault('PAYLOAD_MISSING', `the parent directory of ${path} does not exist or is not accessible`, {
+      data: { path },
+    });
   }
-  const real = join(parent, basename(path));
-  const below = relative(outer, real);
-  if (below === '' || below === '..' || below.startsWith(`..${sep}`)) {
-    throw new Fault('PAYLOAD_FAILED', `the folder ${path} lies outside of ${within}`, { data: { path } });
+  const realPath = join(parent, basename(path));
+  const relativePath = relative(root, realPath);
+  if (relativePath === '' || relativePath === '..' || relativePath.startsWith(`..${sep}`)) {
+    throw new Fault('PAYLOAD_FAILED', `the folder ${path} is outside ${within}`, { data: { path } });
   }
-  return real;
+  return realPath;
 }
 
 async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -405,14 +429,17 @@ async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSig
   }
 }
 
-/** The caller's end goes before whatever broke because of it. Our own mistakes stay what they are. */
-function faultOf(error: unknown, signal: AbortSignal): unknown {
+/**
+ * Converts system errors to Faults and returns programming errors unchanged. Cancellation takes precedence over any
+ * error that it caused.
+ */
+function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
   if (signal.aborted) return aborted(signal);
-  const isOfTheWorld = error instanceof ProcessError || (error instanceof Error && 'code' in error);
-  if (error instanceof Fault || !isOfTheWorld) return error;
+  const isSystemError = error instanceof ProcessError || (error instanceof Error && 'code' in error);
+  if (error instanceof Fault || !isSystemError) return error;
   const { code } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   return new Fault(isFull ? 'PAYLOAD_NO_SPACE' : 'PAYLOAD_FAILED', error.message, { cause: error });
 }
 
-const faultOfUndo = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,76 +1,76 @@
-// Stall: how long a program, an engine or a folder may keep a payload waiting without a byte. A file system whose server is gone answers
-// nothing and fails nothing: without this a backup would wait for ever, with its services at rest. What the other side of a stream takes
-// its time for does not count.
+// Times out payload transfers that make no progress. A network file system that has lost its server blocks without
+// failing, which would keep a backup's services quiesced forever. Time spent in the stream's consumer does not count.
 import { Fault } from '../../core/fault.ts';
 
-/** Long enough for one folder of millions of names to be sorted, or for attributes that are set at the end. */
+/** This is long enough for tar to sort a directory with millions of entries, or to set attributes after extraction. */
 export const STALL_MS = 15 * 60_000;
-/** A process that waits for such a file system cannot be ended; nobody waits for it longer. */
-const LEAVE_MS = 10_000;
+/** A process that is blocked on such a file system cannot be killed, so the wait for its exit is limited. */
+const EXIT_TIMEOUT_MS = 10_000;
 
-/** When somebody is told of it, who may do something about it before it is given up. */
-const TELL_MS = 60_000;
+/** A warning comes well before the timeout, so that the operator can still intervene. */
+const WARN_AFTER_MS = 60_000;
 
-/** `words`: what it is and what it does not do, for the message. `onStill` hears once that it is waited for, and until when. Throws
- * PAYLOAD_STALLED. */
+/**
+ * Throws PAYLOAD_STALLED if `work` takes longer than `stallMs`, after warning once through `onStall`. `activity` starts
+ * both messages, for example "reading the volume db".
+ */
 export async function within<T>(
   work: Promise<T>,
   stallMs: number,
-  words: string,
-  onStill: (words: string) => void = () => {},
+  activity: string,
+  onStall: (message: string) => void = () => {},
 ): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const tellMs = Math.min(TELL_MS, stallMs / 2);
+  const warnAfterMs = Math.min(WARN_AFTER_MS, stallMs / 2);
   const until = new Date(Date.now() + stallMs).toISOString();
-  const telling = setTimeout(
-    () =>
-      onStill(`${words} for ${tellMs / 1000} s: not a byte came; it is waited for until ${until}, and given up then`),
-    tellMs,
+  const warningTimer = setTimeout(
+    () => onStall(`${activity} has stalled for ${warnAfterMs / 1000} s; waiting until ${until} before giving up`),
+    warnAfterMs,
   );
-  const late = new Promise<never>((_, reject) => {
-    const why = `${words} for ${stallMs / 1000} s and was given up`;
-    timer = setTimeout(() => reject(new Fault('PAYLOAD_STALLED', why)), stallMs);
+  const timeout = new Promise<never>((_, reject) => {
+    const message = `${activity} stalled for ${stallMs / 1000} s and was aborted`;
+    timer = setTimeout(() => reject(new Fault('PAYLOAD_STALLED', message)), stallMs);
   });
-  // After it was given up nobody waits for it any more.
+  // Nothing awaits `work` after a timeout, so ignore a late rejection.
   work.catch(() => {});
   try {
-    return await Promise.race([work, late]);
+    return await Promise.race([work, timeout]);
   } finally {
     clearTimeout(timer);
-    clearTimeout(telling);
+    clearTimeout(warningTimer);
   }
 }
 
-/** What `source` gives, as long as it gives something. Whoever started the source ends it. */
+/** Applies the stall timeout to each item of `source`. The caller must still stop the process or request behind it. */
 export async function* moving<T>(
   source: AsyncIterable<T>,
   stallMs: number,
-  words: string,
-  onStill?: (words: string) => void,
+  activity: string,
+  onStall?: (message: string) => void,
 ): AsyncGenerator<T> {
   const iterator = source[Symbol.asyncIterator]();
-  let isStill = true;
+  let isWaiting = true;
   try {
     for (;;) {
-      isStill = true;
-      const step = await within(iterator.next(), stallMs, words, onStill);
-      isStill = false;
+      isWaiting = true;
+      const step = await within(iterator.next(), stallMs, activity, onStall);
+      isWaiting = false;
       if (step.done) return;
       yield step.value;
     }
   } finally {
-    // One that stands still would keep us here.
-    const left = iterator.return?.();
-    if (isStill) left?.catch(() => {});
-    else await left;
+    // Closing a stalled source would block too, so it is not awaited.
+    const closing = iterator.return?.();
+    if (isWaiting) closing?.catch(() => {});
+    else await closing;
   }
 }
 
-/** Until `ending` is done, or it is clear that it never will be. */
-export async function leave(ending: Promise<unknown>): Promise<void> {
+/** Waits for a killed process to exit, for at most `EXIT_TIMEOUT_MS`. */
+export async function leave(exited: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
-  const given = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, LEAVE_MS);
+  const timeout = new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, EXIT_TIMEOUT_MS);
   });
-  await Promise.race([ending, given]).finally(() => clearTimeout(timer));
+  await Promise.race([exited, timeout]).finally(() => clearTimeout(timer));
 }

@@ -1,27 +1,30 @@
-// Sweep helpers: containers that a killed process made to reach a volume with. As long as one is there its volume cannot be removed.
+// Removes the helper containers that a crashed process left behind, which would block the removal of their volumes.
 import type { ApiClient } from '../compose/api-client.ts';
 import { helperLabel, helperOwnerLabel } from '../compose/volume-owner.ts';
 
-interface Helper {
+interface HelperContainer {
   readonly Id: string;
   readonly Names: readonly string[];
   readonly Labels: Readonly<Record<string, string>>;
 }
 
-const list = (client: ApiClient, filters: Readonly<Record<string, readonly string[]>>, signal: AbortSignal) =>
-  client.json<readonly Helper[]>({
+const listHelpers = (client: ApiClient, filters: Readonly<Record<string, readonly string[]>>, signal: AbortSignal) =>
+  client.json<readonly HelperContainer[]>({
     method: 'GET',
     path: '/containers/json',
     query: { all: 1, filters: JSON.stringify(filters) },
     signal,
   });
 
-async function remove(client: ApiClient, { Id: id }: Helper, signal: AbortSignal): Promise<void> {
+async function removeHelper(client: ApiClient, { Id: id }: HelperContainer, signal: AbortSignal): Promise<void> {
   const query = { force: true, v: false };
   await client.send({ method: 'DELETE', path: `/containers/${id}`, query, accept: [404, 409], signal });
 }
 
-/** After a failure that failure is what is told: a helper that cannot be taken away now is swept later. */
+/**
+ * Awaits a helper's removal. If the transfer failed, a removal error is ignored so that it does not hide the cause; the
+ * helper is garbage-collected later.
+ */
 export async function removeAfter(removing: Promise<void>, hasFailed: boolean): Promise<void> {
   try {
     await removing;
@@ -30,24 +33,27 @@ export async function removeAfter(removing: Promise<void>, hasFailed: boolean): 
   }
 }
 
-/** One whose owner may still live, or that names none, stays. Names of those that are gone. */
+/** Removes the helpers whose owner is known to have exited, and returns their names. */
 export async function sweepHelpers(
   client: ApiClient,
   hasEnded: (owner: string) => boolean,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const gone: string[] = [];
-  for (const helper of await list(client, { label: [helperLabel, helperOwnerLabel] }, signal)) {
+  const removed: string[] = [];
+  for (const helper of await listHelpers(client, { label: [helperLabel, helperOwnerLabel] }, signal)) {
     const owner = helper.Labels[helperOwnerLabel] ?? '';
     if (owner === '' || !hasEnded(owner)) continue;
-    await remove(client, helper, signal);
-    gone.push(helper.Names[0]?.slice(1) ?? helper.Id);
+    await removeHelper(client, helper, signal);
+    removed.push(helper.Names[0]?.slice(1) ?? helper.Id);
   }
-  return gone;
+  return removed;
 }
 
-/** Those that set the owner of a volume's root are never started and work for a moment: where the volume is to go, nobody needs them. */
+/**
+ * Removes the never-started helpers that set the owner of a volume's root. They serve no purpose once the volume is
+ * being removed.
+ */
 export async function removeOwnerHelpers(client: ApiClient, volume: string, signal: AbortSignal): Promise<void> {
   const filters = { volume: [volume], label: [`${helperLabel}=volume-owner`], status: ['created'] };
-  for (const helper of await list(client, filters, signal)) await remove(client, helper, signal);
+  for (const helper of await listHelpers(client, filters, signal)) await removeHelper(client, helper, signal);
 }

@@ -1,5 +1,5 @@
-// Tar command: the one argument list that makes equal tars of equal trees, the one that extracts them, and what GNU tar's exit code
-// and complaints mean. Whatever it could not read makes the capture fail; a warning that is not known here does too.
+// Runs GNU tar with options that make its output reproducible, and interprets its exit code and stderr. An unreadable
+// file or an unknown warning fails the backup.
 import { finished } from 'node:stream/promises';
 import { Fault, type FaultData } from '../../core/fault.ts';
 import { aborted } from '../compose/api-client.ts';
@@ -16,7 +16,7 @@ export function createArguments(directory: string, exclude: readonly string[]): 
     '--sort=name',
     '--numeric-owner',
     '--format=posix',
-    // Without the process id that the default puts into these names; times of reading are no property of the data.
+    // The default header name contains the process ID, and atime and ctime vary between copies of the same data.
     '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime',
     '--xattrs',
     '--xattrs-include=*',
@@ -42,7 +42,7 @@ export function extractArguments(directory: string): readonly string[] {
     '--xattrs',
     '--xattrs-include=*',
     '--acls',
-    // A clock that runs behind is no failure.
+    // Timestamps in the future are not an error: this host's clock may be behind.
     '--warning=no-timestamp',
   ];
 }
@@ -50,130 +50,143 @@ export function extractArguments(directory: string): readonly string[] {
 export interface ReadTarOptions {
   readonly signal: AbortSignal;
   readonly allowChanging: boolean;
-  /** What is read, for messages. */
+  /** The name of the volume or folder, for messages. */
   readonly what: string;
   readonly stallMs: number;
-  readonly onNotCaptured: (words: string) => void;
-  /** Told while nothing comes, before it is given up. */
-  readonly onStill?: ((words: string) => void) | undefined;
+  readonly onNotCaptured: (message: string) => void;
+  /** Receives a warning when the transfer stalls, before it times out. */
+  readonly onStill?: ((message: string) => void) | undefined;
 }
 
-/** The plain tar that `child` prints; its end is a whole one. Left early or failed, the child is ended before it returns. */
+/**
+ * Streams the tar that `child` prints, and throws if it is incomplete. The child is killed on failure or if the
+ * consumer stops early.
+ */
 export async function* readTar(child: StreamedChild, options: ReadTarOptions): AsyncGenerator<Buffer> {
-  let isOver = false;
+  let hasExited = false;
   try {
     child.stdin.end();
-    const still = `the reading of ${options.what} stood still`;
-    yield* moving(child.stdout as AsyncIterable<Buffer>, options.stallMs, still, options.onStill);
-    const { exitCode } = await within(child.exited, options.stallMs, still, options.onStill);
-    isOver = true;
+    const activity = `reading ${options.what}`;
+    yield* moving(child.stdout as AsyncIterable<Buffer>, options.stallMs, activity, options.onStill);
+    const { exitCode } = await within(child.exited, options.stallMs, activity, options.onStill);
+    hasExited = true;
     if (options.signal.aborted) throw aborted(options.signal);
-    judgeRead(exitCode, child.stderr(), options);
+    checkReadResult(exitCode, child.stderr(), options);
   } finally {
-    if (!isOver) await leave(child.kill());
+    if (!hasExited) await leave(child.kill());
   }
 }
 
 export interface WriteTarOptions {
   readonly signal: AbortSignal;
-  /** What is written, for messages. */
+  /** The name of the volume or folder, for messages. */
   readonly what: string;
-  /** The folder that it lies in, for whoever has to make room there. */
+  /** The target's path on the host, which the error for a full disk names. */
   readonly folder: string;
   readonly stallMs: number;
 }
 
-/** Feeds a plain tar to `child`. The source's own error goes first. */
+/** Pipes an uncompressed tar into `child`. An error from the source takes precedence over the child's. */
 export async function writeTar(
   child: StreamedChild,
   bytes: AsyncIterable<Uint8Array>,
   options: WriteTarOptions,
 ): Promise<void> {
-  const still = `the writing of ${options.what} stood still`;
-  let isOver = false;
+  const activity = `writing ${options.what}`;
+  let hasExited = false;
   child.stdout.resume();
   try {
     for await (const chunk of bytes) {
       if (child.stdin.destroyed) break;
-      if (!child.stdin.write(chunk)) await within(drained(child), options.stallMs, still);
+      if (!child.stdin.write(chunk)) await within(waitForDrain(child), options.stallMs, activity);
     }
     child.stdin.end();
     await within(
-      // How the process ended says why it took no more.
+      // Ignore a broken pipe: the exit code and stderr give the real cause.
       finished(child.stdin).catch(() => {}),
       options.stallMs,
-      still,
+      activity,
     );
-    const { exitCode } = await within(child.exited, options.stallMs, still);
-    isOver = true;
+    const { exitCode } = await within(child.exited, options.stallMs, activity);
+    hasExited = true;
     if (options.signal.aborted) throw aborted(options.signal);
-    const complaints = linesOf(child.stderr());
-    if (exitCode !== 0 || complaints.length > 0) {
-      const full = complaints.filter((line) => isOfRoom(line));
-      if (full.length > 0) throw noRoom(options, shown(full, exitCode), { exitCode, complaints: full.slice(0, 20) });
-      throw new Fault('PAYLOAD_FAILED', `${options.what} could not be written: ${shown(complaints, exitCode)}`, {
-        data: { exitCode, complaints: complaints.slice(0, 20) },
+    const errorLines = splitLines(child.stderr());
+    if (exitCode !== 0 || errorLines.length > 0) {
+      const noSpaceLines = errorLines.filter((line) => isOfRoom(line));
+      if (noSpaceLines.length > 0)
+        throw noRoom(options, summarizeErrors(noSpaceLines, exitCode), {
+          exitCode,
+          complaints: noSpaceLines.slice(0, 20),
+        });
+      throw new Fault('PAYLOAD_FAILED', `cannot write ${options.what}: ${summarizeErrors(errorLines, exitCode)}`, {
+        data: { exitCode, complaints: errorLines.slice(0, 20) },
       });
     }
   } finally {
-    if (!isOver) await leave(child.kill());
+    if (!hasExited) await leave(child.kill());
   }
 }
 
-/** Until it takes more, or is gone. */
-function drained({ stdin, exited }: StreamedChild): Promise<unknown> {
+/** Resolves when the child accepts more input or has exited. */
+function waitForDrain({ stdin, exited }: StreamedChild): Promise<unknown> {
   if (!stdin.writableNeedDrain || stdin.destroyed) return Promise.resolve();
   return new Promise<void>((resolve) => {
-    const go = (): void => {
-      stdin.off('drain', go).off('close', go);
+    const finish = (): void => {
+      stdin.off('drain', finish).off('close', finish);
       resolve();
     };
-    stdin.on('drain', go).on('close', go);
-    void exited.then(go);
+    stdin.on('drain', finish).on('close', finish);
+    void exited.then(finish);
   });
 }
 
-/** At the end of a line: what is before may be the name of a file. A write that took only a part met the end of a disk, a quota or a limit. */
-const OF_ROOM = [/: (?:no space left on device|disk quota exceeded)\.?$/i, /: Wrote only \d+ of \d+ bytes$/];
-export const isOfRoom = (line: string): boolean => OF_ROOM.some((pattern) => pattern.test(line.trimEnd()));
+/**
+ * The patterns match only at the end of a line, because a file name may precede them. A short write means a full disk,
+ * a quota or a file size limit.
+ */
+const NO_SPACE_PATTERNS = [/: (?:no space left on device|disk quota exceeded)\.?$/i, /: Wrote only \d+ of \d+ bytes$/];
+export const isOfRoom = (line: string): boolean => NO_SPACE_PATTERNS.some((pattern) => pattern.test(line.trimEnd()));
 
 export const noRoom = (
   { what, folder }: Pick<WriteTarOptions, 'what' | 'folder'>,
-  words: string,
+  detail: string,
   data: FaultData = {},
-): Fault =>
-  new Fault('PAYLOAD_NO_SPACE', `${what} could not be written: there is no room left at ${folder}: ${words}`, { data });
+): Fault => new Fault('PAYLOAD_NO_SPACE', `cannot write ${what}: no space left in ${folder}: ${detail}`, { data });
 
 const IGNORED_SOCKET = /^tar: (.*): socket ignored$/;
 const CHANGED = /^tar: (.*): file changed as we read it$/;
 const SUMMARY = /^tar: Exiting with failure status due to previous errors$/;
 
-function judgeRead(exitCode: number, stderr: string, options: ReadTarOptions): void {
-  const complaints = linesOf(stderr).filter((line) => !SUMMARY.test(line));
-  const changed = complaints.filter((line) => CHANGED.test(line));
-  const others = complaints.filter((line) => !CHANGED.test(line) && !IGNORED_SOCKET.test(line));
-  const data = { exitCode, complaints: complaints.slice(0, 20) };
+function checkReadResult(exitCode: number, stderr: string, options: ReadTarOptions): void {
+  const errorLines = splitLines(stderr).filter((line) => !SUMMARY.test(line));
+  const changed = errorLines.filter((line) => CHANGED.test(line));
+  const unexpected = errorLines.filter((line) => !CHANGED.test(line) && !IGNORED_SOCKET.test(line));
+  const data = { exitCode, complaints: errorLines.slice(0, 20) };
   const isExpected = exitCode === 0 || (exitCode === 1 && changed.length > 0);
-  if (!isExpected || others.length > 0) {
-    throw new Fault('PAYLOAD_FAILED', `${options.what} could not be read as a whole: ${shown(others, exitCode)}`, {
+  if (!isExpected || unexpected.length > 0) {
+    throw new Fault('PAYLOAD_FAILED', `cannot read all of ${options.what}: ${summarizeErrors(unexpected, exitCode)}`, {
       data,
     });
   }
   if (changed.length > 0 && !options.allowChanging) {
-    throw new Fault('PAYLOAD_CHANGED', `${options.what} changed while it was read: ${shown(changed, exitCode)}`, {
-      data,
-    });
+    throw new Fault(
+      'PAYLOAD_CHANGED',
+      `${options.what} changed while it was being read: ${summarizeErrors(changed, exitCode)}`,
+      {
+        data,
+      },
+    );
   }
-  for (const line of complaints) {
+  for (const line of errorLines) {
     const socket = IGNORED_SOCKET.exec(line)?.[1];
     if (socket !== undefined) options.onNotCaptured(`socket ${socket.replace(/^\.\//, '')}`);
   }
 }
 
-const linesOf = (text: string): string[] => text.split('\n').filter((line) => line.trim() !== '');
+const splitLines = (text: string): string[] => text.split('\n').filter((line) => line.trim() !== '');
 
-function shown(lines: readonly string[], exitCode: number): string {
-  if (lines.length === 0) return `tar ended with exit code ${exitCode}`;
+function summarizeErrors(lines: readonly string[], exitCode: number): string {
+  if (lines.length === 0) return `tar exited with code ${exitCode}`;
   const more = lines.length > 3 ? ` (and ${lines.length - 3} more)` : '';
   return `${lines.slice(0, 3).join('; ')}${more}`;
 }

@@ -1,10 +1,10 @@
-// Volumes of the engine as payloads see them: found, made when their name is free, removed. Never anything inside of them.
+// Inspects, creates and removes Docker volumes for backups and restores.
 import { Fault } from '../../core/fault.ts';
 import type { NewVolume, VolumeFacts } from '../../ports/payloads.ts';
 import type { ApiClient } from '../compose/api-client.ts';
 import { removeOwnerHelpers } from './sweep-helpers.ts';
 
-const SIZE_MS = 10 * 60_000;
+const DISK_USAGE_TIMEOUT_MS = 10 * 60_000;
 
 interface ApiVolume {
   readonly Name: string;
@@ -23,32 +23,32 @@ export interface Volumes {
 }
 
 export function openVolumes(client: ApiClient): Volumes {
-  const pathOf = (name: string): string => `/volumes/${encodeURIComponent(name)}`;
+  const volumePath = (name: string): string => `/volumes/${encodeURIComponent(name)}`;
 
   async function find(name: string, signal: AbortSignal) {
-    const { status, body } = await client.send({ method: 'GET', path: pathOf(name), accept: [404], signal });
+    const { status, body } = await client.send({ method: 'GET', path: volumePath(name), accept: [404], signal });
     if (status === 404) return null;
-    const found = JSON.parse(body.toString('utf8')) as ApiVolume;
+    const volume = JSON.parse(body.toString('utf8')) as ApiVolume;
     return {
-      name: found.Name,
-      driver: found.Driver,
-      driverOpts: found.Options ?? {},
-      labels: found.Labels ?? {},
-      mountpoint: found.Mountpoint,
-      createdAt: found.CreatedAt ?? '',
+      name: volume.Name,
+      driver: volume.Driver,
+      driverOpts: volume.Options ?? {},
+      labels: volume.Labels ?? {},
+      mountpoint: volume.Mountpoint,
+      createdAt: volume.CreatedAt ?? '',
     };
   }
 
   return {
     find,
     async create(volume, signal) {
-      // The engine answers a second creation like the first one.
+      // Check first, because Docker reports success when the volume already exists.
       if ((await find(volume.name, signal)) !== null) {
-        throw new Fault('PAYLOAD_EXISTS', `the volume ${volume.name} is there already`, {
+        throw new Fault('PAYLOAD_EXISTS', `volume ${volume.name} already exists`, {
           data: { volume: volume.name },
         });
       }
-      // Not to be called off in the middle: whether it was made would be unknown then.
+      // Pass no signal: after a cancelled request it would be unknown whether the volume was created.
       await client.send({
         method: 'POST',
         path: '/volumes/create',
@@ -61,16 +61,16 @@ export function openVolumes(client: ApiClient): Volumes {
       });
     },
     async remove(name, signal) {
-      const { status } = await client.send({ method: 'DELETE', path: pathOf(name), accept: [404, 409], signal });
+      const { status } = await client.send({ method: 'DELETE', path: volumePath(name), accept: [404, 409], signal });
       if (status !== 409) return;
       await removeOwnerHelpers(client, name, signal);
-      await client.send({ method: 'DELETE', path: pathOf(name), accept: [404], signal });
+      await client.send({ method: 'DELETE', path: volumePath(name), accept: [404], signal });
     },
     async sizeBytes(name, signal) {
       const usage = await client.json<{
         readonly Volumes?: readonly { readonly Name: string; readonly UsageData?: { readonly Size: number } }[] | null;
-      }>({ method: 'GET', path: '/system/df', query: { type: 'volume' }, deadlineMs: SIZE_MS, signal });
-      const size = usage.Volumes?.find((one) => one.Name === name)?.UsageData?.Size ?? -1;
+      }>({ method: 'GET', path: '/system/df', query: { type: 'volume' }, deadlineMs: DISK_USAGE_TIMEOUT_MS, signal });
+      const size = usage.Volumes?.find((volume) => volume.Name === name)?.UsageData?.Size ?? -1;
       return size < 0 ? null : size;
     },
   };

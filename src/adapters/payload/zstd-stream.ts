@@ -1,39 +1,38 @@
-// Zstd streams: bytes in, bytes out, memory flat, the same output for the same input whatever pieces it came in. Nothing is judged
-// but the form of the compressed bytes.
+// Compresses and decompresses zstd streams in constant memory. The output does not depend on how the input is chunked.
 import { pipeline, type Transform } from 'node:stream';
 import { constants, createZstdCompress, createZstdDecompress } from 'node:zlib';
 import { Fault } from '../../core/fault.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 
-/** The error of `plain` is the error of the answer. */
+/** Errors from `plain` are passed on unchanged. */
 export async function* compressed(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   const zstd = createZstdCompress({
     chunkSize: BLOCK_BYTES,
     params: { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1 },
   });
-  const feeding = feed(plain, zstd);
+  const feeding = writeBlocks(plain, zstd);
   feeding.catch((error: unknown) => zstd.destroy(error as Error));
   try {
     yield* zstd as AsyncIterable<Buffer>;
     await feeding;
   } finally {
     zstd.destroy();
-    // Until the source has ended too: what it started is gone then.
+    // Wait for the source to finish too, so that its process or container has been cleaned up.
     await feeding.catch(() => {});
   }
 }
 
-/** PAYLOAD_CORRUPT when it is not zstd, or not all of it; more than `maxBytes` are never made. */
+/** Throws PAYLOAD_CORRUPT if the input is invalid or truncated, or expands to more than `maxBytes`. */
 export async function* decompressed(blob: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
   const zstd = createZstdDecompress({
     chunkSize: BLOCK_BYTES,
-    // Ours need 2^21; one that asks for more wants our memory.
+    // Windlass writes frames with a 2^21 window. The limit stops a crafted frame from exhausting memory.
     params: { [constants.ZSTD_d_windowLogMax]: 24 },
   });
   let sizeBytes = 0;
   try {
-    for await (const chunk of through(blob, zstd)) {
+    for await (const chunk of pipeThrough(blob, zstd)) {
       sizeBytes += chunk.length;
       if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
       yield chunk;
@@ -49,40 +48,40 @@ export async function* decompressed(blob: AsyncIterable<Uint8Array>, maxBytes: n
 }
 
 export const tooLarge = (maxBytes: number): Fault =>
-  new Fault('PAYLOAD_CORRUPT', `the payload holds more than the ${maxBytes} bytes that its record names`, {
+  new Fault('PAYLOAD_CORRUPT', `the payload is larger than the ${maxBytes} bytes that the manifest records`, {
     data: { rule: 'SIZE' },
   });
 
-async function* through(source: AsyncIterable<Uint8Array>, transform: Transform): AsyncGenerator<Buffer> {
-  // Its error arrives through the transform, which it destroys.
+async function* pipeThrough(source: AsyncIterable<Uint8Array>, transform: Transform): AsyncGenerator<Buffer> {
+  // On failure, `pipeline` destroys the transform, so the iteration below throws the error.
   pipeline(source, transform, () => {});
   yield* transform as AsyncIterable<Buffer>;
 }
 
 /**
- * In few and equal pieces, since each one is a trip to another thread: one is filled while the other is compressed, and none is
- * filled again before the stream has said that it is done with it.
+ * Writes large blocks of equal size, because each write is a round trip to the thread pool. Two buffers alternate: one
+ * is filled while the other is compressed, and neither is reused before its write completes.
  */
-async function feed(source: AsyncIterable<Uint8Array>, zstd: Transform): Promise<void> {
+async function writeBlocks(source: AsyncIterable<Uint8Array>, zstd: Transform): Promise<void> {
   let block = Buffer.allocUnsafe(BLOCK_BYTES);
-  let other = Buffer.allocUnsafe(BLOCK_BYTES);
+  let spare = Buffer.allocUnsafe(BLOCK_BYTES);
   let filled = 0;
   let writing: Promise<void> = Promise.resolve();
   const write = (bytes: Buffer): Promise<void> =>
     new Promise((resolve, reject) => zstd.write(bytes, (error) => (error ? reject(error) : resolve())));
   for await (const chunk of source) {
-    let at = 0;
-    while (at < chunk.length) {
-      const take = Math.min(BLOCK_BYTES - filled, chunk.length - at);
-      block.set(chunk.subarray(at, at + take), filled);
-      filled += take;
-      at += take;
+    let offset = 0;
+    while (offset < chunk.length) {
+      const length = Math.min(BLOCK_BYTES - filled, chunk.length - offset);
+      block.set(chunk.subarray(offset, offset + length), filled);
+      filled += length;
+      offset += length;
       if (filled < BLOCK_BYTES) continue;
       await writing;
       if (zstd.destroyed) return;
       writing = write(block);
       writing.catch(() => {});
-      [block, other] = [other, block];
+      [block, spare] = [spare, block];
       filled = 0;
     }
   }

@@ -1,5 +1,6 @@
-// Restic repository: blobs as snapshots of one stream each. What is put is found again before it counts; what is read is compared with the
-// digest that its archive names. Of a repository that is not the one of before nothing is believed, and only what has a trace is removed.
+// Stores each blob as a restic snapshot. A new snapshot is looked up again before it counts as stored, and reads are
+// checked against the manifest's digest. Writes are refused if the repository's ID has changed, and only snapshots with
+// a cleanup record are ever removed.
 import { createHash } from 'node:crypto';
 import { readFileSync, type Stats, statSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -15,31 +16,35 @@ import { cancelled, type RepositoryLock, Restic, type ResticOptions } from './re
 import { Traces } from './traces.ts';
 
 export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environment'> {
-  /** NAME=value lines for the backend. */
+  /** A file of NAME=value lines for restic's storage backend. */
   readonly environmentFile?: string;
   readonly redactor: { add(value: string): void };
-  /** Of the traces; goes where the archives go that name what is in the repository. */
+  /**
+   * The directory of the cleanup records. It belongs with the archive store whose manifests reference the snapshots.
+   */
   readonly directory: string;
   readonly nowMs?: () => number;
-  /** How long a writer waits for the one before it. Default 6 h: nothing is at rest meanwhile. */
+  /**
+   * How long a writer waits for the previous one. The default of 6 hours is safe because no service is quiesced yet.
+   */
   readonly turnMs?: number;
 }
 
-const TURN_MS = 6 * 3600_000;
-/** Who collects comes again; nobody waits for it. */
-const COLLECT_TURN_MS = 60_000;
+const WRITE_LOCK_TIMEOUT_MS = 6 * 3600_000;
+/** Garbage collection gives up sooner, because it runs again later. */
+const COLLECT_LOCK_TIMEOUT_MS = 60_000;
 const POLL_MS = 200;
-/** Restic renews a lock every 5 min, and takes one for dead after this. */
-const DEAD_LOCK_MS = 30 * 60_000;
+/** restic renews its locks every 5 minutes and treats them as stale after 30. */
+const STALE_LOCK_MS = 30 * 60_000;
 const MAX_PASSWORD_BYTES = 4 * 1024;
 const MAX_ENVIRONMENT_BYTES = 64 * 1024;
 
 export class ResticRepository implements BlobRepository {
   readonly #options: ResticRepositoryOptions;
   readonly #restic: Restic;
-  readonly #traces: Traces;
-  /** Snapshot → its mark, of what was put here and not named yet. */
-  readonly #fresh = new Map<string, string>();
+  readonly #records: Traces;
+  /** Maps the snapshots that this process stored, and that no manifest references yet, to their run IDs. */
+  readonly #pendingSnapshots = new Map<string, string>();
 
   constructor(options: ResticRepositoryOptions) {
     this.#options = options;
@@ -48,15 +53,15 @@ export class ResticRepository implements BlobRepository {
       ...options,
       ...(environmentFile === undefined ? {} : { environment: () => readEnvironment(environmentFile, redactor) }),
     });
-    this.#traces = new Traces(options.directory);
+    this.#records = new Traces(options.directory);
   }
 
   async open(signal: AbortSignal): Promise<BlobWriter> {
-    const { lock, repository } = await this.#begin(signal, 'to add');
+    const { lock, repository } = await this.#lockRepository(signal, 'append');
     let isClosed = false;
     return {
       put: (source, options) => {
-        if (isClosed) throw new Error('a blob is put after its writer was closed');
+        if (isClosed) throw new Error('cannot store a blob: the restic writer is closed');
         return this.#put(repository, source, options);
       },
       close: () => {
@@ -67,133 +72,144 @@ export class ResticRepository implements BlobRepository {
   }
 
   async look(signal: AbortSignal): Promise<string | null> {
-    await this.#ready(signal);
+    await this.#checkPrerequisites(signal);
     const id = await this.#restic.repositoryId(signal);
-    await this.#refuseAnother(id);
+    await this.#assertSameRepository(id);
     return id;
   }
 
-  async holds(place: InRepository, signal?: AbortSignal): Promise<boolean> {
-    if (this.#fresh.has(place.snapshot)) return true;
-    await this.#ready(signal);
-    return (await this.#restic.snapshot(place.snapshot, signal))?.tree === place.tree;
+  async holds(location: InRepository, signal?: AbortSignal): Promise<boolean> {
+    if (this.#pendingSnapshots.has(location.snapshot)) return true;
+    await this.#checkPrerequisites(signal);
+    return (await this.#restic.snapshot(location.snapshot, signal))?.tree === location.tree;
   }
 
-  async *read(place: InRepository, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    const data = { snapshot: place.snapshot, digest: blob.digest };
-    await this.#ready(signal);
-    const snapshot = await this.#restic.snapshot(place.snapshot, signal);
+  async *read(location: InRepository, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+    const data = { snapshot: location.snapshot, digest: blob.digest };
+    await this.#checkPrerequisites(signal);
+    const snapshot = await this.#restic.snapshot(location.snapshot, signal);
     if (snapshot === null) {
-      const here = await this.#restic.repositoryId(signal);
-      const why =
-        here === place.repository
-          ? `the restic repository no longer holds the snapshot ${place.snapshot}`
-          : `the snapshot ${place.snapshot} lies in the restic repository ${place.repository}, and this one is ${here ?? 'gone'}`;
-      throw new Fault('ARCHIVE_MISSING', why, { data });
+      const currentId = await this.#restic.repositoryId(signal);
+      const message =
+        currentId === location.repository
+          ? `the restic repository no longer contains snapshot ${location.snapshot}`
+          : `snapshot ${location.snapshot} is in restic repository ${location.repository}, but the configured repository is ${currentId ?? 'missing'}`;
+      throw new Fault('ARCHIVE_MISSING', message, { data });
     }
-    const damaged = (what: string) => new Fault('ARCHIVE_DAMAGED', `the snapshot ${place.snapshot} ${what}`, { data });
-    if (snapshot.tree !== place.tree) throw damaged('holds another tree than its archive names');
+    const damagedFault = (problem: string) =>
+      new Fault('ARCHIVE_DAMAGED', `restic snapshot ${location.snapshot} ${problem}`, { data });
+    if (snapshot.tree !== location.tree) throw damagedFault('does not have the tree ID that the manifest records');
     const hash = createHash('sha256');
     let sizeBytes = 0;
-    for await (const chunk of this.#restic.dump(place.snapshot, signal)) {
+    for await (const chunk of this.#restic.dump(location.snapshot, signal)) {
       sizeBytes += chunk.length;
       if (sizeBytes > blob.sizeBytes)
-        throw damaged(`gives more than the ${blob.sizeBytes} bytes that its archive names`);
+        throw damagedFault(`is larger than the ${blob.sizeBytes} bytes that the manifest records`);
       hash.update(chunk);
       yield chunk;
     }
     if (sizeBytes !== blob.sizeBytes || hash.digest('hex') !== blob.digest)
-      throw damaged('is not what its digest says');
+      throw damagedFault('does not match the digest that the manifest records');
   }
 
-  async named(places: readonly InRepository[]): Promise<void> {
-    for (const { snapshot } of places) {
-      const mark = this.#fresh.get(snapshot);
-      if (mark === undefined) continue;
-      await this.#traces.end(mark);
-      this.#fresh.delete(snapshot);
+  async named(locations: readonly InRepository[]): Promise<void> {
+    for (const { snapshot } of locations) {
+      const runId = this.#pendingSnapshots.get(snapshot);
+      if (runId === undefined) continue;
+      await this.#records.end(runId);
+      this.#pendingSnapshots.delete(snapshot);
     }
   }
 
-  async unneeded(places: readonly InRepository[]): Promise<void> {
-    for (const { snapshot } of places) await this.#traces.putUnneeded(snapshot);
+  async unneeded(locations: readonly InRepository[]): Promise<void> {
+    for (const { snapshot } of locations) await this.#records.putUnneeded(snapshot);
   }
 
-  async collect(named: () => Promise<ReadonlySet<string>>): Promise<number> {
-    if ((await this.#traces.begun()).length + (await this.#traces.unneeded()).length === 0) return 0;
-    const { lock } = await this.#begin(new AbortController().signal, 'alone');
+  async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
+    if ((await this.#records.begun()).length + (await this.#records.unneeded()).length === 0) return 0;
+    const { lock } = await this.#lockRepository(new AbortController().signal, 'exclusive');
     try {
-      // Whoever began them is gone: a writer that lives holds the lock until its manifest is stored.
-      const begun = await this.#traces.begun();
-      const unneeded = new Set(await this.#traces.unneeded());
-      const needed = await named();
-      const marks = new Set(begun.map(tagOf));
-      const isDoomed = ({ id, tags }: { id: string; tags: readonly string[] }): boolean =>
-        !needed.has(id) && (unneeded.has(id) || tags.some((tag) => marks.has(tag)));
-      const doomed = (await this.#restic.snapshots(undefined)).filter(isDoomed).map(({ id }) => id);
-      const mark = await this.#traces.begin();
-      const onStart = (host: string, pid: number): void => this.#traces.note(mark, host, pid);
-      await this.#restic.forget(doomed, onStart);
+      // These runs were abandoned: an active writer holds the lock until its manifest is stored.
+      const abandonedRuns = await this.#records.begun();
+      const unneeded = new Set(await this.#records.unneeded());
+      const needed = await listReferenced();
+      const abandonedTags = new Set(abandonedRuns.map(formatRunTag));
+      const isObsolete = ({ id, tags }: { id: string; tags: readonly string[] }): boolean =>
+        !needed.has(id) && (unneeded.has(id) || tags.some((tag) => abandonedTags.has(tag)));
+      const obsolete = (await this.#restic.snapshots(undefined)).filter(isObsolete).map(({ id }) => id);
+      const runId = await this.#records.begin();
+      const onStart = (host: string, pid: number): void => this.#records.note(runId, host, pid);
+      await this.#restic.forget(obsolete, onStart);
       await this.#restic.prune(onStart);
-      const left = new Set((await this.#restic.snapshots(undefined)).map(({ id }) => id));
-      const kept = doomed.filter((id) => left.has(id));
-      if (kept.length > 0)
-        throw new Fault('ARCHIVE_FAILED', `restic did not forget ${kept.length} snapshots although it said so`, {
-          data: { snapshots: kept.slice(0, 20) },
-        });
-      for (const one of [...begun, mark]) await this.#traces.end(one);
-      for (const one of unneeded) await this.#traces.dropUnneeded(one);
-      return doomed.length;
+      const remaining = new Set((await this.#restic.snapshots(undefined)).map(({ id }) => id));
+      const notRemoved = obsolete.filter((id) => remaining.has(id));
+      if (notRemoved.length > 0)
+        throw new Fault(
+          'ARCHIVE_FAILED',
+          `restic forget reported success, but ${notRemoved.length} of the snapshots still exist`,
+          {
+            data: { snapshots: notRemoved.slice(0, 20) },
+          },
+        );
+      for (const finishedRun of [...abandonedRuns, runId]) await this.#records.end(finishedRun);
+      for (const snapshot of unneeded) await this.#records.dropUnneeded(snapshot);
+      return obsolete.length;
     } finally {
       lock.release();
     }
   }
 
-  // --- parts
+  // --- internals
 
   async #put(
     repository: string,
     source: AsyncIterable<Uint8Array>,
     { stack, signal }: Parameters<BlobWriter['put']>[1],
   ): Promise<PutBlob> {
-    const mark = await this.#traces.begin().catch((error: unknown) => {
-      throw asArchiveFault(error, 'a payload could not be begun');
+    const runId = await this.#records.begin().catch((error: unknown) => {
+      throw asArchiveFault(error, 'cannot record the start of a restic backup');
     });
     const hash = createHash('sha256');
     let sizeBytes = 0;
-    async function* measured(): AsyncGenerator<Uint8Array> {
+    async function* hashSource(): AsyncGenerator<Uint8Array> {
       for await (const chunk of source) {
         hash.update(chunk);
         sizeBytes += chunk.length;
         yield chunk;
       }
     }
-    const id = await this.#restic.backup(measured(), {
-      tags: [tagOf(mark), `stack=${stack}`],
+    const id = await this.#restic.backup(hashSource(), {
+      tags: [formatRunTag(runId), `stack=${stack}`],
       signal,
-      onStart: (host, pid) => this.#traces.note(mark, host, pid),
+      onStart: (host, pid) => this.#records.note(runId, host, pid),
     });
-    const found = await this.#restic.snapshot(id, signal);
-    const foundBytes = found === null ? null : await this.#restic.sizeOf(id, signal);
-    if (found === null || foundBytes !== sizeBytes || !found.tags.includes(tagOf(mark)))
+    const snapshot = await this.#restic.snapshot(id, signal);
+    const storedBytes = snapshot === null ? null : await this.#restic.sizeOf(id, signal);
+    if (snapshot === null || storedBytes !== sizeBytes || !snapshot.tags.includes(formatRunTag(runId)))
       throw new Fault(
         'ARCHIVE_FAILED',
-        `restic said that it stored ${sizeBytes} bytes, and ${foundBytes ?? 'none'} are there`,
+        `restic reported a successful backup of ${sizeBytes} bytes, but the repository has ${storedBytes ?? 'none'}`,
       );
-    this.#fresh.set(id, mark);
+    this.#pendingSnapshots.set(id, runId);
     return {
       blob: { digest: hash.digest('hex'), sizeBytes },
-      restic: { repository, snapshot: id, tree: found.tree },
+      restic: { repository, snapshot: id, tree: snapshot.tree },
     };
   }
 
-  async #begin(signal: AbortSignal, what: 'to add' | 'alone'): Promise<{ lock: HeldLock; repository: string }> {
-    await this.#ready(signal);
-    const { turnMs = TURN_MS } = this.#options;
-    const lock = await this.#turn(signal, what === 'alone' ? Math.min(turnMs, COLLECT_TURN_MS) : turnMs);
+  async #lockRepository(
+    signal: AbortSignal,
+    access: 'append' | 'exclusive',
+  ): Promise<{ lock: HeldLock; repository: string }> {
+    await this.#checkPrerequisites(signal);
+    const { turnMs = WRITE_LOCK_TIMEOUT_MS } = this.#options;
+    const lock = await this.#acquireWriterLock(
+      signal,
+      access === 'exclusive' ? Math.min(turnMs, COLLECT_LOCK_TIMEOUT_MS) : turnMs,
+    );
     try {
-      const repository = await this.#identify(signal);
-      await this.#clearLocks(signal, what);
+      const repository = await this.#ensureRepository(signal);
+      await this.#clearStaleLocks(signal, access);
       return { lock, repository };
     } catch (error) {
       lock.release();
@@ -201,111 +217,126 @@ export class ResticRepository implements BlobRepository {
     }
   }
 
-  async #ready(signal: AbortSignal | undefined): Promise<void> {
-    checkPrivate(this.#options.passwordFile, 'the password file of the restic repository', MAX_PASSWORD_BYTES);
+  async #checkPrerequisites(signal: AbortSignal | undefined): Promise<void> {
+    checkPrivateFile(this.#options.passwordFile, 'the restic password file', MAX_PASSWORD_BYTES);
     await this.#restic.checkVersion(signal);
   }
 
-  async #turn(signal: AbortSignal, turnMs: number): Promise<HeldLock> {
-    const endMs = performance.now() + turnMs;
+  async #acquireWriterLock(signal: AbortSignal, timeoutMs: number): Promise<HeldLock> {
+    const endMs = performance.now() + timeoutMs;
     try {
       for (;;) {
         if (signal.aborted) throw cancelled(signal);
-        const lock = tryLock(this.#traces.lockPath());
+        const lock = tryLock(this.#records.lockPath());
         if (lock !== null) return lock;
         if (performance.now() > endMs)
-          throw new Fault('LOCK_HELD', `another writer has held the restic repository for ${turnMs / 1000} s`);
+          throw new Fault(
+            'LOCK_HELD',
+            `timed out after ${timeoutMs / 1000} s waiting for another writer to unlock the restic repository`,
+          );
         await sleep(POLL_MS * (0.5 + Math.random()));
       }
     } catch (error) {
-      throw asArchiveFault(error, 'the turn in the restic repository could not be taken');
+      throw asArchiveFault(error, 'cannot lock the restic repository');
     }
   }
 
-  /** The repository of before, or a new one when there never was one: an empty mount point must not begin another. */
-  async #identify(signal: AbortSignal): Promise<string> {
+  /**
+   * Returns the repository's ID. It runs `restic init` only on first use, so that an unmounted disk does not get a
+   * second repository.
+   */
+  async #ensureRepository(signal: AbortSignal): Promise<string> {
     const { repository } = this.#options;
     let id = await this.#restic.repositoryId(signal);
-    const before = await this.#refuseAnother(id);
+    const recordedId = await this.#assertSameRepository(id);
     if (id === null) {
       await this.#restic.init(signal);
       id = await this.#restic.repositoryId(signal);
     }
-    if (id === null) throw new Fault('ARCHIVE_FAILED', `restic made a repository at ${repository}, and there is none`);
-    if (before === null) await this.#traces.putRepository(id);
+    if (id === null)
+      throw new Fault('ARCHIVE_FAILED', `restic init reported success, but there is no repository at ${repository}`);
+    if (recordedId === null) await this.#records.putRepository(id);
     return id;
   }
 
-  /** The one of before; null = there never was one. */
-  async #refuseAnother(id: string | null): Promise<string | null> {
-    const before = await this.#traces.repository();
-    if (before === null || id === before) return before;
-    const now = id === null ? 'there is none' : `there is ${id}`;
+  /** Throws if `id` is not the recorded repository ID. Returns the recorded ID, or null before first use. */
+  async #assertSameRepository(id: string | null): Promise<string | null> {
+    const recordedId = await this.#records.repository();
+    if (recordedId === null || id === recordedId) return recordedId;
+    const actual = id ?? 'none';
     throw new Fault(
       'REPOSITORY_REFUSED',
-      `at ${this.#options.repository} was the restic repository ${before}, and now ${now}: bring it back, or remove ${this.#traces.repositoryPath} to begin with another one`,
-      { data: { expected: before, found: id } },
+      `expected restic repository ${recordedId} at ${this.#options.repository}, but found ${actual}; restore it, or remove ${this.#records.repositoryPath} to start with a new repository`,
+      { data: { expected: recordedId, found: id } },
     );
   }
 
-  /** Locks of our own dead processes are removed; those of others stand, and are named when they are in the way. */
-  async #clearLocks(signal: AbortSignal, what: 'to add' | 'alone'): Promise<void> {
-    const isInTheWay = (lock: RepositoryLock): boolean => what === 'alone' || lock.isExclusive;
-    const locks = (await this.#restic.locks(signal)).filter(isInTheWay);
+  /**
+   * Removes the restic locks of this controller's crashed processes. Throws REPOSITORY_LOCKED for any other conflicting
+   * lock.
+   */
+  async #clearStaleLocks(signal: AbortSignal, access: 'append' | 'exclusive'): Promise<void> {
+    const isConflicting = (lock: RepositoryLock): boolean => access === 'exclusive' || lock.isExclusive;
+    const locks = (await this.#restic.locks(signal)).filter(isConflicting);
     if (locks.length === 0) return;
-    const ours = await this.#traces.processes();
+    const ownProcesses = await this.#records.processes();
     const nowMs = this.#options.nowMs?.() ?? Date.now();
-    const isDeadOwn = ({ hostname: host, pid, atMs }: RepositoryLock): boolean =>
+    const isOwnStaleLock = ({ hostname: host, pid, atMs }: RepositoryLock): boolean =>
       host === hostname()
-        ? !isRunning(pid) || nowMs - atMs > DEAD_LOCK_MS
-        : ours.has(`${host} ${pid}`) && nowMs - atMs > DEAD_LOCK_MS;
-    const [stands] = locks.filter((lock) => !isDeadOwn(lock));
-    if (stands === undefined) {
+        ? !isRunning(pid) || nowMs - atMs > STALE_LOCK_MS
+        : ownProcesses.has(`${host} ${pid}`) && nowMs - atMs > STALE_LOCK_MS;
+    const [blocking] = locks.filter((lock) => !isOwnStaleLock(lock));
+    if (blocking === undefined) {
       await this.#restic.unlock(signal);
       return;
     }
     throw new Fault(
       'REPOSITORY_LOCKED',
-      `the restic repository is locked by process ${stands.pid} on ${stands.hostname} since ${new Date(stands.atMs).toISOString()}`,
-      { data: { hostname: stands.hostname, pid: stands.pid } },
+      `the restic repository is locked by process ${blocking.pid} on ${blocking.hostname} since ${new Date(blocking.atMs).toISOString()}`,
+      { data: { hostname: blocking.hostname, pid: blocking.pid } },
     );
   }
 }
 
-/** Restic reads its password itself; here only what would make its words hard to understand, or the file public. */
-function checkPrivate(path: string, what: string, maxBytes: number): void {
-  const refuse = (why: string) => new Fault('REPOSITORY_REFUSED', `${what}, ${path}, ${why}`, { data: { path } });
-  let facts: Stats;
+/** Checks, without reading the file, for insecure permissions and for problems that restic would report obscurely. */
+function checkPrivateFile(path: string, description: string, maxBytes: number): void {
+  const fileFault = (problem: string) =>
+    new Fault('REPOSITORY_REFUSED', `${description} ${path} ${problem}`, { data: { path } });
+  let stats: Stats;
   try {
-    facts = statSync(path);
+    stats = statSync(path);
   } catch (error) {
-    throw refuse(`cannot be looked at: ${(error as NodeJS.ErrnoException).code}`);
+    throw fileFault(`cannot be accessed: ${(error as NodeJS.ErrnoException).code}`);
   }
-  if (!facts.isFile()) throw refuse('is no file');
-  if (facts.size === 0) throw refuse('is empty');
-  if (facts.size > maxBytes) throw refuse('is too large');
-  if ((facts.mode & 0o077) !== 0)
-    throw refuse(`may be read by others (mode ${(facts.mode & 0o777).toString(8)}): chmod 600 it`);
+  if (!stats.isFile()) throw fileFault('is not a regular file');
+  if (stats.size === 0) throw fileFault('is empty');
+  if (stats.size > maxBytes) throw fileFault(`is larger than ${maxBytes} bytes`);
+  if ((stats.mode & 0o077) !== 0)
+    throw fileFault(`is accessible to other users (mode ${(stats.mode & 0o777).toString(8)}); run chmod 600 on it`);
 }
 
-/** Only what a backend reads: nothing that changes what restic does. */
+/** Only storage backend variables are allowed, so that the file cannot change restic's own behaviour. */
 const BACKEND_NAME = /^(?:AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE|RESTIC_REST)_[A-Z0-9_]+$/;
 
 function readEnvironment(path: string, redactor: { add(value: string): void }): Readonly<Record<string, string>> {
-  const what = 'the environment file of the restic repository';
-  checkPrivate(path, what, MAX_ENVIRONMENT_BYTES);
+  const description = 'the restic environment file';
+  checkPrivateFile(path, description, MAX_ENVIRONMENT_BYTES);
   const values = parseDotenv(readFileSync(path, 'utf8'));
   for (const [name, value] of Object.entries(values)) {
     if (!BACKEND_NAME.test(name))
-      throw new Fault('REPOSITORY_REFUSED', `${what}, ${path}, sets ${name}, which no backend reads`, {
-        data: { path, name },
-      });
+      throw new Fault(
+        'REPOSITORY_REFUSED',
+        `${description} ${path} sets ${name}, which is not a storage backend variable`,
+        {
+          data: { path, name },
+        },
+      );
     redactor.add(value);
   }
   return values;
 }
 
-const tagOf = (mark: string): string => `run=${mark}`;
+const formatRunTag = (runId: string): string => `run=${runId}`;
 
 function isRunning(pid: number): boolean {
   try {

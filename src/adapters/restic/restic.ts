@@ -1,38 +1,41 @@
-// Restic: the program, called for one thing at a time: an argument list, an environment of its own, a deadline that ends its group.
-// Only exit code 0 is success, and what it counts or says of itself is not believed. The password never comes here: it reads its file.
+// Runs restic commands with a clean environment and a deadline that kills the process group. Only exit code 0 is
+// success, and restic's own statistics are not relied on. restic reads the password file itself, so the password never
+// enters this process.
 import { hostname as hostName } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import { cleanEnvironment, ProcessError, type Programs, type StreamedChild } from '../process/run.ts';
 
 export const RESTIC_WANTED = [0, 18] as const;
-/** The one file of a snapshot. */
-const FILE = 'payload.tar';
+/** Every snapshot contains exactly this file. */
+const PAYLOAD_FILE = 'payload.tar';
 const TAG = 'windlass';
-const CALL_MS = 120_000;
-const STALL_MS = 300_000;
-const LOOK_MS = 500;
-/** It reads and rewrites what is stored. */
-const PRUNE_MS = 6 * 3600_000;
-const ANSWER_BYTES = 64 * 1024 * 1024;
-const SMALL_BYTES = 1024 * 1024;
+const CALL_TIMEOUT_MS = 120_000;
+const STALL_TIMEOUT_MS = 300_000;
+const STDERR_POLL_MS = 500;
+/** Pruning can take hours, because it reads and rewrites stored data. */
+const PRUNE_TIMEOUT_MS = 6 * 3600_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+const MAX_SMALL_OUTPUT_BYTES = 1024 * 1024;
 const MAX_LOCKS = 50;
-const FORGET_AT_ONCE = 100;
+const FORGET_BATCH_SIZE = 100;
 const ID = /^[0-9a-f]{64}$/;
 
 export interface ResticOptions {
   readonly programs: Programs;
-  /** Default: `restic` in PATH. */
+  /** Defaults to `restic` in PATH. */
   readonly program?: string;
-  /** As restic takes it. */
+  /** The value for RESTIC_REPOSITORY. */
   readonly repository: string;
   readonly passwordFile: string;
   readonly cacheDirectory: string;
-  /** What the backend of the repository needs beside; asked at each call, since it may be renewed. */
+  /**
+   * Returns the storage backend's variables. It is called for each command, so that rotated credentials take effect.
+   */
   readonly environment?: () => Readonly<Record<string, string>>;
-  /** For a call that answers at once. Default 2 min. */
+  /** The timeout for commands that stream no data. Defaults to 2 minutes. */
   readonly callMs?: number;
-  /** How long a stream may stand still because of restic. Default 5 min. */
+  /** How long restic may stall a transfer. Defaults to 5 minutes. */
   readonly stallMs?: number;
 }
 
@@ -46,11 +49,11 @@ export interface RepositoryLock {
   readonly hostname: string;
   readonly pid: number;
   readonly isExclusive: boolean;
-  /** It is renewed every few minutes while its process lives. */
+  /** When the lock was last renewed, which a running restic does every few minutes. */
   readonly atMs: number;
 }
 
-interface Answer {
+interface CommandResult {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -63,99 +66,104 @@ export class Restic {
     this.#options = options;
   }
 
-  /** Throws RESTIC_UNFIT when there is none, or one that is too old to be trusted with data. */
+  /** Throws RESTIC_UNFIT if restic is missing or too old. */
   async checkVersion(signal: AbortSignal | undefined): Promise<void> {
-    const { exitCode, stdout } = await this.#call(['version'], signal, { maxBytes: SMALL_BYTES });
+    const { exitCode, stdout } = await this.#run(['version'], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
     const [, major, minor] = /^restic (\d{1,5})\.(\d{1,5})[.\s-]/.exec(stdout) ?? [];
     if (exitCode !== 0 || major === undefined || minor === undefined)
-      throw new Fault('RESTIC_UNFIT', `\`restic version\` said nothing of a version (exit code ${exitCode})`);
-    const [wantedMajor, wantedMinor] = RESTIC_WANTED;
-    const isNew = Number(major) > wantedMajor || (Number(major) === wantedMajor && Number(minor) >= wantedMinor);
-    if (!isNew)
+      throw new Fault('RESTIC_UNFIT', `\`restic version\` did not print a version (exit code ${exitCode})`);
+    const [minMajor, minMinor] = RESTIC_WANTED;
+    const isSupported = Number(major) > minMajor || (Number(major) === minMajor && Number(minor) >= minMinor);
+    if (!isSupported)
       throw new Fault(
         'RESTIC_UNFIT',
-        `restic ${major}.${minor} is too old to be trusted with data: ${wantedMajor}.${wantedMinor} is needed`,
+        `restic ${major}.${minor} is too old: version ${minMajor}.${minMinor} or newer is required`,
         { data: { found: `${major}.${minor}` } },
       );
   }
 
-  /** 64 hex digits, or null when there is no repository. */
+  /** Returns the ID as 64 hex digits, or null if the repository does not exist. */
   async repositoryId(signal: AbortSignal | undefined): Promise<string | null> {
-    const answer = await this.#call(['cat', 'config', '--no-lock'], signal, { maxBytes: SMALL_BYTES });
-    if (answer.exitCode === NO_REPOSITORY) return null;
-    const id = fieldOf(this.#jsonOf(answer, 'the repository could not be opened'), 'id');
-    if (typeof id !== 'string' || !ID.test(id)) throw this.#strange('its configuration has no id');
+    const result = await this.#run(['cat', 'config', '--no-lock'], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
+    if (result.exitCode === NO_REPOSITORY) return null;
+    const id = getField(this.#parseResult(result, 'cannot open the restic repository'), 'id');
+    if (typeof id !== 'string' || !ID.test(id))
+      throw this.#unexpectedOutputFault('the repository configuration has no ID');
     return id;
   }
 
   async init(signal: AbortSignal): Promise<void> {
-    this.#expectDone(await this.#call(['init'], signal), 'the repository could not be made');
+    this.#assertSuccess(await this.#run(['init'], signal), 'cannot initialise the restic repository');
   }
 
   async locks(signal: AbortSignal): Promise<readonly RepositoryLock[]> {
-    const what = 'the locks of the repository could not be read';
-    const listed = await this.#call(['list', 'locks', '--no-lock'], signal, { maxBytes: SMALL_BYTES });
-    this.#expectDone(listed, what);
-    const found: RepositoryLock[] = [];
+    const summary = 'cannot read the locks of the restic repository';
+    const listed = await this.#run(['list', 'locks', '--no-lock'], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
+    this.#assertSuccess(listed, summary);
+    const locks: RepositoryLock[] = [];
     for (const id of listed.stdout
       .split('\n')
       .filter((line) => ID.test(line))
       .slice(0, MAX_LOCKS)) {
-      const answer = await this.#call(['cat', 'lock', '--no-lock', id], signal, { maxBytes: SMALL_BYTES });
-      // Let go since it was listed.
-      if (answer.exitCode !== 0) continue;
-      const lock = this.#jsonOf(answer, what);
-      const [hostname, pid] = [fieldOf(lock, 'hostname'), fieldOf(lock, 'pid')];
-      const [time, isExclusive] = [fieldOf(lock, 'time'), fieldOf(lock, 'exclusive')];
-      found.push({
+      const result = await this.#run(['cat', 'lock', '--no-lock', id], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
+      // The lock was released after it was listed.
+      if (result.exitCode !== 0) continue;
+      const lock = this.#parseResult(result, summary);
+      const [hostname, pid] = [getField(lock, 'hostname'), getField(lock, 'pid')];
+      const [time, isExclusive] = [getField(lock, 'time'), getField(lock, 'exclusive')];
+      locks.push({
         hostname: typeof hostname === 'string' ? hostname : '',
         pid: typeof pid === 'number' ? pid : 0,
-        // In doubt it stands in the way.
+        // If the field is missing, assume that the lock conflicts.
         isExclusive: isExclusive !== false,
         atMs: typeof time === 'string' ? Date.parse(time) || 0 : 0,
       });
     }
-    return found;
+    return locks;
   }
 
-  /** Only those that restic itself holds for dead; never `--remove-all`. */
+  /** Removes only the locks that restic considers stale. It never passes `--remove-all`. */
   async unlock(signal: AbortSignal): Promise<void> {
-    this.#expectDone(await this.#call(['unlock'], signal), 'stale locks could not be removed');
+    this.#assertSuccess(await this.#run(['unlock'], signal), 'cannot remove stale restic locks');
   }
 
-  /** Null when it is not there. Past the cache, which goes on giving a snapshot that somebody else has removed. */
+  /**
+   * Returns null if the snapshot does not exist. It bypasses restic's cache, which still serves snapshots that another
+   * client has removed.
+   */
   async snapshot(id: string, signal: AbortSignal | undefined): Promise<Snapshot | null> {
-    const answer = await this.#call(['cat', 'snapshot', '--no-lock', '--no-cache', full(id)], signal);
-    if (answer.exitCode === 0) return this.#snapshotOf(id, this.#parse(answer.stdout));
-    // Whether it is gone or cannot be read its words do not tell, since each backend has its own.
-    const listed = await this.#call(['list', 'snapshots', '--no-lock'], signal);
-    this.#expectDone(listed, 'the snapshots could not be listed');
+    const result = await this.#run(['cat', 'snapshot', '--no-lock', '--no-cache', requireSnapshotId(id)], signal);
+    if (result.exitCode === 0) return this.#parseSnapshot(id, this.#parseJson(result.stdout));
+    // Error messages differ between backends, so only a listing distinguishes a missing snapshot from an unreadable
+    // one.
+    const listed = await this.#run(['list', 'snapshots', '--no-lock'], signal);
+    this.#assertSuccess(listed, 'cannot list restic snapshots');
     if (!listed.stdout.split('\n').includes(id)) return null;
-    this.#expectDone(answer, `the snapshot ${id} could not be read`);
+    this.#assertSuccess(result, `cannot read restic snapshot ${id}`);
     return null;
   }
 
-  /** Those that Windlass made, here or elsewhere. */
+  /** Lists the snapshots that any Windlass controller created. */
   async snapshots(signal: AbortSignal | undefined): Promise<readonly Snapshot[]> {
-    const answer = await this.#call(['snapshots', '--json', '--no-lock', '--tag', TAG], signal);
-    const list = this.#jsonOf(answer, 'the snapshots could not be listed');
-    if (!Array.isArray(list)) throw this.#strange('its list of snapshots is none');
-    return list.map((one: unknown) => this.#snapshotOf(fieldOf(one, 'id'), one));
+    const result = await this.#run(['snapshots', '--json', '--no-lock', '--tag', TAG], signal);
+    const list = this.#parseResult(result, 'cannot list restic snapshots');
+    if (!Array.isArray(list)) throw this.#unexpectedOutputFault('the snapshot list is not an array');
+    return list.map((snapshot: unknown) => this.#parseSnapshot(getField(snapshot, 'id'), snapshot));
   }
 
-  /** Bytes of the one file that a snapshot of ours holds. */
+  /** Returns the size in bytes of a snapshot's payload file. */
   async sizeOf(id: string, signal: AbortSignal): Promise<number> {
-    const answer = await this.#call(['ls', '--json', '--no-lock', full(id)], signal);
-    this.#expectDone(answer, `the snapshot ${id} is not there`);
-    const lines = this.#lines(answer.stdout);
-    const nodes = lines.filter((one) => fieldOf(one, 'message_type') === 'node');
-    const sizeBytes = fieldOf(nodes[0], 'size');
-    if (nodes.length !== 1 || fieldOf(nodes[0], 'path') !== `/${FILE}` || typeof sizeBytes !== 'number')
-      throw this.#strange(`the snapshot ${id} is none of a payload`);
+    const result = await this.#run(['ls', '--json', '--no-lock', requireSnapshotId(id)], signal);
+    this.#assertSuccess(result, `cannot list the files of restic snapshot ${id}`);
+    const lines = this.#parseJsonLines(result.stdout);
+    const nodes = lines.filter((message) => getField(message, 'message_type') === 'node');
+    const sizeBytes = getField(nodes[0], 'size');
+    if (nodes.length !== 1 || getField(nodes[0], 'path') !== `/${PAYLOAD_FILE}` || typeof sizeBytes !== 'number')
+      throw this.#unexpectedOutputFault(`snapshot ${id} does not consist of a single ${PAYLOAD_FILE}`);
     return sizeBytes;
   }
 
-  /** The id of the new snapshot. An error of the source is thrown on, after restic has been ended before it could see an end. */
+  /** Returns the ID of the new snapshot. If the source fails, restic is killed and the source's error is rethrown. */
   async backup(
     source: AsyncIterable<Uint8Array>,
     options: {
@@ -167,73 +175,77 @@ export class Restic {
     const { signal } = options;
     const tags = [TAG, ...options.tags].join(',');
     const child = await this.#spawn(
-      ['backup', '--stdin', '--stdin-filename', FILE, '--host', TAG, '--tag', tags, '--json', '--quiet'],
+      ['backup', '--stdin', '--stdin-filename', PAYLOAD_FILE, '--host', TAG, '--tag', tags, '--json', '--quiet'],
       signal,
       options.onStart,
     );
-    const said = collected(child.stdout, SMALL_BYTES);
-    let isOver = false;
+    const output = readOutput(child.stdout, MAX_SMALL_OUTPUT_BYTES);
+    let hasExited = false;
     try {
       for await (const chunk of source) {
         if (child.stdin.destroyed) break;
-        if (!child.stdin.write(chunk)) await this.#within(child, drained(child.stdin), 'takes no more data');
+        if (!child.stdin.write(chunk))
+          await this.#withStallTimeout(child, waitForDrain(child.stdin), 'accepted no data');
       }
       if (signal.aborted) throw cancelled(signal);
       child.stdin.end();
-      const { exitCode } = await this.#within(child, child.exited, 'does not end');
-      isOver = true;
+      const { exitCode } = await this.#withStallTimeout(child, child.exited, 'did not exit');
+      hasExited = true;
       if (signal.aborted) throw cancelled(signal);
-      const answer = { exitCode, stdout: await said, stderr: child.stderr() };
-      this.#expectDone(answer, 'the payload could not be stored');
-      const summary = this.#lines(answer.stdout).find((one) => fieldOf(one, 'message_type') === 'summary');
-      const id = fieldOf(summary, 'snapshot_id');
-      if (typeof id !== 'string' || !ID.test(id)) throw this.#strange('it made a snapshot and did not say which');
+      const result = { exitCode, stdout: await output, stderr: child.stderr() };
+      this.#assertSuccess(result, 'cannot store the payload in restic');
+      const summary = this.#parseJsonLines(result.stdout).find(
+        (message) => getField(message, 'message_type') === 'summary',
+      );
+      const id = getField(summary, 'snapshot_id');
+      if (typeof id !== 'string' || !ID.test(id))
+        throw this.#unexpectedOutputFault('the backup summary has no snapshot ID');
       return id;
     } finally {
-      // Its standard input is still open: what it has got so far never looks like all.
-      if (!isOver) await child.kill();
+      // Kill restic while its stdin is still open, so that it cannot save partial data as a complete snapshot.
+      if (!hasExited) await child.kill();
     }
   }
 
-  /** The one file of a snapshot, as it comes: whoever takes it compares its digest. */
+  /** Streams a snapshot's payload file. The caller must verify its digest. */
   async *dump(snapshot: string, signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
-    const child = await this.#spawn(['dump', '--no-lock', full(snapshot), `/${FILE}`], signal);
-    let isOver = false;
+    const child = await this.#spawn(['dump', '--no-lock', requireSnapshotId(snapshot), `/${PAYLOAD_FILE}`], signal);
+    let hasExited = false;
     try {
       child.stdin.end();
       const chunks = child.stdout[Symbol.asyncIterator]() as AsyncIterator<Uint8Array>;
       for (;;) {
-        const step = await this.#within(child, chunks.next(), 'gives no more data');
+        const step = await this.#withStallTimeout(child, chunks.next(), 'sent no data');
         if (step.done) break;
         yield step.value;
       }
-      const { exitCode } = await this.#within(child, child.exited, 'does not end');
-      isOver = true;
+      const { exitCode } = await this.#withStallTimeout(child, child.exited, 'did not exit');
+      hasExited = true;
       if (signal?.aborted) throw cancelled(signal);
-      this.#expectDone({ exitCode, stdout: '', stderr: child.stderr() }, `the snapshot ${snapshot} could not be read`);
+      this.#assertSuccess({ exitCode, stdout: '', stderr: child.stderr() }, `cannot read restic snapshot ${snapshot}`);
     } finally {
-      if (!isOver) await child.kill();
+      if (!hasExited) await child.kill();
     }
   }
 
   async forget(snapshots: readonly string[], onStart: (hostname: string, pid: number) => void): Promise<void> {
-    for (let at = 0; at < snapshots.length; at += FORGET_AT_ONCE) {
-      const ids = snapshots.slice(at, at + FORGET_AT_ONCE).map(full);
-      const answer = await this.#call(['forget', ...ids], undefined, { onStart });
-      this.#expectDone(answer, 'snapshots could not be forgotten');
+    for (let offset = 0; offset < snapshots.length; offset += FORGET_BATCH_SIZE) {
+      const ids = snapshots.slice(offset, offset + FORGET_BATCH_SIZE).map(requireSnapshotId);
+      const result = await this.#run(['forget', ...ids], undefined, { onStart });
+      this.#assertSuccess(result, 'cannot remove restic snapshots');
     }
   }
 
-  /** Removes data that no snapshot needs. What is half needed is written anew a part at a time: it goes with a later call. */
+  /** Removes unreferenced data. Repacking is limited per call, so some space is freed only by a later prune. */
   async prune(onStart: (hostname: string, pid: number) => void): Promise<void> {
     const args = ['prune', '--quiet', '--max-repack-size', '2G'];
-    const answer = await this.#call(args, undefined, { deadlineMs: PRUNE_MS, onStart });
-    this.#expectDone(answer, 'data that nobody needs could not be removed');
+    const result = await this.#run(args, undefined, { deadlineMs: PRUNE_TIMEOUT_MS, onStart });
+    this.#assertSuccess(result, 'cannot prune the restic repository');
   }
 
-  // --- parts
+  // --- internals
 
-  async #call(
+  async #run(
     args: readonly string[],
     signal: AbortSignal | undefined,
     options: {
@@ -241,18 +253,18 @@ export class Restic {
       readonly maxBytes?: number;
       readonly onStart?: (hostname: string, pid: number) => void;
     } = {},
-  ): Promise<Answer> {
+  ): Promise<CommandResult> {
     const { onStart } = options;
     try {
       return await this.#options.programs.run({
-        ...this.#input(args),
+        ...this.#buildCommand(args),
         signal,
-        deadlineMs: options.deadlineMs ?? this.#options.callMs ?? CALL_MS,
-        maxOutputBytes: options.maxBytes ?? ANSWER_BYTES,
+        deadlineMs: options.deadlineMs ?? this.#options.callMs ?? CALL_TIMEOUT_MS,
+        maxOutputBytes: options.maxBytes ?? MAX_OUTPUT_BYTES,
         ...(onStart ? { onStart: (pid: number) => onStart(hostName(), pid) } : {}),
       });
     } catch (error) {
-      throw faultOfProcess(error);
+      throw mapProcessError(error);
     }
   }
 
@@ -263,16 +275,16 @@ export class Restic {
   ): Promise<StreamedChild> {
     try {
       return await this.#options.programs.spawnStream({
-        ...this.#input(args),
+        ...this.#buildCommand(args),
         signal,
         ...(onStart ? { onStart: (pid: number) => onStart(hostName(), pid) } : {}),
       });
     } catch (error) {
-      throw faultOfProcess(error);
+      throw mapProcessError(error);
     }
   }
 
-  #input(args: readonly string[]) {
+  #buildCommand(args: readonly string[]) {
     const { program = 'restic', repository, passwordFile, cacheDirectory, environment } = this.#options;
     const env = cleanEnvironment({
       ...environment?.(),
@@ -285,80 +297,80 @@ export class Restic {
   }
 
   /**
-   * Restic's own waiting only: what the other side of a stream takes its time for is no fault of it. A full disk it would try again for a
-   * quarter of an hour, while services rest: that ends at once.
+   * Limits one wait for restic; time spent at the other end of the stream does not count. It fails at once on a full
+   * disk, which restic would retry for 15 minutes while services are quiesced.
    */
-  async #within<T>(child: StreamedChild, work: Promise<T>, what: string): Promise<T> {
-    const stallMs = this.#options.stallMs ?? STALL_MS;
+  async #withStallTimeout<T>(child: StreamedChild, work: Promise<T>, problem: string): Promise<T> {
+    const stallMs = this.#options.stallMs ?? STALL_TIMEOUT_MS;
     const timers: NodeJS.Timeout[] = [];
-    const given = new Promise<never>((_, reject) => {
-      const late = () => new Fault('ARCHIVE_FAILED', `restic ${what} for ${stallMs / 1000} s and was ended`);
-      const look = (): void => {
-        const said = child.stderr();
-        if (NO_SPACE.test(said)) reject(new Fault('ARCHIVE_NO_SPACE', lastLines(said).join('; ')));
+    const failure = new Promise<never>((_, reject) => {
+      const stallFault = () => new Fault('ARCHIVE_FAILED', `restic ${problem} for ${stallMs / 1000} s and was killed`);
+      const checkForFullDisk = (): void => {
+        const stderr = child.stderr();
+        if (NO_SPACE.test(stderr)) reject(new Fault('ARCHIVE_NO_SPACE', extractLastErrors(stderr).join('; ')));
       };
       timers.push(
-        setTimeout(() => reject(late()), stallMs),
-        setInterval(look, LOOK_MS),
+        setTimeout(() => reject(stallFault()), stallMs),
+        setInterval(checkForFullDisk, STDERR_POLL_MS),
       );
     });
     try {
-      return await Promise.race([work, given]);
+      return await Promise.race([work, failure]);
     } finally {
       for (const timer of timers) clearTimeout(timer);
     }
   }
 
-  #snapshotOf(id: unknown, value: unknown): Snapshot {
-    const [tree, tags] = [fieldOf(value, 'tree'), fieldOf(value, 'tags')];
+  #parseSnapshot(id: unknown, value: unknown): Snapshot {
+    const [tree, tags] = [getField(value, 'tree'), getField(value, 'tags')];
     if (typeof id !== 'string' || !ID.test(id) || typeof tree !== 'string' || !ID.test(tree))
-      throw this.#strange('a snapshot has no id or tree');
+      throw this.#unexpectedOutputFault('a snapshot has no ID or tree');
     return { id, tree, tags: Array.isArray(tags) ? tags.filter((tag) => typeof tag === 'string') : [] };
   }
 
-  #jsonOf(answer: Answer, what: string): unknown {
-    this.#expectDone(answer, what);
-    return this.#parse(answer.stdout);
+  #parseResult(result: CommandResult, summary: string): unknown {
+    this.#assertSuccess(result, summary);
+    return this.#parseJson(result.stdout);
   }
 
-  #lines(text: string): readonly unknown[] {
+  #parseJsonLines(text: string): readonly unknown[] {
     return text
       .split('\n')
       .filter((line) => line !== '')
-      .map((line) => this.#parse(line));
+      .map((line) => this.#parseJson(line));
   }
 
-  #parse(text: string): unknown {
+  #parseJson(text: string): unknown {
     try {
       return JSON.parse(text);
     } catch {
-      throw this.#strange('it printed no JSON');
+      throw this.#unexpectedOutputFault('invalid JSON');
     }
   }
 
-  #strange(what: string): Fault {
-    return new Fault('ARCHIVE_FAILED', `restic gave an answer that is not understood: ${what}`);
+  #unexpectedOutputFault(problem: string): Fault {
+    return new Fault('ARCHIVE_FAILED', `unexpected output from restic: ${problem}`);
   }
 
-  #expectDone({ exitCode, stderr }: Answer, what: string): void {
+  #assertSuccess({ exitCode, stderr }: CommandResult, summary: string): void {
     if (exitCode === 0) return;
     const { repository, passwordFile } = this.#options;
-    const words = lastLines(stderr);
-    const data = { exitCode, complaints: words };
+    const errorLines = extractLastErrors(stderr);
+    const data = { exitCode, complaints: errorLines };
     if (exitCode === NO_REPOSITORY)
       throw new Fault('REPOSITORY_REFUSED', `there is no restic repository at ${repository}`, { data });
     if (exitCode === WRONG_PASSWORD)
-      throw new Fault('REPOSITORY_REFUSED', `the password in ${passwordFile} does not open the restic repository`, {
+      throw new Fault('REPOSITORY_REFUSED', `the password in ${passwordFile} is wrong for the restic repository`, {
         data,
       });
-    const said = words.length === 0 ? `restic ended with exit code ${exitCode}` : words.join('; ');
-    if (exitCode === LOCKED) throw new Fault('REPOSITORY_LOCKED', `${what}: ${said}`, { data });
+    const detail = errorLines.length === 0 ? `restic exited with code ${exitCode}` : errorLines.join('; ');
+    if (exitCode === LOCKED) throw new Fault('REPOSITORY_LOCKED', `${summary}: ${detail}`, { data });
     const code = NO_SPACE.test(stderr)
       ? 'ARCHIVE_NO_SPACE'
       : DAMAGED.test(stderr)
         ? 'ARCHIVE_DAMAGED'
         : 'ARCHIVE_FAILED';
-    throw new Fault(code, `${what}: ${said}`, { data });
+    throw new Fault(code, `${summary}: ${detail}`, { data });
   }
 }
 
@@ -366,32 +378,32 @@ const NO_REPOSITORY = 10;
 const LOCKED = 11;
 const WRONG_PASSWORD = 12;
 const NO_SPACE = /no space left on device|disk quota exceeded/i;
-/** What restic says of bytes that are not those that were stored; a backend that does not answer is something else. */
+/** Matches restic's messages for corrupted or lost data, but not those for an unreachable backend. */
 const DAMAGED =
   /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data/i;
 
-function full(id: string): string {
-  if (!ID.test(id)) throw new Error(`a snapshot is named by 64 hex digits, not ${JSON.stringify(id)}`);
+function requireSnapshotId(id: string): string {
+  if (!ID.test(id)) throw new Error(`invalid snapshot ID ${JSON.stringify(id)}: expected 64 hex digits`);
   return id;
 }
 
-const fieldOf = (value: unknown, name: string): unknown =>
+const getField = (value: unknown, name: string): unknown =>
   typeof value === 'object' && value !== null ? (value as Record<string, unknown>)[name] : undefined;
 
-const lastLines = (stderr: string): string[] =>
+const extractLastErrors = (stderr: string): string[] =>
   stderr
     .split('\n')
-    .map(wordsOf)
+    .map(extractMessage)
     .filter((line) => line !== '')
     .slice(-3)
     .map((line) => line.slice(0, 300));
 
-/** With `--json` its complaints are JSON too. */
-function wordsOf(line: string): string {
+/** Extracts the message from a line of stderr, which is JSON when restic runs with `--json`. */
+function extractMessage(line: string): string {
   if (!line.startsWith('{')) return line.trim();
   try {
     const value: unknown = JSON.parse(line);
-    const message = fieldOf(fieldOf(value, 'error'), 'message') ?? fieldOf(value, 'message');
+    const message = getField(getField(value, 'error'), 'message') ?? getField(value, 'message');
     return typeof message === 'string' ? message.trim() : line;
   } catch {
     return line;
@@ -399,31 +411,31 @@ function wordsOf(line: string): string {
 }
 
 export const cancelled = (signal: AbortSignal): Fault =>
-  new Fault('CANCELLED', 'restic was called off', { cause: signal.reason });
+  new Fault('CANCELLED', 'the restic command was cancelled', { cause: signal.reason });
 
-function faultOfProcess(error: unknown): unknown {
+function mapProcessError(error: unknown): unknown {
   if (!(error instanceof ProcessError)) return error;
   if (error.kind === 'missing' || error.kind === 'refused')
-    return new Fault('RESTIC_UNFIT', `restic cannot be started: ${error.message}`, { cause: error });
-  if (error.kind === 'cancelled') return new Fault('CANCELLED', 'restic was called off', { cause: error });
-  const said = lastLines(error.stderr);
-  return new Fault('ARCHIVE_FAILED', [error.message, ...said].join('; '), { cause: error });
+    return new Fault('RESTIC_UNFIT', `cannot start restic: ${error.message}`, { cause: error });
+  if (error.kind === 'cancelled') return new Fault('CANCELLED', 'the restic command was cancelled', { cause: error });
+  const errorLines = extractLastErrors(error.stderr);
+  return new Fault('ARCHIVE_FAILED', [error.message, ...errorLines].join('; '), { cause: error });
 }
 
-/** Until it takes more, or is gone. */
-function drained(stdin: Writable): Promise<void> {
+/** Resolves when the stream accepts more input or has closed. */
+function waitForDrain(stdin: Writable): Promise<void> {
   if (!stdin.writableNeedDrain || stdin.destroyed) return Promise.resolve();
   return new Promise((resolve) => {
-    const go = (): void => {
-      stdin.off('drain', go).off('close', go);
+    const finish = (): void => {
+      stdin.off('drain', finish).off('close', finish);
       resolve();
     };
-    stdin.on('drain', go).on('close', go);
+    stdin.on('drain', finish).on('close', finish);
   });
 }
 
-/** What is more than `maxBytes` is read and thrown away: then the answer is not understood. */
-async function collected(stdout: Readable, maxBytes: number): Promise<string> {
+/** Reads stdout to its end and discards everything beyond `maxBytes`. Truncated output later fails to parse. */
+async function readOutput(stdout: Readable, maxBytes: number): Promise<string> {
   const chunks: Buffer[] = [];
   let sizeBytes = 0;
   try {
@@ -432,7 +444,7 @@ async function collected(stdout: Readable, maxBytes: number): Promise<string> {
       if (sizeBytes <= maxBytes) chunks.push(chunk);
     }
   } catch {
-    // Its exit code tells.
+    // The caller reports the failure from restic's exit code.
   }
   return Buffer.concat(chunks).toString('utf8');
 }

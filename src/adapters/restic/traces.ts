@@ -1,13 +1,14 @@
-// Traces: what this controller began in a repository and what no manifest names any more, a small file each, and which repository it was.
-// Only what has a trace is ever removed from a repository: that a manifest cannot be found proves nothing. A lost trace costs space.
+// Records, in one small file each, the restic repository's ID, the runs that this controller started and the snapshots
+// of removed archives. Only recorded snapshots are ever deleted, because a missing manifest does not prove that a
+// snapshot is unused. Losing a record only wastes space.
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-const MARK = /^begun-([0-9a-f]{32})$/;
-const UNNEEDED = /^unneeded-([0-9a-f]{64})$/;
-const REPOSITORY = 'repository';
+const RUN_FILE = /^begun-([0-9a-f]{32})$/;
+const UNNEEDED_FILE = /^unneeded-([0-9a-f]{64})$/;
+const REPOSITORY_FILE = 'repository';
 const MAX_BYTES = 64 * 1024;
 
 export class Traces {
@@ -17,46 +18,46 @@ export class Traces {
     this.#directory = directory;
   }
 
-  /** Path of the lock that a writer holds. Makes the folder. */
+  /** Creates the directory and returns the path of the writer lock. */
   lockPath(): string {
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     return join(this.#directory, 'lock');
   }
 
-  /** The repository that was used first; null = none yet. */
+  /** Returns the ID of the repository that was used first, or null before first use. */
   async repository(): Promise<string | null> {
-    const text = await readSmall(join(this.#directory, REPOSITORY));
+    const text = await readRecord(join(this.#directory, REPOSITORY_FILE));
     return text === null ? null : text.trim();
   }
 
   get repositoryPath(): string {
-    return join(this.#directory, REPOSITORY);
+    return join(this.#directory, REPOSITORY_FILE);
   }
 
   async putRepository(id: string): Promise<void> {
-    const part = join(this.#directory, `${REPOSITORY}.part`);
-    await writeFile(part, `${id}\n`, { mode: 0o600, flush: true });
-    await rename(part, join(this.#directory, REPOSITORY));
+    const tempPath = join(this.#directory, `${REPOSITORY_FILE}.part`);
+    await writeFile(tempPath, `${id}\n`, { mode: 0o600, flush: true });
+    await rename(tempPath, join(this.#directory, REPOSITORY_FILE));
   }
 
-  /** A mark for the snapshot that is about to be made. */
+  /** Records a new run and returns its ID, with which its snapshot is tagged. */
   async begin(): Promise<string> {
-    const mark = randomBytes(16).toString('hex');
-    await writeFile(join(this.#directory, `begun-${mark}`), '', { mode: 0o600, flag: 'wx' });
-    return mark;
+    const runId = randomBytes(16).toString('hex');
+    await writeFile(join(this.#directory, `begun-${runId}`), '', { mode: 0o600, flag: 'wx' });
+    return runId;
   }
 
-  /** Which process works under it, so that a lock it leaves can be told from those of others. */
-  note(mark: string, hostname: string, pid: number): void {
+  /** Records a run's restic process, so that a lock it leaves behind can be recognised. */
+  note(runId: string, hostname: string, pid: number): void {
     try {
-      appendFileSync(join(this.#directory, `begun-${mark}`), `${hostname} ${pid}\n`);
+      appendFileSync(join(this.#directory, `begun-${runId}`), `${hostname} ${pid}\n`);
     } catch {
-      // Then its lock counts as that of a stranger, which is said when it is in the way. The process runs already.
+      // restic is already running, so carry on. If it leaves a lock, that is reported as another client's.
     }
   }
 
-  async end(mark: string): Promise<void> {
-    await rm(join(this.#directory, `begun-${mark}`), { force: true });
+  async end(runId: string): Promise<void> {
+    await rm(join(this.#directory, `begun-${runId}`), { force: true });
   }
 
   async putUnneeded(snapshot: string): Promise<void> {
@@ -69,23 +70,23 @@ export class Traces {
   }
 
   async begun(): Promise<readonly string[]> {
-    return (await this.#names()).flatMap((name) => MARK.exec(name)?.[1] ?? []);
+    return (await this.#listFiles()).flatMap((name) => RUN_FILE.exec(name)?.[1] ?? []);
   }
 
   async unneeded(): Promise<readonly string[]> {
-    return (await this.#names()).flatMap((name) => UNNEEDED.exec(name)?.[1] ?? []);
+    return (await this.#listFiles()).flatMap((name) => UNNEEDED_FILE.exec(name)?.[1] ?? []);
   }
 
-  /** `host pid` of all that was begun. */
+  /** Returns `host pid` for the processes of all unfinished runs. */
   async processes(): Promise<ReadonlySet<string>> {
-    const found = new Set<string>();
-    for (const mark of await this.begun())
-      for (const line of ((await readSmall(join(this.#directory, `begun-${mark}`))) ?? '').split('\n'))
-        if (line !== '') found.add(line);
-    return found;
+    const processes = new Set<string>();
+    for (const runId of await this.begun())
+      for (const line of ((await readRecord(join(this.#directory, `begun-${runId}`))) ?? '').split('\n'))
+        if (line !== '') processes.add(line);
+    return processes;
   }
 
-  async #names(): Promise<readonly string[]> {
+  async #listFiles(): Promise<readonly string[]> {
     return await readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return [];
       throw error;
@@ -93,7 +94,7 @@ export class Traces {
   }
 }
 
-async function readSmall(path: string): Promise<string | null> {
+async function readRecord(path: string): Promise<string | null> {
   try {
     return (await readFile(path, 'utf8')).slice(0, MAX_BYTES);
   } catch (error) {

@@ -1,15 +1,16 @@
-// `ref+env://NAME`: a variable of the controller's environment. Only what is named for it: everything else there is none of a fleet's business.
+// Resolves `ref+env://NAME` from the controller's environment. A fleet can read only prefixed or allow-listed
+// variables.
 import { Fault } from '../../core/fault.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
 
 export const ENV_PREFIX = 'WINDLASS_SECRET_';
 
-/** Open the vault itself, so no list can name them. */
-const NEVER = new Set(['WINDLASS_AGE_KEY', 'WINDLASS_VAULT_TOKEN']);
+/** These variables unlock the vault, so even the allow list cannot expose them. */
+const FORBIDDEN_VARIABLES = new Set(['WINDLASS_AGE_KEY', 'WINDLASS_VAULT_TOKEN']);
 
 export interface EnvSecretsInput {
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Names beside those with the prefix. */
+  /** The variables that may be read although they lack the prefix. */
   readonly allowed: readonly string[];
   readonly redactor: { add(value: string): void };
 }
@@ -18,14 +19,17 @@ export function envSecrets({ env, allowed, redactor }: EnvSecretsInput): SecretP
   return {
     async read(name) {
       if (!/^[A-Za-z_][A-Za-z0-9_]{0,199}$/.test(name))
-        throw new Fault('SECRET_REFUSED', `ref+env://${name.slice(0, 80)} names no variable: letters, digits and _`);
-      if (NEVER.has(name) || !(name.startsWith(ENV_PREFIX) || allowed.includes(name)))
+        throw new Fault(
+          'SECRET_REFUSED',
+          `ref+env://${name.slice(0, 80)} is not a valid variable name: use letters, digits and _`,
+        );
+      if (FORBIDDEN_VARIABLES.has(name) || !(name.startsWith(ENV_PREFIX) || allowed.includes(name)))
         throw new Fault(
           'SECRET_REFUSED',
           `ref+env://${name} may not be read: ${
-            NEVER.has(name)
-              ? 'it opens the vault'
-              : `call the variable ${ENV_PREFIX}${name}, or list ${name} under secrets.environment in windlass.yaml`
+            FORBIDDEN_VARIABLES.has(name)
+              ? 'it unlocks the vault'
+              : `rename the variable to ${ENV_PREFIX}${name}, or list ${name} under secrets.environment in windlass.yaml`
           }`,
           { data: { name } },
         );

@@ -29,7 +29,7 @@ export interface SopsComment extends Span {
 }
 
 export interface SopsDocument {
-  /** In file order, which the MAC depends on. */
+  /** The values are in file order, which the MAC depends on. */
   readonly values: readonly SopsValue[];
   readonly comments: readonly SopsComment[];
   readonly metadata: unknown;

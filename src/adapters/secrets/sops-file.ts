@@ -16,7 +16,9 @@ export interface SealedKey {
 export interface DecryptedSops {
   /** What `sops -d` prints. */
   readonly content: Uint8Array;
-  /** By JSON pointer, from the first document that has it. Null for a value that is stored unencrypted. */
+  /**
+   * Maps JSON pointers to plaintext, or to null for unencrypted values. If documents share a pointer, the first wins.
+   */
   readonly values: ReadonlyMap<string, Buffer | null>;
 }
 
@@ -64,7 +66,7 @@ export function readSops(path: string, bytes: Uint8Array): SopsFile {
       const expected = decryptValue(mac, dataKey, lastmodified)?.plaintext;
       if (!expected) throw new SopsError('the MAC cannot be decrypted: the file was changed without sops');
       if (expected.length !== digest.length || !timingSafeEqual(expected, digest))
-        throw new SopsError('its MAC does not fit its values: it was changed without sops');
+        throw new SopsError('its MAC does not match its values: it was changed without sops');
       if (format === 'binary')
         return { values, content: values.get('/data') ?? Buffer.from(document.values[0]?.stored ?? '') };
       const plaintext = replaceSpans(text, [
@@ -133,7 +135,7 @@ function decryptComment(
   return [{ start, end, text: quote(stored) }];
 }
 
-/** Null when the value is malformed or fails authentication. */
+/** Returns null if the value is malformed or fails authentication. */
 function decryptValue(
   stored: string,
   dataKey: Uint8Array,

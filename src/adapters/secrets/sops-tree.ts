@@ -136,7 +136,7 @@ function formatForMac(value: unknown): string {
   return typeof value === 'number' ? plainNumber(value) : String(value);
 }
 
-/** Shortest digits without an exponent. */
+/** Formats a number as sops does for the MAC: with the fewest digits and no exponent. */
 function plainNumber(value: number): string {
   const match = /^(-?)(\d)(?:\.(\d+))?e([+-]\d+)$/.exec(String(value));
   if (!match) return String(value);

@@ -1,4 +1,5 @@
-// `ref+sops://path#key`: a value of a SOPS file in the repository, at the commit that is judged. Needs no program; opens with age keys only.
+// Resolves `ref+sops://path#key` from a SOPS file at the evaluated commit. It supports only age keys and needs no sops
+// binary.
 import { isUtf8 } from 'node:buffer';
 import { Fault } from '../../core/fault.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
@@ -8,55 +9,55 @@ import type { DecryptedSops } from './sops-file.ts';
 import type { SopsKeysInput } from './sops-keys.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
-/** Opened files kept in memory, by object id. */
-const FILES_KEPT = 32;
+/** How many decrypted files are cached in memory, keyed by git object ID. */
+const MAX_CACHED_FILES = 32;
 
 export interface SopsSecretsInput extends SopsKeysInput {
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
 }
 
 export function sopsSecrets(input: SopsSecretsInput): SecretProvider {
-  const opened = new Map<string, DecryptedSops['values']>();
+  const cache = new Map<string, DecryptedSops['values']>();
 
-  const valuesOf = async (path: string, oid: string): Promise<DecryptedSops['values']> => {
-    const known = opened.get(oid);
-    if (known) return known;
+  const decryptValues = async (path: string, oid: string): Promise<DecryptedSops['values']> => {
+    const cached = cache.get(oid);
+    if (cached) return cached;
     const { values } = await decryptSops(input, path, await input.blob(oid, MAX_FILE_BYTES));
-    opened.set(oid, values);
-    const [oldest] = opened.keys();
-    if (opened.size > FILES_KEPT && oldest !== undefined) opened.delete(oldest);
+    cache.set(oid, values);
+    const [oldest] = cache.keys();
+    if (cache.size > MAX_CACHED_FILES && oldest !== undefined) cache.delete(oldest);
     return values;
   };
 
-  const split = (ref: string): { readonly path: string; readonly pointer: string } => {
-    const at = ref.indexOf('#');
-    const [path, key] = at < 0 ? [ref, ''] : [ref.slice(0, at), ref.slice(at + 1)];
+  const parseRef = (ref: string): { readonly path: string; readonly pointer: string } => {
+    const hashIndex = ref.indexOf('#');
+    const [path, key] = hashIndex < 0 ? [ref, ''] : [ref.slice(0, hashIndex), ref.slice(hashIndex + 1)];
     if (path === '' || key === '')
       throw new Fault(
         'SECRET_REFUSED',
-        `ref+sops://${ref.slice(0, 200)} names no value: write ref+sops://PATH#KEY, or #/a/b for a nested one`,
+        `ref+sops://${ref.slice(0, 200)} needs a path and a key: write ref+sops://PATH#KEY, or PATH#/a/b for a nested key`,
       );
     return { path, pointer: key.startsWith('/') ? key : `/${escapeStep(key)}` };
   };
 
   return {
-    async mark(ref, at) {
-      const { path, pointer } = split(ref);
-      const entry = at.entries.find((one) => one.path === path);
+    async mark(ref, tree) {
+      const { path, pointer } = parseRef(ref);
+      const entry = tree.entries.find((candidate) => candidate.path === path);
       return entry ? `${entry.oid}#${pointer}` : null;
     },
-    async read(ref, at) {
-      const { path, pointer } = split(ref);
-      const entry = at.entries.find((one) => one.path === path);
+    async read(ref, tree) {
+      const { path, pointer } = parseRef(ref);
+      const entry = tree.entries.find((candidate) => candidate.path === path);
       if (!entry) return null;
       if (entry.mode === '120000' || entry.mode === '160000')
-        throw new Fault('SECRET_REFUSED', `the SOPS file ${path} is no regular file of the repository`, {
+        throw new Fault('SECRET_REFUSED', `the SOPS file ${path} is a symlink or submodule, not a regular file`, {
           data: { path },
         });
-      const values = await valuesOf(path, entry.oid);
+      const values = await decryptValues(path, entry.oid);
       const value = values.get(pointer);
       if (value === undefined)
-        throw new Fault('SECRET_MISSING', `the SOPS file ${path} holds no value ${pointer}`, {
+        throw new Fault('SECRET_MISSING', `the SOPS file ${path} has no value at ${pointer}`, {
           data: { path, known: [...values.keys()].slice(0, 20) },
         });
       if (value === null)

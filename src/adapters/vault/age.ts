@@ -1,11 +1,11 @@
-// Age: seals text to recipients and opens what was sealed, armored. The library loads in about 100 ms, so it is loaded on first use.
+// Encrypts and decrypts armored age files. The library takes about 100 ms to load, so it is imported on first use.
 import { Fault } from '../../core/fault.ts';
 import type { Envelope } from '../../ports/vault.ts';
 import type { IdentityFile } from './identity.ts';
 
 const ARMOR = '-----BEGIN AGE ENCRYPTED FILE-----';
 
-/** Throws SECRET_REFUSED when `recipient` is none. */
+/** Throws SECRET_REFUSED if a recipient is invalid. */
 export async function sealFor(recipients: readonly string[], text: string): Promise<string> {
   const age = await import('age-encryption');
   const encrypter = new age.Encrypter();
@@ -13,19 +13,25 @@ export async function sealFor(recipients: readonly string[], text: string): Prom
     try {
       encrypter.addRecipient(recipient);
     } catch (cause) {
-      throw new Fault('SECRET_REFUSED', `${JSON.stringify(recipient.slice(0, 80))} is no age recipient (age1…)`, {
-        cause,
-      });
+      throw new Fault(
+        'SECRET_REFUSED',
+        `${JSON.stringify(recipient.slice(0, 80))} is not a valid age recipient (age1…)`,
+        {
+          cause,
+        },
+      );
     }
   return age.armor.encode(await encrypter.encrypt(text));
 }
 
-/** Null when none of `identities` is meant. Throws a plain error for what is no age file. */
-export async function openWith(identities: readonly string[], sealed: string): Promise<Uint8Array | null> {
+/** Returns null if no identity matches. Throws a plain Error if the input is not a valid age file. */
+export async function openWith(identities: readonly string[], ciphertext: string): Promise<Uint8Array | null> {
   const age = await import('age-encryption');
   const decrypter = new age.Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
-  const bytes = sealed.trimStart().startsWith(ARMOR) ? age.armor.decode(sealed) : Buffer.from(sealed, 'latin1');
+  const bytes = ciphertext.trimStart().startsWith(ARMOR)
+    ? age.armor.decode(ciphertext)
+    : Buffer.from(ciphertext, 'latin1');
   try {
     return await decrypter.decrypt(bytes);
   } catch (error) {
@@ -34,32 +40,38 @@ export async function openWith(identities: readonly string[], sealed: string): P
   }
 }
 
-/** Throws FILES_FAILED when `identity` only looks like one; without the cause, whose text might repeat it. */
+/** Throws FILES_FAILED if the identity is invalid. The cause is omitted, because its message may quote the key. */
 export async function recipientOf(identity: string): Promise<string> {
   const age = await import('age-encryption');
   try {
     return await age.identityToRecipient(identity);
   } catch {
-    throw new Fault('FILES_FAILED', 'the age key of this controller is not valid: a character of it is wrong');
+    throw new Fault('FILES_FAILED', 'the age key of this controller is invalid; check it for a mistyped character');
   }
 }
 
-export function ageEnvelope(own: IdentityFile): Envelope {
+export function ageEnvelope(vaultIdentity: IdentityFile): Envelope {
   return {
-    recipient: async () => recipientOf(await own.readOrMake()),
+    recipient: async () => recipientOf(await vaultIdentity.readOrMake()),
     seal: sealFor,
-    async open(sealed, identity) {
-      const known = identity === undefined ? own.read() : own.parse(identity);
-      if (known === null)
-        throw new Fault('VAULT_KEY_WRONG', `this vault has no key yet, so nothing can be sealed to it: ${own.from}`);
+    async open(ciphertext, identity) {
+      const key = identity === undefined ? vaultIdentity.read() : vaultIdentity.parse(identity);
+      if (key === null)
+        throw new Fault(
+          'VAULT_KEY_WRONG',
+          `cannot decrypt the input: the vault has no key yet at ${vaultIdentity.from}`,
+        );
       let bytes: Uint8Array | null;
       try {
-        bytes = await openWith([known], sealed);
+        bytes = await openWith([key], ciphertext);
       } catch (cause) {
-        throw new Fault('SECRET_REFUSED', 'the text is no whole age file', { cause });
+        throw new Fault('SECRET_REFUSED', 'the input is not a complete age file', { cause });
       }
       if (bytes === null)
-        throw new Fault('VAULT_KEY_WRONG', `it is not sealed to ${await recipientOf(known)}, the key that was given`);
+        throw new Fault(
+          'VAULT_KEY_WRONG',
+          `cannot decrypt the input: it is not encrypted to ${await recipientOf(key)}, the recipient of the given key`,
+        );
       return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
     },
   };

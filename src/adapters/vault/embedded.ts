@@ -1,5 +1,6 @@
-// Embedded vault: secrets as SQLite rows, each value sealed with age to the controller's identity. A clear value is only ever in memory.
-// Its own file, `vault.db`: `windlass.db` can be made anew from labels and archives, secrets cannot.
+// The built-in vault, which stores secrets in SQLite, each encrypted to the controller's age key. Plaintext exists only
+// in memory. It uses a separate file, `vault.db`, because `windlass.db` can be rebuilt from labels and archives but
+// secrets cannot.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -11,12 +12,12 @@ import type { IdentityFile } from './identity.ts';
 import { checkKey, checkScope } from './names.ts';
 
 export interface EmbeddedVaultInput {
-  /** The state directory; holds `vault.db`, made when something is first put into it. */
+  /** The state directory. `vault.db` is created in it on the first write. */
   readonly directory: string;
-  /** What values are sealed to; made with the file. */
+  /** The age key that encrypts the values. If needed, it is generated on the first write. */
   readonly identity: IdentityFile;
   readonly clock: Clock;
-  /** Is told every clear value before it leaves the vault. */
+  /** Receives every plaintext value before the vault returns it. */
   readonly redactor: { add(value: string): void };
 }
 
@@ -26,7 +27,7 @@ export interface EmbeddedVault extends Vault {
 
 const VAULT_SCHEMA: readonly Migration[] = [
   {
-    what: 'the first layout',
+    what: 'initial schema',
     sql: `
       CREATE TABLE secrets (
         id INTEGER PRIMARY KEY AUTOINCREMENT, scope TEXT NOT NULL, key TEXT NOT NULL, sealed BLOB NOT NULL,
@@ -39,15 +40,15 @@ const VAULT_SCHEMA: readonly Migration[] = [
 
 const MAX_VALUE_BYTES = 64 * 1024;
 
-/** Opened values kept in memory, so that rendering a fleet again does not open every secret again. */
-const MAX_REMEMBERED = 10_000;
+/** Decrypted values are cached, so that rendering the fleet again does not decrypt every secret again. */
+const MAX_CACHED_VALUES = 10_000;
 
-interface Seal {
+interface Cipher {
   seal(value: string): Promise<Uint8Array>;
-  open(sealed: Uint8Array): Promise<string>;
+  open(ciphertext: Uint8Array): Promise<string>;
 }
 
-interface Rows {
+interface Queries {
   readonly database: Database;
   readonly select: Query;
   readonly insert: Query;
@@ -57,58 +58,58 @@ interface Rows {
   readonly claim: Query;
 }
 
-/** Opens nothing yet: file and key are touched by the first call. */
+/** The database and the key are not accessed until the first call. */
 export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
-  let rows: Rows | null = null;
+  let queries: Queries | null = null;
   let isClosed = false;
-  let unlocked: Promise<Seal> | null = null;
-  /** Row id → value; a row that changes gets a new id. */
-  const opened = new Map<number, string>();
+  let unlocked: Promise<Cipher> | null = null;
+  /** Maps row IDs to plaintext. Entries never go stale, because an updated row gets a new ID. */
+  const cache = new Map<number, string>();
 
-  const table = (): Rows => {
+  const getQueries = (): Queries => {
     if (isClosed) throw new Error('the vault is closed');
-    rows ??= openRows(input.directory);
-    return rows;
+    queries ??= prepareQueries(input.directory);
+    return queries;
   };
 
-  /** A refusal is not remembered: the next call looks again, after a person has put the key right. */
-  const unlock = (): Promise<Seal> => {
-    unlocked ??= unlockSeal(input, table()).catch((error: unknown) => {
+  /** A failure is not cached, so the operator can fix the key without a restart. */
+  const unlock = (): Promise<Cipher> => {
+    unlocked ??= loadCipher(input, getQueries()).catch((error: unknown) => {
       unlocked = null;
       throw error;
     });
     return unlocked;
   };
 
-  const out = (value: string): string => {
+  const registerSecret = (value: string): string => {
     input.redactor.add(value);
     return value;
   };
 
-  const open = async (key: string, scope: Scope, row: { id: number; sealed: Uint8Array }): Promise<string> => {
-    const known = opened.get(row.id);
-    if (known !== undefined) return out(known);
-    const seal = await unlock();
+  const decryptRow = async (key: string, scope: Scope, row: { id: number; sealed: Uint8Array }): Promise<string> => {
+    const cached = cache.get(row.id);
+    if (cached !== undefined) return registerSecret(cached);
+    const cipher = await unlock();
     let value: string;
     try {
-      value = await seal.open(row.sealed);
+      value = await cipher.open(row.sealed);
     } catch (cause) {
-      throw new Fault('VAULT_KEY_WRONG', `the secret ${key} of ${scope} cannot be opened with the key of this vault`, {
+      throw new Fault('VAULT_KEY_WRONG', `cannot decrypt secret ${key} of ${scope} with the vault's key`, {
         data: { key, scope },
         cause,
       });
     }
-    if (opened.size >= MAX_REMEMBERED) opened.clear();
-    opened.set(row.id, value);
-    return out(value);
+    if (cache.size >= MAX_CACHED_VALUES) cache.clear();
+    cache.set(row.id, value);
+    return registerSecret(value);
   };
 
-  /** Reading makes no file: without one there is no secret. */
-  const tableIfThere = (): Rows | null =>
-    isClosed || rows !== null || existsSync(join(input.directory, 'vault.db')) ? table() : null;
+  /** Returns null if `vault.db` does not exist, so that a read never creates it. */
+  const getQueriesIfExists = (): Queries | null =>
+    isClosed || queries !== null || existsSync(join(input.directory, 'vault.db')) ? getQueries() : null;
 
-  const rowOf = (key: string, scope: Scope) => {
-    const row = tableIfThere()?.select.get(scope, key);
+  const findRow = (key: string, scope: Scope) => {
+    const row = getQueriesIfExists()?.select.get(scope, key);
     if (row === undefined) return null;
     return { id: Number(row['id']), sealed: row['sealed'] as Uint8Array, updatedAtMs: Number(row['updated_at_ms']) };
   };
@@ -118,8 +119,8 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
       checkKey(key);
       for (const scope of scopes) checkScope(scope);
       for (const scope of scopes) {
-        const row = rowOf(key, scope);
-        if (row !== null) return open(key, scope, row);
+        const row = findRow(key, scope);
+        if (row !== null) return decryptRow(key, scope, row);
       }
       return null;
     },
@@ -127,36 +128,37 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
     async mint(key, scope, policy) {
       checkKey(key);
       checkScope(scope);
-      const before = rowOf(key, scope);
-      if (before !== null) return open(key, scope, before);
-      const value = out(generateSecret(policy));
-      // Sealed before the transaction, which must not wait. Whoever commits first has made the secret; the other one's value is dropped.
-      const sealed = await (await unlock()).seal(value);
-      const now = table().database.write('disk', () => {
-        const faster = rowOf(key, scope);
-        if (faster !== null) return faster;
-        table().insert.run(scope, key, sealed, input.clock.nowMs());
+      const existing = findRow(key, scope);
+      if (existing !== null) return decryptRow(key, scope, existing);
+      const value = registerSecret(generateSecret(policy));
+      // Encrypt first, because the transaction must be synchronous. If two processes race, the first commit wins and
+      // both return its value.
+      const ciphertext = await (await unlock()).seal(value);
+      const winner = getQueries().database.write('disk', () => {
+        const concurrent = findRow(key, scope);
+        if (concurrent !== null) return concurrent;
+        getQueries().insert.run(scope, key, ciphertext, input.clock.nowMs());
         return null;
       });
-      return now === null ? value : open(key, scope, now);
+      return winner === null ? value : decryptRow(key, scope, winner);
     },
 
     async put(key, scope, value) {
       checkKey(key);
       checkScope(scope);
-      if (value === '') throw new Fault('USAGE', `the secret ${key} would be empty`);
+      if (value === '') throw new Fault('USAGE', `the value of secret ${key} must not be empty`);
       if (Buffer.byteLength(value) > MAX_VALUE_BYTES)
         throw new Fault('USAGE', `the secret ${key} is larger than ${MAX_VALUE_BYTES} bytes`);
-      const sealed = await (await unlock()).seal(out(value));
-      table().database.write('disk', () => table().insert.run(scope, key, sealed, input.clock.nowMs()));
+      const ciphertext = await (await unlock()).seal(registerSecret(value));
+      getQueries().database.write('disk', () => getQueries().insert.run(scope, key, ciphertext, input.clock.nowMs()));
     },
 
     async mark(key, scopes) {
       checkKey(key);
       for (const scope of scopes) checkScope(scope);
       for (const scope of scopes) {
-        const row = rowOf(key, scope);
-        // With the time: a vault that was lost and made anew counts its rows from one again.
+        const row = findRow(key, scope);
+        // Include the timestamp, because row IDs restart at 1 in a recreated vault.
         if (row !== null) return `${scope}#${row.id}@${row.updatedAtMs}`;
       }
       return null;
@@ -165,12 +167,12 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
     async remove(key, scope) {
       checkKey(key);
       checkScope(scope);
-      if (tableIfThere() === null) return false;
-      return table().database.write('disk', () => table().remove.run(scope, key) === 1);
+      if (getQueriesIfExists() === null) return false;
+      return getQueries().database.write('disk', () => getQueries().remove.run(scope, key) === 1);
     },
 
     async list() {
-      return (tableIfThere()?.list.all() ?? []).map((row) => ({
+      return (getQueriesIfExists()?.list.all() ?? []).map((row) => ({
         key: String(row['key']),
         scope: String(row['scope']) as Scope,
         updatedAtMs: Number(row['updated_at_ms']),
@@ -178,29 +180,29 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
     },
 
     async check() {
-      // Without a seal it will be sealed to whatever key is given, so that has to be one.
-      if ((tableIfThere()?.recipient.get() ?? null) !== null) await unlock();
+      // A new vault will adopt whichever key is configured, so check that this key is valid.
+      if ((getQueriesIfExists()?.recipient.get() ?? null) !== null) await unlock();
       else {
-        const own = input.identity.readOrNone();
-        if (own !== null) await ownRecipient(own, input.identity.from);
+        const identity = input.identity.readOrNone();
+        if (identity !== null) await deriveRecipient(identity, input.identity.from);
       }
     },
 
     close() {
       isClosed = true;
-      opened.clear();
+      cache.clear();
       unlocked = null;
-      rows?.database.close();
+      queries?.database.close();
     },
   };
 }
 
-function openRows(directory: string): Rows {
+function prepareQueries(directory: string): Queries {
   const database = openDatabase({ directory, name: 'vault.db', schema: VAULT_SCHEMA });
   return {
     database,
     select: database.prepare('SELECT id, sealed, updated_at_ms FROM secrets WHERE scope = ? AND key = ?'),
-    // Deletes and inserts, which gives a new id.
+    // REPLACE deletes and inserts, which gives the row a new ID.
     insert: database.prepare('INSERT OR REPLACE INTO secrets (scope, key, sealed, updated_at_ms) VALUES (?, ?, ?, ?)'),
     remove: database.prepare('DELETE FROM secrets WHERE scope = ? AND key = ?'),
     list: database.prepare('SELECT key, scope, updated_at_ms FROM secrets ORDER BY scope, key'),
@@ -209,27 +211,31 @@ function openRows(directory: string): Rows {
   };
 }
 
-/** Finds or makes the identity, and refuses one that this vault was not sealed to, before anything could be sealed to the wrong one. */
-async function unlockSeal({ identity: own, redactor }: EmbeddedVaultInput, rows: Rows): Promise<Seal> {
-  const path = own.from;
-  const sealedTo = () => {
-    const recipient = rows.recipient.get()?.['recipient'];
+/** Loads or generates the age key, and rejects one that is not this vault's before any value is encrypted with it. */
+async function loadCipher({ identity: keySource, redactor }: EmbeddedVaultInput, queries: Queries): Promise<Cipher> {
+  const path = keySource.from;
+  const readRecipient = () => {
+    const recipient = queries.recipient.get()?.['recipient'];
     return recipient === undefined ? null : String(recipient);
   };
-  const before = sealedTo();
-  if (before !== null && own.read() === null)
-    throw new Fault('VAULT_KEY_WRONG', `the vault is sealed to ${before}, and its key ${path} is gone: put it back`, {
-      data: { path, recipient: before },
-    });
-  const identity = await own.readOrMake();
-  const recipient = await ownRecipient(identity, path);
-  if (before === null) rows.database.write('disk', () => rows.claim.run(recipient));
-  const owner = sealedTo();
-  if (owner !== recipient)
+  const storedRecipient = readRecipient();
+  if (storedRecipient !== null && keySource.read() === null)
     throw new Fault(
       'VAULT_KEY_WRONG',
-      `the vault is sealed to ${owner}, but ${path} is the key of ${recipient}: give it the key of ${owner}; or, if nothing in the vault of this state directory is needed, move its vault.db away`,
-      { data: { path, recipient: String(owner) } },
+      `the vault is encrypted to ${storedRecipient}, but its key ${path} is missing; restore the key`,
+      {
+        data: { path, recipient: storedRecipient },
+      },
+    );
+  const identity = await keySource.readOrMake();
+  const recipient = await deriveRecipient(identity, path);
+  if (storedRecipient === null) queries.database.write('disk', () => queries.claim.run(recipient));
+  const vaultRecipient = readRecipient();
+  if (vaultRecipient !== recipient)
+    throw new Fault(
+      'VAULT_KEY_WRONG',
+      `the vault is encrypted to ${vaultRecipient}, but ${path} is the key for ${recipient}; provide the key for ${vaultRecipient}, or move vault.db out of the state directory if none of its secrets is needed`,
+      { data: { path, recipient: String(vaultRecipient) } },
     );
 
   redactor.add(identity);
@@ -242,16 +248,16 @@ async function unlockSeal({ identity: own, redactor }: EmbeddedVaultInput, rows:
       encrypter.addRecipient(recipient);
       return encrypter.encrypt(value);
     },
-    open: (sealed) => decrypter.decrypt(sealed, 'text'),
+    open: (ciphertext) => decrypter.decrypt(ciphertext, 'text'),
   };
 }
 
-async function ownRecipient(identity: string, path: string): Promise<string> {
+async function deriveRecipient(identity: string, path: string): Promise<string> {
   const age = await import('age-encryption');
   try {
     return await age.identityToRecipient(identity);
   } catch {
-    // Without the cause: its text might repeat the key.
+    // Omit the cause, because its message may quote the key.
     throw new Fault('FILES_FAILED', `the vault's key ${path} is not a valid age identity`, { data: { path } });
   }
 }

@@ -1,4 +1,4 @@
-// Generate: a new secret value under a policy, every character equally likely.
+// Generates a random secret with the length and alphabet of a policy.
 import { randomInt } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { SecretPolicy } from '../../ports/vault.ts';
@@ -9,7 +9,7 @@ const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const ALPHABETS: Readonly<Record<SecretPolicy['alphabet'], string>> = {
   alnum: DIGITS + LETTERS,
   hex: `${DIGITS}abcdef`,
-  // Printable, without what shells, Compose interpolation, YAML and env files give a meaning inside a value: space " ' ` \ $ # %
+  // This omits the characters that are special to shells, Compose interpolation, YAML or env files: space " ' ` \ $ # %
   ascii: `${DIGITS}${LETTERS}!&()*+,-./:;<=>?@[]^_{|}~`,
 };
 
@@ -17,10 +17,13 @@ const MAX_LENGTH = 1_024;
 
 export function generateSecret(policy: SecretPolicy): string {
   if (!Number.isInteger(policy.length) || policy.length < 1 || policy.length > MAX_LENGTH)
-    throw new Fault('USAGE', `a secret of ${policy.length} characters cannot be made: 1 to ${MAX_LENGTH} are possible`);
+    throw new Fault(
+      'USAGE',
+      `cannot generate a secret of ${policy.length} characters: the length must be 1 to ${MAX_LENGTH}`,
+    );
   const alphabet = ALPHABETS[policy.alphabet];
   let value = '';
   // randomInt has no modulo bias.
-  for (let at = 0; at < policy.length; at += 1) value += alphabet[randomInt(alphabet.length)];
+  for (let index = 0; index < policy.length; index += 1) value += alphabet[randomInt(alphabet.length)];
   return value;
 }

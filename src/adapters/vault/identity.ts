@@ -1,63 +1,68 @@
-// Identity: the age key of this controller, from its file or its environment. Reading makes none; making is asked for by name.
+// Loads the controller's age key from a file or the environment. Only `readOrCreate` generates one.
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { createKeyFile, parseIdentity, readKeyFile } from './key-file.ts';
 
 export interface IdentityInput {
-  /** The state directory: holds `age.key`, made when it is first needed. */
+  /** The state directory, in which `age.key` is created when it is first needed. */
   readonly directory: string;
-  /** Another file, which is never made. */
+  /** A key file to use instead of `age.key`. It is never created automatically. */
   readonly file?: string | undefined;
-  /** The identity itself instead of a file, from `WINDLASS_AGE_KEY`. */
+  /** The value of `WINDLASS_AGE_KEY`, which takes precedence over any file. */
   readonly key?: string | undefined;
   readonly redactor: { add(value: string): void };
 }
 
 export interface IdentityFile {
-  /** What people know it by. */
+  /** The path or variable that the key comes from, for messages. */
   readonly from: string;
-  /** Null when there is none yet. Throws FILES_FAILED when it cannot be trusted or read. */
+  /** Returns null if there is no key yet. Throws FILES_FAILED if the file is insecure or unreadable. */
   read(): string | null;
-  /** Null when `readOrMake` would make one. Throws FILES_FAILED when it is named and not there. */
+  /** Works like `read`, but also throws FILES_FAILED if an explicitly configured file is missing. */
   readOrNone(): string | null;
   readOrMake(): Promise<string>;
-  /** An identity that somebody gave; the refusal never repeats it. */
+  /** Parses a key that the operator supplied. Errors never quote it. */
   parse(text: string): string;
 }
 
 export function identityFile({ directory, file, key, redactor }: IdentityInput): IdentityFile {
   const path = file ?? join(directory, 'age.key');
   const from = key === undefined ? path : 'WINDLASS_AGE_KEY';
-  const known = (identity: string): string => {
+  const registerSecret = (identity: string): string => {
     redactor.add(identity);
     return identity;
   };
   const read = (): string | null => {
     const identity = key === undefined ? readKeyFile(path) : parseIdentity(key, from);
-    return identity === null ? null : known(identity);
+    return identity === null ? null : registerSecret(identity);
   };
   const readOrNone = (): string | null => {
-    const before = read();
-    if (before === null && file !== undefined)
-      throw new Fault('FILES_FAILED', `the vault's key ${path} is not there: make it with \`age-keygen -o ${path}\``, {
-        data: { path },
-      });
-    return before;
+    const existing = read();
+    if (existing === null && file !== undefined)
+      throw new Fault(
+        'FILES_FAILED',
+        `the vault's key ${path} does not exist; create it with \`age-keygen -o ${path}\``,
+        {
+          data: { path },
+        },
+      );
+    return existing;
   };
   return {
     from,
     read,
     readOrNone,
     async readOrMake() {
-      const before = readOrNone();
-      if (before !== null) return before;
+      const existing = readOrNone();
+      if (existing !== null) return existing;
       const age = await import('age-encryption');
-      const fresh = known(await age.generateX25519Identity());
-      if (createKeyFile(path, fresh, await age.identityToRecipient(fresh))) return fresh;
-      const faster = read();
-      if (faster === null) throw new Fault('FILES_FAILED', `the vault's key ${path} vanished`, { data: { path } });
-      return faster;
+      const generated = registerSecret(await age.generateX25519Identity());
+      if (createKeyFile(path, generated, await age.identityToRecipient(generated))) return generated;
+      const concurrent = read();
+      if (concurrent === null)
+        throw new Fault('FILES_FAILED', `the vault's key ${path} disappeared after it was created`, { data: { path } });
+      return concurrent;
     },
-    parse: (text) => known(parseIdentity(text, 'the given key')),
+    parse: (text) => registerSecret(parseIdentity(text, 'the given key')),
   };
 }

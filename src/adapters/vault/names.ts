@@ -1,4 +1,4 @@
-// Names: which keys and scopes a secret can have, the same in every kind of vault.
+// Validates secret names and scopes. The rules are the same for every vault backend.
 import { Fault } from '../../core/fault.ts';
 import type { Scope } from '../../ports/vault.ts';
 
@@ -9,11 +9,14 @@ export function checkKey(key: string): void {
   if (!KEY.test(key) || key.split('/').some((part) => /^\.{0,2}$/.test(part)))
     throw new Fault(
       'USAGE',
-      `${JSON.stringify(key.slice(0, 80))} cannot name a secret: letters, digits and _ . / -, at most 200`,
+      `invalid secret name ${JSON.stringify(key.slice(0, 80))}: use at most 200 letters, digits and _ . / -`,
     );
 }
 
 export function checkScope(scope: Scope): void {
   if (!SCOPE.test(scope))
-    throw new Fault('USAGE', `${JSON.stringify(scope.slice(0, 80))} is no scope: stack/NAME, group/NAME or fleet`);
+    throw new Fault(
+      'USAGE',
+      `invalid scope ${JSON.stringify(scope.slice(0, 80))}: expected stack/NAME, group/NAME or fleet`,
+    );
 }
