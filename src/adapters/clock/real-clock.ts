@@ -1,4 +1,4 @@
-// The clock of the world: system time, real waits, unguessable ids.
+// The Clock port on system time, with cryptographically random numbers and IDs.
 import { randomBytes, randomInt } from 'node:crypto';
 import type { Clock } from '../../ports/clock.ts';
 
@@ -12,12 +12,12 @@ export class RealClock implements Clock {
   }
 
   async sleep(ms: number, signal?: AbortSignal, background = false): Promise<void> {
-    let left = Math.max(0, ms);
+    let remainingMs = Math.max(0, ms);
     do {
-      const part = Math.min(left, MAX_TIMER_MS);
-      await sleepOnce(part, signal, background);
-      left -= part;
-    } while (left > 0);
+      const stepMs = Math.min(remainingMs, MAX_TIMER_MS);
+      await sleepOnce(stepMs, signal, background);
+      remainingMs -= stepMs;
+    } while (remainingMs > 0);
   }
 
   random(): number {

@@ -1,17 +1,16 @@
-// A clock that a test turns by hand: time stands still until `advance`, sleepers wake in order, ids and chance come
-// from one seed. The same seed and the same calls give the same story.
+// A deterministic clock for tests: time moves only in `advance`, and IDs and random numbers come from a seed.
 import type { Clock } from '../../ports/clock.ts';
 
 interface Sleeper {
   readonly atMs: number;
-  /** Ties are broken by who slept first. */
+  /** Sleepers that are due at the same time wake in this order. */
   readonly order: number;
   readonly wake: () => void;
 }
 
 const DEFAULT_START_MS = Date.UTC(2026, 0, 1);
-/** Rounds of the event loop in which what a sleeper woke may go to sleep again. */
-const SETTLE_ROUNDS = 3;
+/** The number of event loop turns that woken code gets to start its next sleep. */
+const DRAIN_ROUNDS = 3;
 
 export class SimulatedClock implements Clock {
   #nowMs: number;
@@ -52,7 +51,7 @@ export class SimulatedClock implements Clock {
     });
   }
 
-  /** Mulberry32: small, and the same everywhere. */
+  /** Uses Mulberry32, which is small and gives the same sequence on every platform. */
   random(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let mixed = this.#state;
@@ -61,14 +60,14 @@ export class SimulatedClock implements Clock {
     return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
   }
 
-  /** Seed and count: of its own sequence, so that drawing ids does not shift chance. */
+  /** IDs use their own counter, so generating one does not change the sequence of `random`. */
   id(): string {
     this.#ids += 1;
-    // Its beginning differs too: ids are shortened for people.
+    // The counter comes first because output shows only a prefix of an ID.
     return this.#ids.toString(16).padStart(8, '0') + this.#seed.toString(16).padStart(24, '0');
   }
 
-  /** When the next sleeper wakes; null when nobody sleeps. */
+  /** Returns the time at which the next sleep ends, or null if none is pending. */
   nextWakeMs(): number | null {
     return this.#next()?.atMs ?? null;
   }
@@ -77,24 +76,24 @@ export class SimulatedClock implements Clock {
     return this.#sleepers.length;
   }
 
-  /** Moves time on by `ms`, waking every sleeper at its own moment, also those that fall asleep on the way. */
+  /** Advances time by `ms` and ends each sleep at its due time, including sleeps that start along the way. */
   async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms;
-    await settle();
+    await drainEventLoop();
     for (let next = this.#next(); next !== undefined && next.atMs <= untilMs; next = this.#next()) {
       const due = next;
       this.#sleepers = this.#sleepers.filter((other) => other.order !== due.order);
       this.#nowMs = Math.max(this.#nowMs, due.atMs);
       due.wake();
-      await settle();
+      await drainEventLoop();
     }
     this.#nowMs = untilMs;
   }
 
-  /** Sets the wall clock, also backwards, without waking anybody: what a correction of the system time does. */
+  /** Simulates a correction of the system time, forwards or backwards. Pending sleeps keep their remaining duration. */
   jump(toMs: number): void {
-    const by = toMs - this.#nowMs;
-    this.#sleepers = this.#sleepers.map((sleeper) => ({ ...sleeper, atMs: sleeper.atMs + by }));
+    const offsetMs = toMs - this.#nowMs;
+    this.#sleepers = this.#sleepers.map((sleeper) => ({ ...sleeper, atMs: sleeper.atMs + offsetMs }));
     this.#nowMs = toMs;
   }
 
@@ -111,6 +110,6 @@ export class SimulatedClock implements Clock {
   }
 }
 
-async function settle(): Promise<void> {
-  for (let round = 0; round < SETTLE_ROUNDS; round += 1) await new Promise((resolve) => setImmediate(resolve));
+async function drainEventLoop(): Promise<void> {
+  for (let round = 0; round < DRAIN_ROUNDS; round += 1) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,5 +1,4 @@
-// API client: HTTP to one engine over a kept-alive socket. Every call has a deadline and a byte cap, every failure is a Fault;
-// a lost connection is ENGINE_UNREACHABLE and never an empty answer. It knows no endpoint.
+// HTTP transport for the Docker Engine API. Every call has a deadline and a size limit, and fails with a Fault.
 import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
@@ -12,16 +11,16 @@ export interface ApiRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
-  /** JSON, or bytes as they are. */
+  /** A Buffer is sent as a tar archive, and any other value as JSON. */
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
-  /** For the whole answer; for a stream only until its head has come. */
+  /** The deadline covers the whole response, or only the response headers for a stream. */
   readonly deadlineMs?: number;
   readonly maxBytes?: number;
-  /** Status codes beside 2xx that are no refusal. */
+  /** Status codes that count as success in addition to 2xx. */
   readonly accept?: readonly number[];
-  /** Without the `/v1.…` prefix. */
+  /** Omits the API version prefix from the path. */
   readonly unversioned?: boolean;
 }
 
@@ -37,11 +36,11 @@ export interface ApiClientLimits {
   readonly maxSockets: number;
 }
 
-// What this client was written for and tried with; the engine's own version wins when it is older.
-const newestApi = '1.51';
-const oldestApi = '1.41';
+// The range of API versions that this client supports. It uses the newest one that the engine also supports.
+const MAX_API_VERSION = '1.51';
+const MIN_API_VERSION = '1.41';
 
-const lostConnection = new Set([
+const CONNECTION_ERROR_CODES = new Set([
   'ECONNREFUSED',
   'ECONNRESET',
   'ENOENT',
@@ -60,16 +59,16 @@ const lostConnection = new Set([
 
 export interface ApiClient {
   readonly host: EngineHost;
-  /** `GET /version`, and which API version is spoken from it; asked again after a lost connection. */
+  /** Returns the engine version and the negotiated API version. The result is cached until the connection is lost. */
   version(): Promise<{ readonly api: string; readonly engine: string }>;
   send(request: ApiRequest): Promise<ApiAnswer>;
   json<T>(request: ApiRequest): Promise<T>;
-  /** The answer as it comes, unbounded; destroy it, or abort `signal`, to end it. Takes a connection of its own. */
+  /** Streams the response on its own connection, without a size limit. Destroy it or abort `signal` to stop. */
   stream(request: ApiRequest): Promise<http.IncomingMessage>;
   close(): void;
 }
 
-/** `redact` is for the engine's words, which may repeat a command or a variable. */
+/** `redact` is applied to the engine's error messages, which may quote a command or an environment variable. */
 export function openApiClient(
   host: EngineHost,
   limits: ApiClientLimits,
@@ -79,102 +78,115 @@ export function openApiClient(
   const module = host.certificates === null ? http : https;
   const target: https.RequestOptions =
     address.kind === 'socket' ? { socketPath: address.path } : { host: address.hostname, port: address.port };
-  const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets, ...credentials(host) };
+  const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets, ...readTlsOptions(host) };
   const agent = new module.Agent(agentOptions);
   const streamAgent = new module.Agent({ ...agentOptions, keepAlive: false, maxSockets: Number.POSITIVE_INFINITY });
   let negotiated: Promise<{ readonly api: string; readonly engine: string }> | null = null;
 
-  function failure(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
+  function toRequestFault(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
     if (request.signal?.aborted) return aborted(request.signal);
-    const what = `${request.method} ${request.path}`;
+    const endpoint = `${request.method} ${request.path}`;
     if (deadline.aborted) {
-      return new Fault('ENGINE_TIMEOUT', `the engine did not answer ${what} in time`, { data: { host: host.url } });
+      return new Fault('ENGINE_TIMEOUT', `the Docker engine did not respond to ${endpoint} in time`, {
+        data: { host: host.url },
+      });
     }
     if (error instanceof Fault) return error;
     const code = (error as NodeJS.ErrnoException).code ?? '';
     const message = error instanceof Error ? error.message : String(error);
-    if (!lostConnection.has(code) && !/socket hang up|aborted/.test(message)) return asFault(error, 'ENGINE_REFUSED');
+    if (!CONNECTION_ERROR_CODES.has(code) && !/socket hang up|aborted/.test(message))
+      return asFault(error, 'ENGINE_REFUSED');
     negotiated = null;
-    return new Fault('ENGINE_UNREACHABLE', `the engine at ${host.url} cannot be reached: ${message}`, {
+    return new Fault('ENGINE_UNREACHABLE', `cannot reach the Docker engine at ${host.url}: ${message}`, {
       data: { host: host.url },
       cause: error,
     });
   }
 
-  /** Resolves with the head of the answer. */
-  async function open(request: ApiRequest, ends: AbortSignal, onAgent: http.Agent): Promise<http.IncomingMessage> {
-    const prefix = request.unversioned ? '' : `/v${(await orAborted(version(), ends)).api}`;
-    const { payload, type } = encode(request.body);
+  /** Resolves as soon as the response headers arrive. */
+  async function startRequest(
+    request: ApiRequest,
+    signal: AbortSignal,
+    requestAgent: http.Agent,
+  ): Promise<http.IncomingMessage> {
+    const prefix = request.unversioned ? '' : `/v${(await raceAbort(version(), signal)).api}`;
+    const { payload, type } = encodeBody(request.body);
     const options: https.RequestOptions = {
       ...target,
-      agent: onAgent,
+      agent: requestAgent,
       method: request.method,
-      path: `${prefix}${request.path}${queryOf(request)}`,
+      path: `${prefix}${request.path}${formatQuery(request)}`,
       headers: {
-        // Over TCP it is also the name that the engine's certificate is checked for.
+        // Over TCP the default Host header must stay, because the engine's certificate is verified against it.
         ...(address.kind === 'socket' ? { host: 'docker' } : {}),
         ...(type === null ? {} : { 'content-type': type }),
         ...(request.method === 'GET' ? {} : { 'content-length': payload?.length ?? 0 }),
         ...request.headers,
       },
-      signal: ends,
+      signal,
     };
-    const once = (): Promise<{ head: http.IncomingMessage } | { error: unknown; stale: boolean }> =>
+    const sendOnce = (): Promise<{ head: http.IncomingMessage } | { error: unknown; stale: boolean }> =>
       new Promise((resolve) => {
-        const out = module.request(options);
-        out.once('response', (head) => resolve({ head }));
-        out.on('error', (error) => resolve({ error, stale: out.reusedSocket }));
-        out.end(payload);
+        const outgoing = module.request(options);
+        outgoing.once('response', (head) => resolve({ head }));
+        outgoing.on('error', (error) => resolve({ error, stale: outgoing.reusedSocket }));
+        outgoing.end(payload);
       });
-    let outcome = await once();
-    // A kept connection that the engine closed meanwhile says nothing about the engine; reading again is harmless.
-    if ('error' in outcome && outcome.stale && request.method === 'GET' && !ends.aborted) outcome = await once();
+    let outcome = await sendOnce();
+    // A healthy engine may have closed an idle keep-alive connection, and a GET is safe to retry.
+    if ('error' in outcome && outcome.stale && request.method === 'GET' && !signal.aborted) outcome = await sendOnce();
     if ('error' in outcome) throw outcome.error;
     return outcome.head;
   }
 
-  async function check(head: http.IncomingMessage, request: ApiRequest): Promise<void> {
-    const status = head.statusCode ?? 0;
+  async function checkStatus(response: http.IncomingMessage, request: ApiRequest): Promise<void> {
+    const status = response.statusCode ?? 0;
     if ((status >= 200 && status < 300) || request.accept?.includes(status)) return;
-    const text = (await readAll(head, 256 * 1024, request.path)).toString('utf8');
-    throw refusal(redact(messageOf(text)) || `status ${status}`, 'ENGINE_REFUSED', { status });
+    const text = (await readAll(response, 256 * 1024, request.path)).toString('utf8');
+    throw refusal(redact(extractErrorMessage(text)) || `status ${status}`, 'ENGINE_REFUSED', { status });
   }
 
   async function send(request: ApiRequest): Promise<ApiAnswer> {
     const deadline = AbortSignal.timeout(request.deadlineMs ?? limits.deadlineMs);
-    const ends = request.signal ? AbortSignal.any([request.signal, deadline]) : deadline;
+    const signal = request.signal ? AbortSignal.any([request.signal, deadline]) : deadline;
     try {
-      ends.throwIfAborted();
-      const head = await open(request, ends, agent);
-      await check(head, request);
-      const body = await readAll(head, request.maxBytes ?? limits.maxBytes, request.path);
-      return { status: head.statusCode ?? 0, headers: head.headers, body };
+      signal.throwIfAborted();
+      const response = await startRequest(request, signal, agent);
+      await checkStatus(response, request);
+      const body = await readAll(response, request.maxBytes ?? limits.maxBytes, request.path);
+      return { status: response.statusCode ?? 0, headers: response.headers, body };
     } catch (error) {
-      throw failure(error, request, deadline);
+      throw toRequestFault(error, request, deadline);
     }
   }
 
-  // Shared by all callers, so no caller's signal may end it.
+  // All callers share this request, so it does not use any caller's abort signal.
   function version(): Promise<{ readonly api: string; readonly engine: string }> {
     if (negotiated !== null) return negotiated;
-    const asking = send({ method: 'GET', path: '/version', unversioned: true }).then((answer) => {
-      const { ApiVersion, MinAPIVersion, Version } = parse<Record<string, unknown>>(answer.body, '/version');
+    const negotiation = send({ method: 'GET', path: '/version', unversioned: true }).then((response) => {
+      const { ApiVersion, MinAPIVersion, Version } = parseJson<Record<string, unknown>>(response.body, '/version');
       const api = String(ApiVersion ?? '');
       const oldest = String(MinAPIVersion ?? '0');
-      if (olderThan(api, oldestApi)) {
-        throw new Fault('ENGINE_TOO_OLD', `the engine speaks API ${api}; at least ${oldestApi} is needed`);
+      if (isOlderVersion(api, MIN_API_VERSION)) {
+        throw new Fault(
+          'ENGINE_TOO_OLD',
+          `the Docker engine supports API ${api}, but Windlass requires ${MIN_API_VERSION} or newer`,
+        );
       }
-      if (olderThan(newestApi, oldest)) {
-        throw new Fault('ENGINE_REFUSED', `the engine wants API ${oldest} or newer, this Windlass speaks ${newestApi}`);
+      if (isOlderVersion(MAX_API_VERSION, oldest)) {
+        throw new Fault(
+          'ENGINE_REFUSED',
+          `the Docker engine requires API ${oldest} or newer, but this version of Windlass supports up to ${MAX_API_VERSION}`,
+        );
       }
-      return { api: olderThan(api, newestApi) ? api : newestApi, engine: String(Version ?? '') };
+      return { api: isOlderVersion(api, MAX_API_VERSION) ? api : MAX_API_VERSION, engine: String(Version ?? '') };
     });
-    negotiated = asking;
-    // A failed question is not remembered.
-    asking.catch(() => {
-      if (negotiated === asking) negotiated = null;
+    negotiated = negotiation;
+    // A failed negotiation is not cached.
+    negotiation.catch(() => {
+      if (negotiated === negotiation) negotiated = null;
     });
-    return asking;
+    return negotiation;
   }
 
   return {
@@ -182,19 +194,19 @@ export function openApiClient(
     version,
     send,
     async json<T>(request: ApiRequest): Promise<T> {
-      return parse<T>((await send(request)).body, request.path);
+      return parseJson<T>((await send(request)).body, request.path);
     },
     async stream(request) {
       const deadline = new AbortController();
       const timer = setTimeout(() => deadline.abort(), request.deadlineMs ?? limits.deadlineMs);
-      const ends = request.signal ? AbortSignal.any([request.signal, deadline.signal]) : deadline.signal;
+      const signal = request.signal ? AbortSignal.any([request.signal, deadline.signal]) : deadline.signal;
       try {
-        ends.throwIfAborted();
-        const head = await open(request, ends, streamAgent);
-        await check(head, request);
-        return head;
+        signal.throwIfAborted();
+        const response = await startRequest(request, signal, streamAgent);
+        await checkStatus(response, request);
+        return response;
       } catch (error) {
-        throw failure(error, request, deadline.signal);
+        throw toRequestFault(error, request, deadline.signal);
       } finally {
         clearTimeout(timer);
       }
@@ -206,15 +218,15 @@ export function openApiClient(
   };
 }
 
-/** What to throw when a caller's signal ended the work. */
+/** Converts the reason of an aborted signal to a Fault. */
 export function aborted(signal: AbortSignal): Fault {
   const reason: unknown = signal.reason;
   if (reason instanceof Fault) return reason;
   const code = reason instanceof Error && reason.name === 'TimeoutError' ? 'ENGINE_TIMEOUT' : 'CANCELLED';
-  return new Fault(code, code === 'CANCELLED' ? 'cancelled' : 'the deadline passed', { cause: reason });
+  return new Fault(code, code === 'CANCELLED' ? 'cancelled' : 'the Docker operation timed out', { cause: reason });
 }
 
-function orAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);
     signal.addEventListener('abort', onAbort, { once: true });
@@ -222,23 +234,23 @@ function orAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   });
 }
 
-function credentials(host: EngineHost): https.AgentOptions {
+function readTlsOptions(host: EngineHost): https.AgentOptions {
   if (host.certificates === null) return {};
   const read = (name: string) => readFileSync(join(host.certificates ?? '', name));
   try {
     return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') };
   } catch (cause) {
-    throw new Fault('ENGINE_UNREACHABLE', `the certificates for ${host.url} cannot be read`, { cause });
+    throw new Fault('ENGINE_UNREACHABLE', `cannot read the TLS certificates for ${host.url}`, { cause });
   }
 }
 
-function encode(body: unknown): { readonly payload: Buffer | undefined; readonly type: string | null } {
+function encodeBody(body: unknown): { readonly payload: Buffer | undefined; readonly type: string | null } {
   if (body === undefined) return { payload: undefined, type: null };
   if (Buffer.isBuffer(body)) return { payload: body, type: 'application/x-tar' };
   return { payload: Buffer.from(JSON.stringify(body)), type: 'application/json' };
 }
 
-function queryOf(request: ApiRequest): string {
+function formatQuery(request: ApiRequest): string {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(request.query ?? {})) {
     if (value !== undefined) query.set(name, String(value));
@@ -247,31 +259,31 @@ function queryOf(request: ApiRequest): string {
   return text === '' ? '' : `?${text}`;
 }
 
-async function readAll(head: http.IncomingMessage, maxBytes: number, path: string): Promise<Buffer> {
+async function readAll(response: http.IncomingMessage, maxBytes: number, path: string): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
-  for await (const chunk of head as AsyncIterable<Buffer>) {
+  for await (const chunk of response as AsyncIterable<Buffer>) {
     size += chunk.length;
     if (size > maxBytes) {
-      head.destroy();
-      throw new Fault('ENGINE_REFUSED', `the engine's answer to ${path} is larger than ${maxBytes} bytes`);
+      response.destroy();
+      throw new Fault('ENGINE_REFUSED', `the Docker engine's response to ${path} is larger than ${maxBytes} bytes`);
     }
     chunks.push(chunk);
   }
-  // A connection lost in the middle of a body without a length ends like a complete one.
-  if (!head.complete) throw Object.assign(new Error('the answer was cut off'), { code: 'ECONNRESET' });
+  // Without a Content-Length, a lost connection ends the stream just as a complete body does.
+  if (!response.complete) throw Object.assign(new Error('the response was truncated'), { code: 'ECONNRESET' });
   return Buffer.concat(chunks);
 }
 
-function parse<T>(body: Buffer, path: string): T {
+function parseJson<T>(body: Buffer, path: string): T {
   try {
     return JSON.parse(body.toString('utf8')) as T;
   } catch (cause) {
-    throw new Fault('ENGINE_REFUSED', `the engine's answer to ${path} is not JSON`, { cause });
+    throw new Fault('ENGINE_REFUSED', `the Docker engine's response to ${path} is not valid JSON`, { cause });
   }
 }
 
-function messageOf(text: string): string {
+function extractErrorMessage(text: string): string {
   try {
     const { message } = JSON.parse(text) as { message?: unknown };
     return typeof message === 'string' ? message.trim() : text.trim();
@@ -280,7 +292,7 @@ function messageOf(text: string): string {
   }
 }
 
-function olderThan(left: string, right: string): boolean {
+function isOlderVersion(left: string, right: string): boolean {
   const [leftMajor = 0, leftMinor = 0] = left.split('.').map(Number);
   const [rightMajor = 0, rightMinor = 0] = right.split('.').map(Number);
   return leftMajor === rightMajor ? leftMinor < rightMinor : leftMajor < rightMajor;

@@ -1,5 +1,4 @@
-// Events: the engine's own stream, reduced to "look again at this project". It feeds the memory as events arrive, however slowly
-// they are consumed. It opens with one event about everything, and throws ENGINE_UNREACHABLE when the stream breaks.
+// Reads the Docker event stream, attributes each event to a Compose project and keeps the container cache current.
 import { Fault } from '../../core/fault.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { ApiClient } from './api-client.ts';
@@ -14,9 +13,9 @@ interface ApiEvent {
   readonly timeNano?: number;
 }
 
-// Names are asked for one by one: each healthcheck would add three `exec_*` events. Network, volume and image events carry no
-// project label, so no label is asked for.
-const filters = JSON.stringify({
+// Actions are listed explicitly because every healthcheck would add three `exec_*` events. There is no label filter,
+// because network, volume and image events have no project label.
+const EVENT_FILTERS = JSON.stringify({
   type: ['container', 'network', 'volume', 'image'],
   event: [
     'create',
@@ -44,21 +43,25 @@ const filters = JSON.stringify({
   ],
 });
 
-const kinds = new Set<string>(['container', 'network', 'volume', 'image']);
-const longestEventBytes = 1024 * 1024;
-// A consumer this far behind looks at everything instead.
-const longestQueue = 10_000;
+const EVENT_KINDS = new Set<string>(['container', 'network', 'volume', 'image']);
+const MAX_EVENT_BYTES = 1024 * 1024;
+// When the consumer falls this far behind, the queue is replaced by one event that triggers a full resync.
+const MAX_QUEUED_EVENTS = 10_000;
 
+/**
+ * Starts with an event that triggers a full resync. The cache is updated as events arrive, however slowly they are
+ * consumed. Throws ENGINE_UNREACHABLE when the stream breaks.
+ */
 export async function* readEvents(
   client: ApiClient,
-  memory: Memory,
-  ownerOf: (kind: 'network' | 'volume', id: string) => string,
+  cache: Memory,
+  findProject: (kind: 'network' | 'volume', id: string) => string,
   nowMs: () => number,
   signal: AbortSignal,
 ): AsyncGenerator<EngineEvent> {
-  const body = await client.stream({ method: 'GET', path: '/events', query: { filters }, signal });
-  memory.streamOpened();
-  const everything = (action: string): EngineEvent => ({
+  const body = await client.stream({ method: 'GET', path: '/events', query: { filters: EVENT_FILTERS }, signal });
+  cache.streamOpened();
+  const createResyncEvent = (action: string): EngineEvent => ({
     kind: 'container',
     action,
     id: '',
@@ -68,32 +71,32 @@ export async function* readEvents(
     atMs: nowMs(),
     exitCode: null,
   });
-  let queue: EngineEvent[] = [everything('connected')];
-  let wake = () => {};
-  let broken: unknown = null;
+  let queue: EngineEvent[] = [createResyncEvent('connected')];
+  let notifyConsumer = () => {};
+  let streamError: unknown = null;
   let ended = false;
-  const cutter = new LineCutter(longestEventBytes);
+  const splitter = new LineCutter(MAX_EVENT_BYTES);
   const end = (error: unknown) => {
     if (ended) return;
-    broken = error;
+    streamError = error;
     ended = true;
-    // At once, and not when the consumer gets there: from here on the memory is blind.
-    memory.streamClosed();
-    wake();
+    // The cache misses changes from now on, so clear it without waiting for the consumer to drain the queue.
+    cache.streamClosed();
+    notifyConsumer();
   };
   body.on('data', (chunk: Buffer) => {
-    for (const line of cutter.push(chunk)) {
+    for (const line of splitter.push(chunk)) {
       if (line.text === '') continue;
-      const api = line.cut ? null : parseEvent(line.text);
-      if (api === null) {
-        queue.push(everything('unreadable'));
+      const apiEvent = line.cut ? null : parseEvent(line.text);
+      if (apiEvent === null) {
+        queue.push(createResyncEvent('unreadable'));
         continue;
       }
-      const event = take(api, memory, ownerOf, nowMs);
+      const event = processEvent(apiEvent, cache, findProject, nowMs);
       if (event !== null) queue.push(event);
     }
-    if (queue.length > longestQueue) queue = [everything('overflow')];
-    wake();
+    if (queue.length > MAX_QUEUED_EVENTS) queue = [createResyncEvent('overflow')];
+    notifyConsumer();
   });
   body.on('error', end);
   body.on('end', () => end(null));
@@ -108,7 +111,7 @@ export async function* readEvents(
       }
       if (ended) break;
       await new Promise<void>((resolve) => {
-        wake = resolve;
+        notifyConsumer = resolve;
       });
     }
   } finally {
@@ -116,9 +119,9 @@ export async function* readEvents(
     body.destroy();
   }
   if (signal.aborted) return;
-  throw new Fault('ENGINE_UNREACHABLE', 'the event stream of the engine broke off', {
+  throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker event stream', {
     data: { host: client.host.url },
-    cause: broken ?? undefined,
+    cause: streamError ?? undefined,
   });
 }
 
@@ -131,24 +134,24 @@ function parseEvent(text: string): ApiEvent | null {
   }
 }
 
-function take(
-  api: ApiEvent,
-  memory: Memory,
-  ownerOf: (kind: 'network' | 'volume', id: string) => string,
+function processEvent(
+  apiEvent: ApiEvent,
+  cache: Memory,
+  findProject: (kind: 'network' | 'volume', id: string) => string,
   nowMs: () => number,
 ): EngineEvent | null {
-  if (!kinds.has(api.Type ?? '')) return null;
-  const kind = api.Type as EngineEvent['kind'];
-  const action = api.Action ?? '';
-  const id = api.Actor?.ID ?? '';
-  const attributes = api.Actor?.Attributes ?? {};
-  const atMs = api.timeNano === undefined ? nowMs() : Math.floor(api.timeNano / 1e6);
+  if (!EVENT_KINDS.has(apiEvent.Type ?? '')) return null;
+  const kind = apiEvent.Type as EngineEvent['kind'];
+  const action = apiEvent.Action ?? '';
+  const id = apiEvent.Actor?.ID ?? '';
+  const attributes = apiEvent.Actor?.Attributes ?? {};
+  const atMs = apiEvent.timeNano === undefined ? nowMs() : Math.floor(apiEvent.timeNano / 1e6);
   const containerId = kind === 'container' ? id : kind === 'network' ? (attributes['container'] ?? '') : '';
   let project = attributes[composeLabel.project] ?? '';
-  if (project === '' && containerId !== '') project = memory.projectOf(containerId);
-  if (project === '' && (kind === 'network' || kind === 'volume')) project = ownerOf(kind, id);
-  const happening: Happening = { kind, action, containerId, signal: attributes['signal'] ?? '', atMs };
-  memory.happened(happening, project);
+  if (project === '' && containerId !== '') project = cache.projectOf(containerId);
+  if (project === '' && (kind === 'network' || kind === 'volume')) project = findProject(kind, id);
+  const cacheEvent: Happening = { kind, action, containerId, signal: attributes['signal'] ?? '', atMs };
+  cache.happened(cacheEvent, project);
   const exitCode = attributes['exitCode'];
   const names = kind === 'container' ? [attributes['name'], attributes['oldName']?.replace(/^\//, '')] : [];
   return {

@@ -1,5 +1,4 @@
-// Exec: one command in a running container, to its end. The engine cannot end an exec, so each gets a mark in its environment:
-// what carries the mark is ended from inside the container (or on this host), children included, and seen to be gone.
+// Runs a command in a running container and kills it, with its children, when the caller aborts.
 import { readdirSync, readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { Fault } from '../../core/fault.ts';
@@ -8,14 +7,15 @@ import type { LogLine, RunResult } from '../../ports/runtime.ts';
 import type { ApiClient } from './api-client.ts';
 import { FrameReader } from './lines.ts';
 
-const markName = 'WINDLASS_EXEC';
-const termGraceMs = 2_000;
-const killRounds = 20;
-const sweepMs = 10_000;
+// Docker cannot stop an exec, so its processes are found by this marker in their environment.
+const MARKER_VARIABLE = 'WINDLASS_EXEC';
+const TERM_GRACE_MS = 2_000;
+const MAX_KILL_ROUNDS = 20;
+const SIGNAL_TIMEOUT_MS = 10_000;
 
-// Run by the container's own shell: signals every process with the mark; exit 0 = there was none, 1 = there was one.
-// Not with -F: that of BusyBox ends at the first NUL.
-const sweepScript = `command -v grep >/dev/null 2>&1 || exit 3
+// Runs in the container and signals every process that has the marker. It exits with 1 if it found any, otherwise 0. It
+// avoids `grep -F`, which in BusyBox stops at the first NUL byte.
+const SIGNAL_SCRIPT = `command -v grep >/dev/null 2>&1 || exit 3
 n=0
 for d in /proc/[0-9]*; do
   if grep -q "$1" "$d/environ" 2>/dev/null; then kill -"$2" "\${d#/proc/}" 2>/dev/null; n=1; fi
@@ -36,51 +36,51 @@ interface ExecState {
   readonly Pid: number;
 }
 
-/** Throws ENGINE_REFUSED when an aborted command cannot be ended: then it may still run. */
+/** Throws ENGINE_REFUSED if an aborted command cannot be killed and may still be running. */
 export async function execIn(client: ApiClient, clock: Clock, id: string, input: ExecInput): Promise<RunResult> {
   if (input.signal.aborted) return { exitCode: -1, timedOut: true };
-  const mark = `${markName}=${clock.id()}`;
+  const marker = `${MARKER_VARIABLE}=${clock.id()}`;
   const environment = Object.entries(input.environment ?? {}).map(([name, value]) => `${name}=${value}`);
-  const exec = await create(client, id, {
+  const execId = await createExec(client, id, {
     command: input.command,
     user: input.user ?? '',
-    environment: [...environment, mark],
+    environment: [...environment, marker],
     privileged: false,
   });
   if (input.signal.aborted) return { exitCode: -1, timedOut: true };
-  const opening = start(client, exec);
-  let ended: Promise<void> | null = null;
+  const opening = startExec(client, execId);
+  let killed: Promise<void> | null = null;
   const stopReading = new AbortController();
   const onAbort = () => {
-    // Only what has been started can be found and ended.
-    const ending = opening
+    // Wait for the exec to start, or there would be no process to find yet.
+    const killing = opening
       .then(
-        () => endMarked(client, clock, id, exec, mark),
+        () => killExec(client, clock, id, execId, marker),
         () => {},
       )
       .finally(() => stopReading.abort());
-    ending.catch(() => {});
-    ended = ending;
+    killing.catch(() => {});
+    killed = killing;
   };
   input.signal.addEventListener('abort', onAbort, { once: true });
   try {
-    await read(await opening, input.onLine, stopReading.signal);
+    await readOutput(await opening, input.onLine, stopReading.signal);
   } catch (error) {
-    const code = startFailure(error);
+    const code = getStartFailureCode(error);
     if (code !== null) {
       input.onLine({ stream: 'stderr', text: (error as Fault).message });
       return { exitCode: code, timedOut: false };
     }
-    if (ended === null) throw error;
+    if (killed === null) throw error;
   } finally {
     input.signal.removeEventListener('abort', onAbort);
   }
-  if (ended !== null) await (ended as Promise<void>);
-  const state = await settled(client, clock, exec);
-  return { exitCode: state.ExitCode ?? -1, timedOut: ended !== null };
+  if (killed !== null) await (killed as Promise<void>);
+  const state = await waitForExit(client, clock, execId);
+  return { exitCode: state.ExitCode ?? -1, timedOut: killed !== null };
 }
 
-async function create(
+async function createExec(
   client: ApiClient,
   id: string,
   input: {
@@ -106,11 +106,11 @@ async function create(
   return Id;
 }
 
-function start(client: ApiClient, exec: string): Promise<IncomingMessage> {
-  return client.stream({ method: 'POST', path: `/exec/${exec}/start`, body: { Detach: false, Tty: false } });
+function startExec(client: ApiClient, execId: string): Promise<IncomingMessage> {
+  return client.stream({ method: 'POST', path: `/exec/${execId}/start`, body: { Detach: false, Tty: false } });
 }
 
-async function read(body: IncomingMessage, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<void> {
+async function readOutput(body: IncomingMessage, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<void> {
   const reader = new FrameReader();
   const onAbort = () => body.destroy();
   signal.addEventListener('abort', onAbort, { once: true });
@@ -118,7 +118,10 @@ async function read(body: IncomingMessage, onLine: (line: LogLine) => void, sign
   try {
     for await (const chunk of body as AsyncIterable<Buffer>) for (const line of reader.push(chunk)) onLine(line);
   } catch (error) {
-    if (!signal.aborted) throw new Fault('ENGINE_UNREACHABLE', 'the engine was lost during an exec', { cause: error });
+    if (!signal.aborted)
+      throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine during an exec', {
+        cause: error,
+      });
   } finally {
     signal.removeEventListener('abort', onAbort);
     for (const line of reader.flush()) onLine(line);
@@ -126,90 +129,96 @@ async function read(body: IncomingMessage, onLine: (line: LogLine) => void, sign
   }
 }
 
-/** The stream ends a moment before the engine has written down the exit code. */
-async function settled(client: ApiClient, clock: Clock, exec: string): Promise<ExecState> {
+/** The output stream closes shortly before the engine records the exit code, so this polls for it. */
+async function waitForExit(client: ApiClient, clock: Clock, execId: string): Promise<ExecState> {
   for (let tries = 0; ; tries += 1) {
-    const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${exec}/json` });
+    const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
     if (!state.Running || tries === 40) return state;
     await clock.sleep(50);
   }
 }
 
-async function endMarked(client: ApiClient, clock: Clock, id: string, exec: string, mark: string): Promise<void> {
-  const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${exec}/json` });
-  await endMarkedIn(client, clock, id, mark);
-  if ((await settled(client, clock, exec)).Running && state.Pid !== 0) throw notEnded(id);
+async function killExec(client: ApiClient, clock: Clock, id: string, execId: string, marker: string): Promise<void> {
+  const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
+  await endMarkedIn(client, clock, id, marker);
+  if ((await waitForExit(client, clock, execId)).Running && state.Pid !== 0) throw createKillFault(id);
 }
 
-/** For what another process began, too. Throws ENGINE_REFUSED when it cannot be ended. */
+/** Kills the marked processes, even if another Windlass process started them. Throws ENGINE_REFUSED if any survive. */
 export async function endMarkedIn(
   client: ApiClient,
   clock: Clock,
   id: string,
-  mark: string,
+  marker: string,
   signal?: AbortSignal,
 ): Promise<void> {
-  if (await sweep(client, clock, id, mark, 'TERM')) return;
-  const untilMs = clock.nowMs() + termGraceMs;
-  let gone = false;
-  while (!gone && clock.nowMs() < untilMs) {
+  if (await signalMarked(client, clock, id, marker, 'TERM')) return;
+  const untilMs = clock.nowMs() + TERM_GRACE_MS;
+  let allExited = false;
+  while (!allExited && clock.nowMs() < untilMs) {
     await clock.sleep(100, signal);
-    gone = await sweep(client, clock, id, mark, '0');
+    allExited = await signalMarked(client, clock, id, marker, '0');
   }
-  // Again and again: what is killed may just have started a child.
-  for (let round = 0; !gone; round += 1) {
-    if (round === killRounds) throw notEnded(id);
-    gone = await sweep(client, clock, id, mark, 'KILL');
-    if (!gone) await clock.sleep(50, signal);
+  // Repeat, because a process may fork just before it is killed.
+  for (let round = 0; !allExited; round += 1) {
+    if (round === MAX_KILL_ROUNDS) throw createKillFault(id);
+    allExited = await signalMarked(client, clock, id, marker, 'KILL');
+    if (!allExited) await clock.sleep(50, signal);
   }
 }
 
-/** True when nothing carries the mark. */
-async function sweep(client: ApiClient, clock: Clock, id: string, mark: string, signalName: string): Promise<boolean> {
-  const exec = await create(client, id, {
-    command: ['/bin/sh', '-c', sweepScript, 'sh', mark, signalName],
+/** Returns true if no process has the marker. */
+async function signalMarked(
+  client: ApiClient,
+  clock: Clock,
+  id: string,
+  marker: string,
+  signalName: string,
+): Promise<boolean> {
+  const execId = await createExec(client, id, {
+    command: ['/bin/sh', '-c', SIGNAL_SCRIPT, 'sh', marker, signalName],
     user: '0',
     environment: [],
-    // Root without it may not see the environment of another user's process.
+    // Unprivileged root cannot read the environment of another user's process.
     privileged: true,
   }).catch((error: unknown) => {
-    // A container that has stopped took its processes with it; in a paused one they only sleep.
+    // A stopped container has no processes left, but a paused one still does.
     const status = error instanceof Fault ? error.data['status'] : null;
     if (status === 404 || (status === 409 && !/is paused/i.test((error as Fault).message))) return null;
     throw error;
   });
-  if (exec === null) return true;
-  const code = await start(client, exec).then(
+  if (execId === null) return true;
+  const code = await startExec(client, execId).then(
     async (body) => {
-      await read(body, () => {}, AbortSignal.timeout(sweepMs));
-      return (await settled(client, clock, exec)).ExitCode;
+      await readOutput(body, () => {}, AbortSignal.timeout(SIGNAL_TIMEOUT_MS));
+      return (await waitForExit(client, clock, execId)).ExitCode;
     },
-    (error: unknown) => startFailure(error),
+    (error: unknown) => getStartFailureCode(error),
   );
-  return code === 0 || code === 1 ? code === 0 : sweepHost(mark, signalName, id);
+  return code === 0 || code === 1 ? code === 0 : signalMarkedOnHost(marker, signalName, id);
 }
 
-/** For images without a shell or `grep`, when their processes are visible here. */
-function sweepHost(mark: string, signalName: string, id: string): boolean {
-  let gone = true;
+/** The fallback for images without a shell or `grep`. It works only if this host sees the container's processes. */
+function signalMarkedOnHost(marker: string, signalName: string, id: string): boolean {
+  let allExited = true;
   let isVisible = false;
   for (const entry of readdirSync('/proc')) {
     if (!/^\d+$/.test(entry)) continue;
     try {
       isVisible ||= readFileSync(`/proc/${entry}/cgroup`, 'latin1').includes(id);
-      if (!readFileSync(`/proc/${entry}/environ`, 'latin1').includes(mark)) continue;
-      gone = false;
+      if (!readFileSync(`/proc/${entry}/environ`, 'latin1').includes(marker)) continue;
+      allExited = false;
       if (signalName !== '0') process.kill(Number(entry), `SIG${signalName}`);
     } catch {
-      // Ended meanwhile, or not ours to see.
+      // The process has exited, or this user may not inspect it.
     }
   }
-  if (gone && !isVisible) throw notEnded(id);
-  return gone;
+  if (allExited && !isVisible) throw createKillFault(id);
+  return allExited;
 }
 
-/** The exit code of a command that the container does not have or cannot run; null for any other error. */
-function startFailure(error: unknown): number | null {
+/** Returns the shell's exit code for a missing or non-executable command, or null for any other error. */
+function getStartFailureCode(error: unknown): number | null {
   if (
     !(error instanceof Fault) ||
     !/OCI runtime exec failed|exec failed|executable file not found/i.test(error.message)
@@ -218,8 +227,8 @@ function startFailure(error: unknown): number | null {
   return /permission denied/i.test(error.message) ? 126 : 127;
 }
 
-function notEnded(id: string): Fault {
-  return new Fault('ENGINE_REFUSED', 'a command in the container was to end and could not be ended', {
+function createKillFault(id: string): Fault {
+  return new Fault('ENGINE_REFUSED', `cannot kill a command in container ${id.slice(0, 12)}; it may still be running`, {
     data: { container: id, reason: 'exec-not-ended' },
   });
 }

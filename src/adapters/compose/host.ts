@@ -1,5 +1,4 @@
-// Host: which engine to speak to, found the way the docker client finds it (DOCKER_HOST, the current context, the socket).
-// It reads; it never connects.
+// Resolves the engine endpoint as the Docker CLI does: DOCKER_HOST, then the current context, then the default socket.
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,9 +8,9 @@ import { Fault } from '../../core/fault.ts';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface EngineHost {
-  /** What the docker client would be told: `unix:///…`, `tcp://…` or `ssh://…`. */
+  /** The endpoint in DOCKER_HOST format: `unix:///…`, `tcp://…` or `ssh://…`. */
   readonly url: string;
-  /** Folder with ca.pem, cert.pem and key.pem when the connection is encrypted. */
+  /** The directory with ca.pem, cert.pem and key.pem, or null without TLS. */
   readonly certificates: string | null;
 }
 
@@ -19,15 +18,15 @@ export type Address =
   | { readonly kind: 'socket'; readonly path: string }
   | { readonly kind: 'tcp'; readonly hostname: string; readonly port: number };
 
-const defaultHost = 'unix:///var/run/docker.sock';
-const contextName = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]*$/;
-const largestConfigBytes = 1024 * 1024;
+const DEFAULT_HOST = 'unix:///var/run/docker.sock';
+const CONTEXT_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]*$/;
+const MAX_CONFIG_BYTES = 1024 * 1024;
 
 export function dockerConfigFolder(environment: Environment): string {
   return environment['DOCKER_CONFIG'] || join(environment['HOME'] || homedir(), '.docker');
 }
 
-/** The client's own configuration; empty when there is none or it cannot be read. */
+/** Returns the Docker CLI's config.json, or an empty object if it is missing or unreadable. */
 export function readDockerConfig(folder: string): Readonly<Record<string, unknown>> {
   return readJson(join(folder, 'config.json')) ?? {};
 }
@@ -40,11 +39,11 @@ export function findHost(environment: Environment): EngineHost {
   const folder = dockerConfigFolder(environment);
   const configured = readDockerConfig(folder)['currentContext'];
   const context = environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
-  if (context === '' || context === 'default') return { url: defaultHost, certificates: null };
-  return contextHost(folder, context);
+  if (context === '' || context === 'default') return { url: DEFAULT_HOST, certificates: null };
+  return readContextHost(folder, context);
 }
 
-/** For the docker client and its plugins: all that they need to speak to this very engine, and nothing else of ours. */
+/** Builds the minimal environment that points the Docker CLI and its plugins at this engine. */
 export const clientEnvironment = (environment: Environment, host: EngineHost): Readonly<Record<string, string>> => ({
   PATH: environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
   HOME: environment['HOME'] ?? '/',
@@ -56,25 +55,25 @@ export const clientEnvironment = (environment: Environment, host: EngineHost): R
 export function addressOf(url: string): Address {
   if (url.startsWith('unix://')) return { kind: 'socket', path: url.slice('unix://'.length) };
   if (/^(tcp|https?):\/\//.test(url)) {
-    // As tcp the standard parser would keep no default port.
+    // The URL parser knows no default port for the tcp scheme.
     const { hostname, port } = new URL(url.replace(/^tcp:/, 'http:'));
     return { kind: 'tcp', hostname: hostname.replace(/^\[|\]$/g, ''), port: Number(port) || 2375 };
   }
-  throw new Fault('ENGINE_UNREACHABLE', `the engine address ${url} is neither a unix socket nor tcp`, {
+  throw new Fault('ENGINE_UNREACHABLE', `unsupported Docker engine address ${url}: expected unix:// or tcp://`, {
     data: { host: url },
   });
 }
 
-function contextHost(folder: string, name: string): EngineHost {
-  const missing = (): never => {
-    throw new Fault('ENGINE_UNREACHABLE', `the docker context "${name}" cannot be read`, { data: { context: name } });
+function readContextHost(folder: string, name: string): EngineHost {
+  const throwUnreadable = (): never => {
+    throw new Fault('ENGINE_UNREACHABLE', `cannot read the Docker context "${name}"`, { data: { context: name } });
   };
-  if (!contextName.test(name)) return missing();
+  if (!CONTEXT_NAME.test(name)) return throwUnreadable();
   const id = createHash('sha256').update(name).digest('hex');
   const meta = readJson(join(folder, 'contexts', 'meta', id, 'meta.json'));
   const endpoints = meta?.['Endpoints'] as { docker?: { Host?: unknown } } | undefined;
   const url = endpoints?.docker?.Host;
-  if (typeof url !== 'string' || url === '') return missing();
+  if (typeof url !== 'string' || url === '') return throwUnreadable();
   const certificates = join(folder, 'contexts', 'tls', id, 'docker');
   return {
     url,
@@ -85,7 +84,7 @@ function contextHost(folder: string, name: string): EngineHost {
 function readJson(path: string): Record<string, unknown> | null {
   try {
     const bytes = readFileSync(path);
-    if (bytes.length > largestConfigBytes) return null;
+    if (bytes.length > MAX_CONFIG_BYTES) return null;
     const value: unknown = JSON.parse(bytes.toString('utf8'));
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
   } catch {

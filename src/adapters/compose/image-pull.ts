@@ -1,4 +1,4 @@
-// Image pull: through the engine's API, whose stream tells failure in its lines and not in its status.
+// Pulls an image through the Engine API, which reports failures in the progress stream and not in the HTTP status.
 import { Fault } from '../../core/fault.ts';
 import { type ApiClient, aborted } from './api-client.ts';
 import { LineCutter } from './lines.ts';
@@ -13,9 +13,9 @@ export async function pullImage(
   platform?: string,
 ): Promise<void> {
   const { name, tag } = splitImage(image);
-  const cutter = new LineCutter();
+  const splitter = new LineCutter();
   let failure: string | null = null;
-  const take = (text: string): void => {
+  const handleLine = (text: string): void => {
     const line = parseLine(text);
     if (line === null) return;
     if (typeof line['error'] === 'string') failure = line['error'];
@@ -27,31 +27,37 @@ export async function pullImage(
       query: { fromImage: name, tag, ...(platform === undefined ? {} : { platform }) },
       headers: auth === null ? {} : { 'x-registry-auth': auth },
       signal,
-      // The head comes only when the registry has answered.
+      // The engine sends the response headers only after the registry has responded.
       deadlineMs: 120_000,
     });
-    for await (const chunk of body as AsyncIterable<Buffer>) for (const { text } of cutter.push(chunk)) take(text);
-    for (const { text } of cutter.flush()) take(text);
+    for await (const chunk of body as AsyncIterable<Buffer>)
+      for (const { text } of splitter.push(chunk)) handleLine(text);
+    for (const { text } of splitter.flush()) handleLine(text);
   } catch (error) {
     if (signal.aborted) throw aborted(signal);
     if (!(error instanceof Fault)) {
-      throw new Fault('ENGINE_UNREACHABLE', 'the engine was lost during a pull', { data: { image }, cause: error });
+      throw new Fault('ENGINE_UNREACHABLE', `lost the connection to the Docker engine while pulling ${image}`, {
+        data: { image },
+        cause: error,
+      });
     }
-    if (error.code !== 'ENGINE_REFUSED') throw error.code === 'IMAGE_MISSING' ? pullFault(image, error.message) : error;
-    throw pullFault(image, error.message);
+    if (error.code !== 'ENGINE_REFUSED')
+      throw error.code === 'IMAGE_MISSING' ? createPullFault(image, error.message) : error;
+    throw createPullFault(image, error.message);
   }
-  if (failure !== null) throw pullFault(image, failure);
+  if (failure !== null) throw createPullFault(image, failure);
 }
 
-function pullFault(image: string, message: string): Fault {
+function createPullFault(image: string, message: string): Fault {
   const code = refusal(message, 'IMAGE_PULL_FAILED').code === 'IMAGE_MISSING' ? 'IMAGE_MISSING' : 'IMAGE_PULL_FAILED';
-  return new Fault(code, `${image} cannot be pulled: ${message}`, { data: { image } });
+  return new Fault(code, `cannot pull ${image}: ${message}`, { data: { image } });
 }
 
-// Without a tag an engine would pull all of them.
+// The tag defaults to `latest`, because without one the engine would pull every tag.
 function splitImage(image: string): { readonly name: string; readonly tag: string } {
-  const at = image.indexOf('@');
-  if (at >= 0) return { name: image.slice(0, at).replace(/:[^:/]+$/, ''), tag: image.slice(at + 1) };
+  const digestStart = image.indexOf('@');
+  if (digestStart >= 0)
+    return { name: image.slice(0, digestStart).replace(/:[^:/]+$/, ''), tag: image.slice(digestStart + 1) };
   const colon = image.lastIndexOf(':');
   return colon > image.lastIndexOf('/')
     ? { name: image.slice(0, colon), tag: image.slice(colon + 1) }

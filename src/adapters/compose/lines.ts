@@ -1,15 +1,14 @@
-// Lines: byte streams of the engine cut into bounded lines, with or without the engine's frames of two mixed streams.
-// Nothing here grows without limit, whatever the other side sends.
+// Splits the engine's plain and multiplexed output streams into lines, using bounded memory.
 import type { LogLine } from '../../ports/runtime.ts';
 
 export const longestLineBytes = 64 * 1024;
 
-/** Cuts text at line feeds; a line above the limit is cut short and its rest dropped. */
+/** Splits bytes at line feeds. A line that exceeds the limit is truncated. */
 export class LineCutter {
   readonly #maxBytes: number;
   #parts: Buffer[] = [];
   #size = 0;
-  #cut = false;
+  #isTruncated = false;
 
   constructor(maxBytes = longestLineBytes) {
     this.#maxBytes = maxBytes;
@@ -20,53 +19,53 @@ export class LineCutter {
     let from = 0;
     for (;;) {
       const end = chunk.indexOf(0x0a, from);
-      this.#keep(end < 0 ? chunk.subarray(from) : chunk.subarray(from, end));
+      this.#append(end < 0 ? chunk.subarray(from) : chunk.subarray(from, end));
       if (end < 0) return lines;
-      lines.push(this.#take());
+      lines.push(this.#takeLine());
       from = end + 1;
     }
   }
 
-  /** What was not ended by a line feed. */
+  /** Returns the final line if it had no line feed. */
   flush(): { readonly text: string; readonly cut: boolean }[] {
-    return this.#size === 0 && !this.#cut ? [] : [this.#take()];
+    return this.#size === 0 && !this.#isTruncated ? [] : [this.#takeLine()];
   }
 
-  #keep(bytes: Buffer): void {
-    const room = this.#maxBytes - this.#size;
-    if (bytes.length > room) this.#cut = true;
-    if (room <= 0 || bytes.length === 0) return;
-    const kept = bytes.subarray(0, room);
+  #append(bytes: Buffer): void {
+    const freeBytes = this.#maxBytes - this.#size;
+    if (bytes.length > freeBytes) this.#isTruncated = true;
+    if (freeBytes <= 0 || bytes.length === 0) return;
+    const kept = bytes.subarray(0, freeBytes);
     this.#parts.push(kept);
     this.#size += kept.length;
   }
 
-  #take(): { text: string; cut: boolean } {
+  #takeLine(): { text: string; cut: boolean } {
     const text = Buffer.concat(this.#parts).toString('utf8').replace(/\r$/, '');
-    const line = { text, cut: this.#cut };
+    const line = { text, cut: this.#isTruncated };
     this.#parts = [];
     this.#size = 0;
-    this.#cut = false;
+    this.#isTruncated = false;
     return line;
   }
 }
 
-/** Takes the engine's frames apart: 1 byte stream, 3 of zero, 4 of length, then so many bytes. */
+/** Demultiplexes stdout and stderr. A frame is a stream byte, three zero bytes, a four-byte length and the payload. */
 export class FrameReader {
-  readonly #cutters = { stdout: new LineCutter(), stderr: new LineCutter() };
+  readonly #splitters = { stdout: new LineCutter(), stderr: new LineCutter() };
   #header = Buffer.alloc(0);
   #stream: LogLine['stream'] = 'stdout';
-  #left = 0;
+  #remainingBytes = 0;
 
   push(chunk: Buffer): LogLine[] {
     const lines: LogLine[] = [];
     let rest = chunk;
     while (rest.length > 0) {
-      if (this.#left > 0) {
-        const part = rest.subarray(0, this.#left);
-        this.#left -= part.length;
+      if (this.#remainingBytes > 0) {
+        const part = rest.subarray(0, this.#remainingBytes);
+        this.#remainingBytes -= part.length;
         rest = rest.subarray(part.length);
-        for (const { text } of this.#cutters[this.#stream].push(part)) lines.push({ stream: this.#stream, text });
+        for (const { text } of this.#splitters[this.#stream].push(part)) lines.push({ stream: this.#stream, text });
         continue;
       }
       const missing = 8 - this.#header.length;
@@ -74,7 +73,7 @@ export class FrameReader {
       rest = rest.subarray(missing);
       if (this.#header.length < 8) continue;
       this.#stream = this.#header[0] === 2 ? 'stderr' : 'stdout';
-      this.#left = this.#header.readUInt32BE(4);
+      this.#remainingBytes = this.#header.readUInt32BE(4);
       this.#header = Buffer.alloc(0);
     }
     return lines;
@@ -82,20 +81,20 @@ export class FrameReader {
 
   flush(): LogLine[] {
     return (['stdout', 'stderr'] as const).flatMap((stream) =>
-      this.#cutters[stream].flush().map(({ text }) => ({ stream, text })),
+      this.#splitters[stream].flush().map(({ text }) => ({ stream, text })),
     );
   }
 }
 
-/** A container with a terminal has one stream without frames. */
+/** Reads the output of a container with a TTY, which is a single stream without frames. */
 export class PlainReader {
-  readonly #cutter = new LineCutter();
+  readonly #splitter = new LineCutter();
 
   push(chunk: Buffer): LogLine[] {
-    return this.#cutter.push(chunk).map(({ text }) => ({ stream: 'stdout', text }));
+    return this.#splitter.push(chunk).map(({ text }) => ({ stream: 'stdout', text }));
   }
 
   flush(): LogLine[] {
-    return this.#cutter.flush().map(({ text }) => ({ stream: 'stdout', text }));
+    return this.#splitter.flush().map(({ text }) => ({ stream: 'stdout', text }));
   }
 }

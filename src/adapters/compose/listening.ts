@@ -1,5 +1,4 @@
-// Listening: which published ports of this host nobody listens on. A port whose proxy has died is refused to everybody, and the engine
-// does not notice: it goes on saying that it is published.
+// Finds published ports without a listener. Docker still reports a port as published after its proxy has crashed.
 import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { ApiContainer, ApiNetwork } from './reading.ts';
@@ -8,8 +7,8 @@ const TABLES = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
 const LISTEN = '0A';
 
 /**
- * Container id → its deaf TCP ports. Empty where that cannot be known: the engine's host is another one (a container has ports of its
- * own), or the engine publishes without a listener, as then none of its ports is heard.
+ * Returns the published TCP ports that have no listener, by container ID. The result is empty when this cannot be
+ * determined: the engine is in another network namespace, or no port has a listener, as without the userland proxy.
  */
 export async function deafPorts(
   containers: readonly ApiContainer[],
@@ -17,23 +16,25 @@ export async function deafPorts(
   listAgain: () => Promise<readonly ApiContainer[]>,
 ): Promise<ReadonlyMap<string, readonly number[]>> {
   const none = new Map<string, readonly number[]>();
-  const published = publishedBy(containers);
-  if (published.size === 0 || !isHere(networks)) return none;
+  const published = listPublishedPorts(containers);
+  if (published.size === 0 || !sharesNetworkNamespace(networks)) return none;
   const ports = [...published.values()].flat();
-  const heard = await listeningPorts(ports);
-  if (heard === null) return none;
-  if (ports.every((port) => heard.has(port)) || !ports.some((port) => heard.has(port))) return none;
-  // What ended or began between the list and the look is no case: it is so on the second look too, or it is not.
-  const still = publishedBy(await listAgain());
-  const now = (await listeningPorts(ports)) ?? heard;
-  const deaf = [...published].flatMap(([id, of]): [string, readonly number[]][] => {
-    const lost = of.filter((port) => still.get(id)?.includes(port) && !heard.has(port) && !now.has(port));
+  const listening = await readListeningPorts(ports);
+  if (listening === null) return none;
+  if (ports.every((port) => listening.has(port)) || !ports.some((port) => listening.has(port))) return none;
+  // A container may have stopped or started since it was listed, so report only ports that fail a second check too.
+  const stillPublished = listPublishedPorts(await listAgain());
+  const listeningNow = (await readListeningPorts(ports)) ?? listening;
+  const affected = [...published].flatMap(([id, containerPorts]): [string, readonly number[]][] => {
+    const lost = containerPorts.filter(
+      (port) => stillPublished.get(id)?.includes(port) && !listening.has(port) && !listeningNow.has(port),
+    );
     return lost.length > 0 ? [[id, lost]] : [];
   });
-  return new Map(deaf);
+  return new Map(affected);
 }
 
-function publishedBy(containers: readonly ApiContainer[]): Map<string, readonly number[]> {
+function listPublishedPorts(containers: readonly ApiContainer[]): Map<string, readonly number[]> {
   const published = new Map<string, readonly number[]>();
   for (const { Id, State, Ports } of containers) {
     if (State !== 'running') continue;
@@ -43,28 +44,33 @@ function publishedBy(containers: readonly ApiContainer[]): Map<string, readonly 
   return published;
 }
 
-/** The engine's bridges are network cards of this host. */
-function isHere(networks: readonly ApiNetwork[]): boolean {
-  const own = new Set(Object.values(networkInterfaces()).flatMap((cards) => cards?.map((card) => card.address) ?? []));
+/** Checks whether one of the engine's bridges is a network interface in this process's namespace. */
+function sharesNetworkNamespace(networks: readonly ApiNetwork[]): boolean {
+  const localAddresses = new Set(
+    Object.values(networkInterfaces()).flatMap((interfaces) => interfaces?.map((entry) => entry.address) ?? []),
+  );
   return networks.some((network) =>
-    network.IPAM?.Config?.some(({ Gateway }) => Gateway !== undefined && own.has(Gateway)),
+    network.IPAM?.Config?.some(({ Gateway }) => Gateway !== undefined && localAddresses.has(Gateway)),
   );
 }
 
-/** Null where the system has no such tables. No more of them than it takes to hear `wanted`: for each the kernel walks all its sockets. */
-async function listeningPorts(wanted: readonly number[]): Promise<ReadonlySet<number> | null> {
-  const heard = new Set<number>();
+/**
+ * Returns null on systems without /proc. Stops once all wanted ports are found, because the kernel walks every socket
+ * for each table.
+ */
+async function readListeningPorts(wanted: readonly number[]): Promise<ReadonlySet<number> | null> {
+  const listening = new Set<number>();
   try {
     for (const table of TABLES)
-      if (!wanted.every((port) => heard.has(port)))
-        for (const port of portsIn(await readFile(table, 'latin1'))) heard.add(port);
-    return heard;
+      if (!wanted.every((port) => listening.has(port)))
+        for (const port of portsIn(await readFile(table, 'latin1'))) listening.add(port);
+    return listening;
   } catch {
     return null;
   }
 }
 
-/** Rows as the kernel writes them: `sl local_address rem_address st …`, the address as `HEX:PORT` in hex. */
+/** Parses /proc/net/tcp rows: `sl local_address rem_address st …`, with addresses as hexadecimal `IP:PORT`. */
 export function portsIn(table: string): number[] {
   return table
     .split('\n')

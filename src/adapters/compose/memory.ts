@@ -1,45 +1,44 @@
-// Memory: what one event stream lets us know between two looks: details that are still valid, and who was stopped by hand.
-// Without a live stream it remembers nothing.
+// Caches container details and tracks manual stops. It holds data only while an event stream can invalidate it.
 import type { ContainerDetail } from '../../core/state/observed.ts';
 
 export interface Happening {
   readonly kind: 'container' | 'network' | 'volume' | 'image';
   readonly action: string;
-  /** The container that a network event is about, too. */
+  /** For a network event, this is the container that was connected or disconnected. */
   readonly containerId: string;
   readonly signal: string;
   readonly atMs: number;
 }
 
-// How long after a signal an end is still taken for its effect: a grace period and some.
-const signalMemoryMs = 60_000;
-// Events of our own call may arrive a little after its answer.
-const usualEchoMs = 500;
-const endingSignals = new Set(['2', '3', '9', '15', 'SIGINT', 'SIGQUIT', 'SIGKILL', 'SIGTERM']);
+// An exit within this time after a signal is attributed to the signal. It exceeds a typical stop grace period.
+const SIGNAL_WINDOW_MS = 60_000;
+// The events caused by an API call can arrive this long after its response.
+const DEFAULT_EVENT_LAG_MS = 500;
+const STOP_SIGNALS = new Set(['2', '3', '9', '15', 'SIGINT', 'SIGQUIT', 'SIGKILL', 'SIGTERM']);
 
 export class Memory {
   readonly #nowMs: () => number;
-  readonly #echoMs: number;
+  readonly #eventLagMs: number;
   readonly #details = new Map<string, ContainerDetail>();
-  /** Grows with each event about a container, so that an inspect which was under way is not kept. */
+  /** Incremented on each event for a container, so that the result of a concurrent inspect is not cached. */
   readonly #versions = new Map<string, number>();
   readonly #signalledAtMs = new Map<string, number>();
-  readonly #stoppedByHand = new Set<string>();
-  readonly #ours = new Map<string, { calls: number; untilMs: number }>();
+  readonly #manuallyStopped = new Set<string>();
+  readonly #ownOperations = new Map<string, { calls: number; untilMs: number }>();
   readonly #projects = new Map<string, string>();
   #epoch = 0;
   #streams = 0;
 
-  constructor(nowMs: () => number, echoMs = usualEchoMs) {
+  constructor(nowMs: () => number, eventLagMs = DEFAULT_EVENT_LAG_MS) {
     this.#nowMs = nowMs;
-    this.#echoMs = echoMs;
+    this.#eventLagMs = eventLagMs;
   }
 
   streamOpened(): void {
     this.#streams += 1;
   }
 
-  /** Anything may have happened unseen from here on. */
+  /** Clears the cache when the last stream closes, because later changes would go unnoticed. */
   streamClosed(): void {
     this.#streams -= 1;
     if (this.#streams > 0) return;
@@ -47,20 +46,20 @@ export class Memory {
     this.#details.clear();
     this.#versions.clear();
     this.#signalledAtMs.clear();
-    this.#stoppedByHand.clear();
+    this.#manuallyStopped.clear();
   }
 
   detail(id: string): ContainerDetail | null {
     return this.#details.get(id) ?? null;
   }
 
-  /** Taken before an inspect and given back to `remember` with its result. */
+  /** Call this before an inspect, and pass the version to `putDetail` with the result. */
   ticket(id: string): string {
     return `${this.#epoch}.${this.#versions.get(id) ?? 0}`;
   }
 
-  remember(id: string, ticket: string, detail: ContainerDetail): void {
-    if (this.#streams > 0 && ticket === this.ticket(id)) this.#details.set(id, detail);
+  remember(id: string, version: string, detail: ContainerDetail): void {
+    if (this.#streams > 0 && version === this.ticket(id)) this.#details.set(id, detail);
   }
 
   forget(id: string): void {
@@ -72,12 +71,12 @@ export class Memory {
     for (const [id, owner] of this.#projects) if (owner === project) this.forget(id);
   }
 
-  /** Keeps only what the last look still showed. */
+  /** Takes the project of each existing container, by ID, and evicts all other containers. */
   saw(containers: ReadonlyMap<string, string>): void {
     this.#projects.clear();
     for (const [id, project] of containers) this.#projects.set(id, project);
-    for (const kept of [this.#details, this.#versions, this.#signalledAtMs, this.#stoppedByHand]) {
-      for (const id of kept.keys()) if (!containers.has(id)) kept.delete(id);
+    for (const collection of [this.#details, this.#versions, this.#signalledAtMs, this.#manuallyStopped]) {
+      for (const id of collection.keys()) if (!containers.has(id)) collection.delete(id);
     }
   }
 
@@ -86,21 +85,22 @@ export class Memory {
   }
 
   stoppedByHand(id: string): boolean {
-    return this.#stoppedByHand.has(id);
+    return this.#manuallyStopped.has(id);
   }
 
-  /** While `work` runs, and for its echo, an end of this container or project is ours and no person's. */
+  /** Stops of this container or project do not count as manual while `work` runs, or shortly afterwards. */
   async asOurs<T>(idOrProject: string, work: () => Promise<T>): Promise<T> {
-    const entry = this.#ours.get(idOrProject) ?? { calls: 0, untilMs: 0 };
+    const entry = this.#ownOperations.get(idOrProject) ?? { calls: 0, untilMs: 0 };
     entry.calls += 1;
-    this.#ours.set(idOrProject, entry);
+    this.#ownOperations.set(idOrProject, entry);
     try {
       return await work();
     } finally {
       const nowMs = this.#nowMs();
       entry.calls -= 1;
-      entry.untilMs = nowMs + this.#echoMs;
-      for (const [key, { calls, untilMs }] of this.#ours) if (calls === 0 && untilMs <= nowMs) this.#ours.delete(key);
+      entry.untilMs = nowMs + this.#eventLagMs;
+      for (const [key, { calls, untilMs }] of this.#ownOperations)
+        if (calls === 0 && untilMs <= nowMs) this.#ownOperations.delete(key);
     }
   }
 
@@ -111,23 +111,25 @@ export class Memory {
     if (event.kind !== 'container') return;
     switch (event.action) {
       case 'kill':
-        if (endingSignals.has(event.signal) && !this.#isOurs(id, project)) this.#signalledAtMs.set(id, event.atMs);
+        if (STOP_SIGNALS.has(event.signal) && !this.#isCausedByWindlass(id, project))
+          this.#signalledAtMs.set(id, event.atMs);
         break;
       case 'die': {
         const signalledAtMs = this.#signalledAtMs.get(id);
         this.#signalledAtMs.delete(id);
-        if (signalledAtMs !== undefined && event.atMs - signalledAtMs <= signalMemoryMs) this.#stoppedByHand.add(id);
+        if (signalledAtMs !== undefined && event.atMs - signalledAtMs <= SIGNAL_WINDOW_MS)
+          this.#manuallyStopped.add(id);
         break;
       }
       case 'stop':
-        if (!this.#isOurs(id, project)) this.#stoppedByHand.add(id);
+        if (!this.#isCausedByWindlass(id, project)) this.#manuallyStopped.add(id);
         break;
       case 'start':
-        this.#stoppedByHand.delete(id);
+        this.#manuallyStopped.delete(id);
         this.#signalledAtMs.delete(id);
         break;
       case 'destroy':
-        this.#stoppedByHand.delete(id);
+        this.#manuallyStopped.delete(id);
         this.#signalledAtMs.delete(id);
         this.#projects.delete(id);
         this.#details.delete(id);
@@ -135,12 +137,12 @@ export class Memory {
     }
   }
 
-  #isOurs(id: string, project: string): boolean {
-    return this.#isOurKey(id) || (project !== '' && this.#isOurKey(project));
+  #isCausedByWindlass(id: string, project: string): boolean {
+    return this.#hasOwnOperation(id) || (project !== '' && this.#hasOwnOperation(project));
   }
 
-  #isOurKey(key: string): boolean {
-    const entry = this.#ours.get(key);
+  #hasOwnOperation(key: string): boolean {
+    const entry = this.#ownOperations.get(key);
     return entry !== undefined && (entry.calls > 0 || entry.untilMs > this.#nowMs());
   }
 }

@@ -1,5 +1,4 @@
-// One-shot spec: which container a one-shot is: what it takes from its service in the resolved project, and what it brings itself.
-// Pure. It never takes a service's ports, labels, aliases, healthcheck, restart policy or limits.
+// Builds the specification of a job container from the job's settings and its service in the resolved project.
 
 import { isAbsolute, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -10,22 +9,25 @@ import type { OneShotInput } from '../../ports/one-shots.ts';
 import { composeLabel } from './reading.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: a resolved project, as JSON
-type Loose = any;
+type ComposeJson = any;
 
 export const jobLabels = { owner: 'dev.windlass.job', ttl: 'dev.windlass.job.ttl' } as const;
 
-/** Was it made for a project below `home`? By its folder, as for the project itself: the label outlives the state. */
+/**
+ * Checks whether a container belongs to a project under `home`. It uses a label, which survives the loss of stored
+ * state.
+ */
 export function isBelow(home: string, labels: Readonly<Record<string, string>> | null | undefined): boolean {
   return labels?.[composeLabel.workingDir]?.startsWith(`${home}/`) === true;
 }
 
 export interface OneShotMount {
   readonly kind: 'bind' | 'volume' | 'tmpfs' | 'image';
-  /** '' for an anonymous volume and tmpfs. */
+  /** The source is empty for anonymous volumes and tmpfs. */
   readonly source: string;
   readonly target: string;
   readonly readOnly: boolean;
-  /** Key in the project of a volume that may have to be made; null otherwise. */
+  /** The Compose key of a named volume, which may need to be created. Other mounts have null. */
   readonly key: string | null;
   readonly createsHostPath: boolean;
   readonly options: MountOptions;
@@ -46,6 +48,7 @@ export interface OneShotFile {
   readonly content: string;
 }
 
+/** A job never inherits its service's ports, labels, aliases, healthcheck, restart policy or resource limits. */
 export interface OneShotSpec {
   readonly name: string;
   readonly image: string;
@@ -54,46 +57,49 @@ export interface OneShotSpec {
   readonly user: string;
   readonly workingDir: string;
   readonly environment: Readonly<Record<string, string>>;
-  /** Keys in the project. */
+  /** The Compose keys of the networks to join. */
   readonly networks: readonly string[];
-  /** `host`, `none`, `service:NAME`; null = by `networks`. */
+  /** `host`, `none` or `service:NAME`. If it is null, the container joins `networks`. */
   readonly networkMode: string | null;
   readonly mounts: readonly OneShotMount[];
   readonly volumesFrom: readonly VolumesFrom[];
-  /** Configs and secrets without a file on this host. */
+  /** Configs and secrets that have no host file to mount and are copied into the container. */
   readonly files: readonly OneShotFile[];
   readonly labels: Readonly<Record<string, string>>;
-  /** The service as resolved, for the rest that the engine's own fields are made of. */
-  readonly service: Loose;
-  /** The whole project as resolved. */
-  readonly project: Loose;
+  /** The resolved service, which supplies further settings such as capabilities and DNS. */
+  readonly service: ComposeJson;
+  /** The resolved project, which supplies the network and volume definitions. */
+  readonly project: ComposeJson;
 }
 
-/** Throws COMPOSE_INVALID where the job names something that the project does not have. */
+/** Throws COMPOSE_INVALID if the job refers to something that the project does not define. */
 export function oneShotSpec(input: OneShotInput): OneShotSpec {
   const { desired } = input;
-  // What is printed doubles every dollar.
-  const project: Loose = toJs(readRaw(input.model.text.replace(/\$\$/g, () => '$')));
-  const refuse = (what: string): never => {
-    throw new Fault('COMPOSE_INVALID', `the job container ${input.name}: ${what}`, { data: { stack: desired.stack } });
+  // `docker compose config` escapes every dollar sign by doubling it.
+  const project: ComposeJson = toJs(readRaw(input.model.text.replace(/\$\$/g, () => '$')));
+  const fail = (reason: string): never => {
+    throw new Fault('COMPOSE_INVALID', `cannot create job container ${input.name}: ${reason}`, {
+      data: { stack: desired.stack },
+    });
   };
-  const service: Loose = input.service === null ? {} : (project.services?.[input.service] ?? null);
-  if (service === null) refuse(`there is no service ${input.service}`);
-  const image = input.image ?? desired.services.find((one) => one.name === input.service)?.image ?? service.image;
-  if (!image) refuse('neither it nor its service has an image');
+  const service: ComposeJson = input.service === null ? {} : (project.services?.[input.service] ?? null);
+  if (service === null) fail(`the project has no service ${input.service}`);
+  const image =
+    input.image ?? desired.services.find((candidate) => candidate.name === input.service)?.image ?? service.image;
+  if (!image) fail('neither the job nor its service has an image');
   const networkMode: string | null = input.networks === null ? (service.network_mode ?? null) : null;
   const networks = input.networks ?? (networkMode === null ? Object.keys(service.networks ?? {}) : []);
-  for (const key of networks) if (!project.networks?.[key]) refuse(`the project has no network ${key}`);
-  const { mounts, files } = contentsOf(input, project, service, refuse);
+  for (const key of networks) if (!project.networks?.[key]) fail(`the project has no network ${key}`);
+  const { mounts, files } = collectMountsAndFiles(input, project, service, fail);
   return {
     name: input.name,
     image,
     entrypoint: input.entrypoint ?? service.entrypoint ?? null,
-    // Another entrypoint does not want the service's arguments.
+    // The service's command is meant for the service's entrypoint, so overriding the entrypoint drops it.
     command: input.command ?? (input.entrypoint === null ? (service.command ?? null) : null),
     user: input.user ?? service.user ?? '',
     workingDir: input.workingDir ?? service.working_dir ?? '',
-    environment: { ...given(service.environment), ...input.environment },
+    environment: { ...dropUnsetVariables(service.environment), ...input.environment },
     networks,
     networkMode,
     mounts,
@@ -112,10 +118,10 @@ export function oneShotSpec(input: OneShotInput): OneShotSpec {
   };
 }
 
-/** A variable without a value is one that Compose did not find either. */
-function given(environment: Loose): Record<string, string> {
+/** Drops variables without a value, which Compose could not resolve either. */
+function dropUnsetVariables(environment: ComposeJson): Record<string, string> {
   return Object.fromEntries(
-    Object.entries<Loose>(environment ?? {}).flatMap(([name, value]) =>
+    Object.entries<ComposeJson>(environment ?? {}).flatMap(([name, value]) =>
       value === null || value === undefined ? [] : [[name, String(value)]],
     ),
   );
@@ -129,7 +135,7 @@ function listVolumesFrom(service: { readonly volumes_from?: readonly string[] })
 }
 
 /** Includes what `volumes_from` services declare: before a deploy, their containers are missing or out of date. */
-function listVolumes(project: Loose, service: Loose): Loose[] {
+function listVolumes(project: ComposeJson, service: ComposeJson): ComposeJson[] {
   const inherited = listVolumesFrom(service)
     .filter(({ kind }) => kind === 'service')
     .flatMap(({ name, readOnly }) =>
@@ -140,16 +146,16 @@ function listVolumes(project: Loose, service: Loose): Loose[] {
   return [...new Map([...inherited, ...(service.volumes ?? [])].map((volume) => [volume.target, volume])).values()];
 }
 
-function contentsOf(
+function collectMountsAndFiles(
   input: OneShotInput,
-  project: Loose,
-  service: Loose,
-  refuse: (what: string) => never,
+  project: ComposeJson,
+  service: ComposeJson,
+  fail: (reason: string) => never,
 ): { readonly mounts: readonly OneShotMount[]; readonly files: readonly OneShotFile[] } {
-  const declared: Loose[] =
+  const declared: ComposeJson[] =
     input.volumes === null
       ? listVolumes(project, service)
-      : input.volumes.map((text) => shortVolume(text, input, refuse));
+      : input.volumes.map((text) => parseShortVolume(text, input, fail));
   const mounts: OneShotMount[] = declared.map((volume) => {
     const common = { target: String(volume.target), readOnly: volume.read_only === true, options: volume };
     switch (volume.type) {
@@ -163,7 +169,7 @@ function contentsOf(
         };
       case 'volume': {
         if (!volume.source) return { ...common, kind: 'volume', source: '', key: null, createsHostPath: false };
-        const definition = project.volumes?.[volume.source] ?? refuse(`the project has no volume ${volume.source}`);
+        const definition = project.volumes?.[volume.source] ?? fail(`the project has no volume ${volume.source}`);
         const name = definition.name ?? `${input.desired.project}_${volume.source}`;
         return { ...common, kind: 'volume', source: name, key: volume.source, createsHostPath: false };
       }
@@ -172,15 +178,16 @@ function contentsOf(
       case 'image':
         return { ...common, kind: 'image', source: String(volume.source), key: null, createsHostPath: false };
       default:
-        return refuse(`a mount of type ${volume.type} cannot be taken over`);
+        return fail(`jobs do not support mounts of type ${volume.type}`);
     }
   });
   const files: OneShotFile[] = [];
   if (input.volumes === null)
     for (const kind of ['configs', 'secrets'] as const)
-      for (const use of (service[kind] ?? []) as Loose[]) {
-        const definition = project[kind]?.[use.source] ?? {};
-        const path = use.target ?? (kind === 'secrets' ? `/run/secrets/${use.source}` : `/${use.source}`);
+      for (const reference of (service[kind] ?? []) as ComposeJson[]) {
+        const definition = project[kind]?.[reference.source] ?? {};
+        const path =
+          reference.target ?? (kind === 'secrets' ? `/run/secrets/${reference.source}` : `/${reference.source}`);
         const target = isAbsolute(path) ? path : join('/run/secrets', path);
         if (definition.file)
           mounts.push({
@@ -194,17 +201,18 @@ function contentsOf(
           });
         else {
           const content = definition.content ?? input.model.environment?.[definition.environment ?? ''];
-          if (content === undefined) refuse(`${kind.slice(0, -1)} ${use.source} has no content here`);
-          // Printed as octal digits.
-          const mode = Number.parseInt(use.mode ?? '444', 8);
-          files.push({ path: target, mode, uid: Number(use.uid ?? 0), gid: Number(use.gid ?? 0), content });
+          if (content === undefined)
+            fail(`${kind.slice(0, -1)} ${reference.source} has no file, content or environment value`);
+          // Compose prints the mode as octal digits.
+          const mode = Number.parseInt(reference.mode ?? '444', 8);
+          files.push({ path: target, mode, uid: Number(reference.uid ?? 0), gid: Number(reference.gid ?? 0), content });
         }
       }
   return { mounts, files };
 }
 
-function shortVolume(text: string, input: OneShotInput, refuse: (what: string) => never): Loose {
-  const { kind, source, target, readOnly } = mountOf(text) ?? refuse(`not a mount: ${text}`);
+function parseShortVolume(text: string, input: OneShotInput, fail: (reason: string) => never): ComposeJson {
+  const { kind, source, target, readOnly } = mountOf(text) ?? fail(`invalid mount: ${text}`);
   if (kind === 'volume') return { type: 'volume', source, target, read_only: readOnly, ...parseMountOptions(text) };
   const path = locateBindSource(input.desired, source);
   return { type: 'bind', source: path, target, read_only: readOnly, ...parseMountOptions(text) };

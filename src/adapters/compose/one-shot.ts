@@ -1,4 +1,4 @@
-// One-shots on a real engine, through its API: made as Compose would make them, watched through their log, ended and seen to be gone.
+// The JobRunner port on the Docker Engine API: creates, watches, stops and removes job containers.
 
 import { posix } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -22,22 +22,22 @@ import { type ApiContainer, composeLabel } from './reading.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: a resolved project, as JSON
-type Loose = any;
+type ComposeJson = any;
 
 export interface OneShotsOptions {
-  /** As for the runtime. */
+  /** The engine address. By default it is resolved as the Docker CLI does. */
   readonly host?: string;
   readonly clock: Clock;
   readonly environment?: Environment;
   readonly callMs?: number;
 }
 
-const defaultCallMs = 30_000;
-const stopGraceSeconds = 5;
-const answerBytes = 64 * 1024 * 1024;
-const pollMs = 100;
+const DEFAULT_CALL_MS = 30_000;
+const STOP_GRACE_SECONDS = 5;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
+const POLL_MS = 100;
 
-interface State {
+interface ApiContainerState {
   readonly Status: string;
   readonly Running: boolean;
   readonly ExitCode: number;
@@ -47,47 +47,48 @@ interface State {
 export function openOneShots(options: OneShotsOptions): OneShots {
   const { clock } = options;
   const environment = options.environment ?? process.env;
-  const callMs = options.callMs ?? defaultCallMs;
+  const callMs = options.callMs ?? DEFAULT_CALL_MS;
   const host =
     options.host === undefined
       ? findHost(environment)
       : { ...findHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
-  const client = openApiClient(host, { deadlineMs: callMs, maxBytes: answerBytes, maxSockets: 8 });
+  const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
   const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
 
-  async function stateOf(name: string, signal: AbortSignal): Promise<State | null> {
+  async function inspectState(name: string, signal: AbortSignal): Promise<ApiContainerState | null> {
     try {
-      return (await client.json<{ State: State }>({ method: 'GET', path: path(name, '/json'), signal })).State;
+      return (await client.json<{ State: ApiContainerState }>({ method: 'GET', path: path(name, '/json'), signal }))
+        .State;
     } catch (error) {
       if (error instanceof Fault && error.data['status'] === 404) return null;
       throw error;
     }
   }
 
-  async function list(labels: readonly string[], signal: AbortSignal): Promise<readonly ApiContainer[]> {
+  async function listContainers(labels: readonly string[], signal: AbortSignal): Promise<readonly ApiContainer[]> {
     const filters = JSON.stringify({ label: labels });
     return client.json({ method: 'GET', path: '/containers/json', query: { all: 1, filters }, signal });
   }
 
-  async function until(what: string, signal: AbortSignal, isSo: () => Promise<boolean>): Promise<void> {
+  async function waitFor(description: string, signal: AbortSignal, isDone: () => Promise<boolean>): Promise<void> {
     const untilMs = clock.nowMs() + callMs;
-    while (!(await isSo())) {
-      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `${what} does not come to its end`);
-      await clock.sleep(pollMs, signal);
+    while (!(await isDone())) {
+      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `timed out waiting for ${description}`);
+      await clock.sleep(POLL_MS, signal);
     }
   }
 
   async function remove(name: string, signal: AbortSignal): Promise<void> {
-    // Its own anonymous volumes go with it; named ones never do.
+    // `v` removes the container's anonymous volumes. Docker never removes named volumes this way.
     await client
       .send({ method: 'DELETE', path: path(name), query: { force: true, v: true }, accept: [404], signal })
       .catch((error: unknown) => {
         if (!(error instanceof Fault) || !/already in progress/.test(error.message)) throw error;
       });
-    await until(`the removal of ${name}`, signal, async () => (await stateOf(name, signal)) === null);
+    await waitFor(`the removal of ${name}`, signal, async () => (await inspectState(name, signal)) === null);
   }
 
-  const started = (name: string, signal: AbortSignal) =>
+  const startContainer = (name: string, signal: AbortSignal) =>
     client.send({ method: 'POST', path: path(name, '/start'), accept: [304], signal });
 
   /** A service without a container has no anonymous volumes yet, and its other mounts are in `spec.mounts`. */
@@ -96,19 +97,22 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     const entries: string[] = [];
     for (const { kind, name, readOnly } of spec.volumesFrom) {
       const container =
-        kind === 'container' ? name : (await list([...labels, `${composeLabel.service}=${name}`], signal))[0]?.Id;
+        kind === 'container'
+          ? name
+          : (await listContainers([...labels, `${composeLabel.service}=${name}`], signal))[0]?.Id;
       if (container !== undefined) entries.push(readOnly ? `${container}:ro` : container);
     }
     return entries;
   }
 
   async function start(input: OneShotInput, signal: AbortSignal): Promise<void> {
-    const before = await stateOf(input.name, signal);
-    if (before !== null && before.Status !== 'created') return;
-    // What is only half made (its files may be missing) is made again.
-    // Of this project and this controller only: another one on the same engine may have a stack, or a project, of the same name.
-    const ours = [`${jobLabels.owner}=${input.owner}`, `${composeLabel.project}=${input.desired.project}`];
-    for (const { Id, Labels } of await list(ours, signal)) if (isBelow(input.home, Labels)) await remove(Id, signal);
+    const existing = await inspectState(input.name, signal);
+    if (existing !== null && existing.Status !== 'created') return;
+    // A container that never started may lack its files, so it is recreated. Remove only containers of this project and
+    // this controller: another controller on the same engine may use the same stack or project name.
+    const ownerLabels = [`${jobLabels.owner}=${input.owner}`, `${composeLabel.project}=${input.desired.project}`];
+    for (const { Id, Labels } of await listContainers(ownerLabels, signal))
+      if (isBelow(input.home, Labels)) await remove(Id, signal);
     const spec = oneShotSpec(input);
     const mounts = {
       ...toEngineMounts(spec.mounts, (await client.version()).api),
@@ -116,15 +120,15 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     };
     for (const key of spec.networks) await ensureNetwork(client, input, spec, key, signal);
     for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
-    const [first, ...others] = spec.networks.map((key) => networkName(input, spec, key));
+    const [first, ...others] = spec.networks.map((key) => getNetworkName(input, spec, key));
     const { Id: id } = await client.json<{ Id: string }>({
       method: 'POST',
       path: '/containers/create',
       query: { name: spec.name },
-      body: createBody(spec, mounts, first ?? (await networkModeOf(client, input, spec, signal))),
+      body: buildCreateRequest(spec, mounts, first ?? (await resolveNetworkMode(client, input, spec, signal))),
       signal,
     });
-    // One by one: older engines take only one network at the creation.
+    // Older engines accept only one network at creation, so the others are connected afterwards.
     for (const network of others)
       await client.send({
         method: 'POST',
@@ -137,10 +141,10 @@ export function openOneShots(options: OneShotsOptions): OneShots {
         method: 'PUT',
         path: path(id, '/archive'),
         query: { path: '/' },
-        body: archiveOf(spec.files),
+        body: packJobFiles(spec.files),
         signal,
       });
-    await started(id, signal);
+    await startContainer(id, signal);
   }
 
   async function watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number> {
@@ -156,15 +160,17 @@ export function openOneShots(options: OneShotsOptions): OneShots {
       for (const line of reader.flush()) onLine(line);
     } catch (error) {
       signal.throwIfAborted();
-      throw new Fault('ENGINE_UNREACHABLE', 'the engine was lost while a job ran', { cause: error });
+      throw new Fault('ENGINE_UNREACHABLE', `lost the connection to the Docker engine while job ${name} was running`, {
+        cause: error,
+      });
     } finally {
       body.destroy();
     }
-    // The log ends a moment before the engine has written down the exit code; or with the engine itself.
+    // The log stream closes shortly before the engine records the exit code. It also closes when the engine stops.
     let exitCode: number | null = null;
-    await until(`the job ${name}`, signal, async () => {
-      const state = await stateOf(name, signal);
-      if (state === null) throw new Fault('ENGINE_REFUSED', `the container ${name} was removed while its job ran`);
+    await waitFor(`job ${name} to exit`, signal, async () => {
+      const state = await inspectState(name, signal);
+      if (state === null) throw new Fault('ENGINE_REFUSED', `container ${name} was removed while its job was running`);
       if (!state.Running) exitCode = state.ExitCode;
       return exitCode !== null;
     });
@@ -175,7 +181,7 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     start,
     watch,
     async find(name, signal): Promise<JobState> {
-      const state = await stateOf(name, signal);
+      const state = await inspectState(name, signal);
       if (state === null) return { kind: 'absent' };
       if (state.Running || state.Status === 'restarting') return { kind: 'running' };
       return state.Status === 'created' ? { kind: 'created' } : { kind: 'ended', exitCode: state.ExitCode };
@@ -185,17 +191,17 @@ export function openOneShots(options: OneShotsOptions): OneShots {
         .send({
           method: 'POST',
           path: path(name, '/stop'),
-          query: { t: stopGraceSeconds },
+          query: { t: STOP_GRACE_SECONDS },
           accept: [304, 404],
-          deadlineMs: callMs + stopGraceSeconds * 1_000,
+          deadlineMs: callMs + STOP_GRACE_SECONDS * 1_000,
           signal,
         })
         .catch((error: unknown) => {
-          // A paused or stuck one is not stopped, and is killed below.
+          // A paused or stuck container cannot be stopped, so it is killed below.
           if (!(error instanceof Fault) || error.code !== 'ENGINE_REFUSED') throw error;
         });
-      await until(`the end of ${name}`, signal, async () => {
-        const state = await stateOf(name, signal);
+      await waitFor(`container ${name} to stop`, signal, async () => {
+        const state = await inspectState(name, signal);
         if (!state?.Running) return true;
         await client.send({
           method: 'POST',
@@ -210,11 +216,11 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     remove,
     async expired(home, nowMs, signal) {
       const names: string[] = [];
-      for (const { Id, Labels } of await list([jobLabels.ttl], signal)) {
+      for (const { Id, Labels } of await listContainers([jobLabels.ttl], signal)) {
         if (!isBelow(home, Labels)) continue;
-        const state = await stateOf(Id, signal);
+        const state = await inspectState(Id, signal);
         const ttlMs = Number(Labels?.[jobLabels.ttl]);
-        // One that is just being made has no end yet.
+        // A container that is still being created has no finish time.
         const hasEnded = state?.Status === 'exited' || state?.Status === 'dead';
         if (hasEnded && Date.parse(state.FinishedAt) + ttlMs <= nowMs) names.push(Id);
       }
@@ -224,7 +230,7 @@ export function openOneShots(options: OneShotsOptions): OneShots {
   };
 }
 
-function createBody(spec: OneShotSpec, mounts: object, networkMode: string): Loose {
+function buildCreateRequest(spec: OneShotSpec, mounts: object, networkMode: string): ComposeJson {
   const { service } = spec;
   return {
     Image: spec.image,
@@ -240,9 +246,9 @@ function createBody(spec: OneShotSpec, mounts: object, networkMode: string): Loo
       NetworkMode: networkMode,
       ...mounts,
       RestartPolicy: { Name: 'no' },
-      // Reaps what a script leaves behind.
+      // An init process reaps the orphaned children of a script.
       Init: true,
-      // Signals and the outcome after a crash are read from the log: it is kept whatever the service's own driver is.
+      // Hook signals, and the outcome after a crash, are read from the log, so the service's log driver is not used.
       LogConfig: { Type: 'json-file', Config: { 'max-size': '64m', 'max-file': '2' } },
       Privileged: service.privileged === true,
       ReadonlyRootfs: service.read_only === true,
@@ -266,11 +272,11 @@ function createBody(spec: OneShotSpec, mounts: object, networkMode: string): Loo
   };
 }
 
-function networkName(input: OneShotInput, spec: OneShotSpec, key: string): string {
+function getNetworkName(input: OneShotInput, spec: OneShotSpec, key: string): string {
   return spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
 }
 
-async function networkModeOf(
+async function resolveNetworkMode(
   client: ApiClient,
   input: OneShotInput,
   spec: OneShotSpec,
@@ -285,11 +291,12 @@ async function networkModeOf(
     query: { filters: JSON.stringify({ label: [...label, `${composeLabel.oneOff}=False`] }) },
     signal,
   });
-  if (!found) throw new Fault('ENGINE_REFUSED', `${parent}, whose network the job shares, does not run`);
+  if (!found)
+    throw new Fault('ENGINE_REFUSED', `the job shares the network of service ${parent}, which is not running`);
   return `container:${found.Id}`;
 }
 
-/** With Compose's own labels and hash: what a job needed first is what `up` will find. */
+/** Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. */
 async function ensureNetwork(
   client: ApiClient,
   input: OneShotInput,
@@ -297,18 +304,18 @@ async function ensureNetwork(
   key: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const name = networkName(input, spec, key);
-  const there = await client.json<readonly { readonly Name: string }[]>({
+  const name = getNetworkName(input, spec, key);
+  const existing = await client.json<readonly { readonly Name: string }[]>({
     method: 'GET',
     path: '/networks',
     query: { filters: JSON.stringify({ name: [name] }) },
     signal,
   });
-  if (there.some((one) => one.Name === name)) return;
+  if (existing.some((network) => network.Name === name)) return;
   const definition = spec.project.networks[key];
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
   const { desired } = input;
-  const hash = desired.networks.find((one) => one.key === key)?.hash ?? '';
+  const hash = desired.networks.find((network) => network.key === key)?.hash ?? '';
   const ipam = definition.ipam ?? {};
   await client.send({
     method: 'POST',
@@ -322,14 +329,14 @@ async function ensureNetwork(
       EnableIPv6: definition.enable_ipv6 === true,
       IPAM: {
         ...(ipam.driver ? { Driver: ipam.driver } : {}),
-        Config: (ipam.config ?? []).map((one: Loose) => ({
-          ...(one.subnet ? { Subnet: one.subnet } : {}),
-          ...(one.ip_range ? { IPRange: one.ip_range } : {}),
-          ...(one.gateway ? { Gateway: one.gateway } : {}),
-          ...(one.aux_addresses ? { AuxiliaryAddresses: one.aux_addresses } : {}),
+        Config: (ipam.config ?? []).map((pool: ComposeJson) => ({
+          ...(pool.subnet ? { Subnet: pool.subnet } : {}),
+          ...(pool.ip_range ? { IPRange: pool.ip_range } : {}),
+          ...(pool.gateway ? { Gateway: pool.gateway } : {}),
+          ...(pool.aux_addresses ? { AuxiliaryAddresses: pool.aux_addresses } : {}),
         })),
       },
-      Labels: { ...(definition.labels ?? {}), ...ours(input, composeLabel.network, key, hash) },
+      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.network, key, hash) },
     },
     signal,
   });
@@ -343,12 +350,12 @@ async function ensureVolume(
   signal: AbortSignal,
 ): Promise<void> {
   const key = mount.key ?? '';
-  const known = `/volumes/${encodeURIComponent(mount.source)}`;
-  if ((await client.send({ method: 'GET', path: known, accept: [404], signal })).status !== 404) return;
+  const volumePath = `/volumes/${encodeURIComponent(mount.source)}`;
+  if ((await client.send({ method: 'GET', path: volumePath, accept: [404], signal })).status !== 404) return;
   const definition = spec.project.volumes[key];
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external volume ${mount.source} does not exist`);
   const { desired } = input;
-  const hash = desired.volumes.find((one) => one.key === key)?.hash ?? '';
+  const hash = desired.volumes.find((volume) => volume.key === key)?.hash ?? '';
   await client.send({
     method: 'POST',
     path: '/volumes/create',
@@ -356,15 +363,20 @@ async function ensureVolume(
       Name: mount.source,
       Driver: definition.driver ?? 'local',
       DriverOpts: definition.driver_opts ?? {},
-      Labels: { ...(definition.labels ?? {}), ...ours(input, composeLabel.volume, key, hash) },
+      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.volume, key, hash) },
     },
     signal,
   });
-  const owner = desired.owners.find((one) => one.volume === key || one.volume === mount.source);
+  const owner = desired.owners.find((entry) => entry.volume === key || entry.volume === mount.source);
   if (owner) await chownVolumeRoot(client, mount.source, owner, spec.image, signal);
 }
 
-function ours({ desired }: OneShotInput, label: string, key: string, hash: string): Record<string, string> {
+function buildComposeLabels(
+  { desired }: OneShotInput,
+  label: string,
+  key: string,
+  hash: string,
+): Record<string, string> {
   return {
     [composeLabel.project]: desired.project,
     [label]: key,
@@ -373,8 +385,8 @@ function ours({ desired }: OneShotInput, label: string, key: string, hash: strin
   };
 }
 
-/** A tar archive (ustar) of small files. */
-function archiveOf(files: readonly OneShotFile[]): Buffer {
+/** Packs small files into a ustar archive in memory. */
+function packJobFiles(files: readonly OneShotFile[]): Buffer {
   const blocks: Buffer[] = [];
   for (const { path, mode, uid, gid, content } of files) {
     const bytes = Buffer.from(content, 'utf8');
@@ -382,16 +394,16 @@ function archiveOf(files: readonly OneShotFile[]): Buffer {
     const folder = Buffer.byteLength(name) <= 100 ? '' : posix.dirname(name);
     const base = folder === '' ? name : posix.basename(name);
     if (Buffer.byteLength(base) > 100 || Buffer.byteLength(folder) > 155)
-      throw new Fault('ENGINE_REFUSED', `the path ${path} is too long`);
+      throw new Fault('ENGINE_REFUSED', `cannot copy ${path} into the job container: the path is too long`);
     const header = Buffer.alloc(512);
-    const octal = (value: number, at: number, width: number) =>
-      header.write(value.toString(8).padStart(width - 1, '0'), at, 'latin1');
+    const writeOctal = (value: number, offset: number, width: number) =>
+      header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
     header.write(base, 0, 'utf8');
-    octal(mode & 0o7777, 100, 8);
-    octal(uid, 108, 8);
-    octal(gid, 116, 8);
-    octal(bytes.length, 124, 12);
-    octal(0, 136, 12);
+    writeOctal(mode & 0o7777, 100, 8);
+    writeOctal(uid, 108, 8);
+    writeOctal(gid, 116, 8);
+    writeOctal(bytes.length, 124, 12);
+    writeOctal(0, 136, 12);
     header.write('        ', 148, 'latin1');
     header.write('0', 156, 'latin1');
     header.write('ustar\x0000', 257, 'latin1');

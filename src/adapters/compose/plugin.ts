@@ -1,5 +1,4 @@
-// Plugin: Docker Compose, called directly (the docker client would run it twice), with a clean environment and never an open
-// standard input. It turns Compose's words into Faults; what to call it for is decided elsewhere.
+// Runs Docker Compose with a clean environment and no interactive input.
 
 import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +14,7 @@ import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from '
 
 export interface ComposeLimits {
   readonly resolveMs: number;
-  /** When the caller's signal has not ended it before. */
+  /** The deadline for `up`, `stop` and `down`, unless the caller aborts earlier. */
   readonly upMs: number;
   readonly buildMs: number;
   readonly modelBytes: number;
@@ -27,17 +26,17 @@ export interface Compose {
   up(input: UpInput): Promise<void>;
   stop(input: Omit<UpInput, 'forceRecreate' | 'noStart'>): Promise<void>;
   build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;
-  /** By label, in an empty folder; what is left must be looked for by the caller. */
+  /** Removes a project by its label. The caller must check for resources that Compose missed. */
   down(project: string, signal: AbortSignal): Promise<void>;
 }
 
-interface Program {
+interface ComposeProgram {
   readonly program: string;
-  readonly leading: readonly string[];
+  readonly prefixArgs: readonly string[];
   readonly hasBuildx: boolean;
 }
 
-const pluginFolders = [
+const PLUGIN_DIRECTORIES = [
   '/usr/local/lib/docker/cli-plugins',
   '/usr/local/libexec/docker/cli-plugins',
   '/usr/lib/docker/cli-plugins',
@@ -46,13 +45,13 @@ const pluginFolders = [
 
 const ENGINE_VARIABLES = ['DOCKER_HOST', 'DOCKER_CONFIG'];
 
-/** Older ones hash `depends_on` and `profiles` into the label by which a container is compared. */
-const OLDEST = '2.30.2';
+/** Older versions include `depends_on` and `profiles` in the config hash that drift detection compares. */
+const MIN_COMPOSE_VERSION = '2.30.2';
 
-const keptLines = 12;
-/** Of what is wrong in a file; a circle of includes can be long. */
-const keptWords = 1_000;
-const keptBuildBytes = 256 * 1024;
+const MAX_ERROR_LINES = 12;
+/** Limits the message about an invalid file, because an include cycle can produce a very long one. */
+const MAX_MESSAGE_LENGTH = 1_000;
+const MAX_BUILD_OUTPUT_BYTES = 256 * 1024;
 
 export function openCompose(options: {
   readonly run: Run;
@@ -61,21 +60,21 @@ export function openCompose(options: {
   readonly limits: ComposeLimits;
 }): Compose {
   const { run, environment, limits } = options;
-  let found: Promise<Program> | null = null;
+  let cachedProgram: Promise<ComposeProgram> | null = null;
 
-  // Looked for again after a failure: it may be installed meanwhile.
-  async function program(): Promise<Program> {
-    found ??= findProgram(environment);
+  // A failed search is not cached, because Compose may be installed later.
+  async function getProgram(): Promise<ComposeProgram> {
+    cachedProgram ??= findComposeProgram(environment);
     try {
-      return await found;
+      return await cachedProgram;
     } catch (error) {
-      found = null;
+      cachedProgram = null;
       throw error;
     }
   }
 
-  /** Of a call on the services of a resolved model, which is read from the standard input. */
-  const onModel = ({ project, projectDir }: Pick<UpInput, 'project' | 'projectDir'>): readonly string[] => [
+  /** Builds the global arguments of a command that reads the resolved model from standard input. */
+  const buildModelArguments = ({ project, projectDir }: Pick<UpInput, 'project' | 'projectDir'>): readonly string[] => [
     '-p',
     project,
     '--project-directory',
@@ -87,26 +86,26 @@ export function openCompose(options: {
     '--progress',
     'json',
   ];
-  const about = ({ projectDir, model, signal }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
+  const buildModelOptions = ({ projectDir, model, signal }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
     cwd: projectDir,
-    env: environmentOf(model.environment),
+    env: buildEnvironment(model.environment),
     stdin: model.text,
     signal,
     failure: 'COMPOSE_FAILED' as const,
   });
 
-  function environmentOf(variables: Readonly<Record<string, string>> = {}): Record<string, string> {
+  function buildEnvironment(variables: Readonly<Record<string, string>> = {}): Record<string, string> {
     const clean: Record<string, string> = {};
     for (const [name, value] of Object.entries(variables)) if (!RESERVED_NAMES.test(name)) clean[name] = value;
     return {
       ...clean,
       ...clientEnvironment(environment, options.host),
-      // Orphans are ours to judge; Compose's warning about them is noise.
+      // Windlass handles orphans itself, so Compose's warning about them is noise.
       COMPOSE_IGNORE_ORPHANS: '1',
     };
   }
 
-  async function call(input: {
+  async function runCompose(input: {
     readonly args: readonly string[];
     readonly cwd: string;
     readonly env?: Readonly<Record<string, string>>;
@@ -116,18 +115,18 @@ export function openCompose(options: {
     readonly deadlineMs: number;
     readonly signal: AbortSignal | undefined;
     readonly failure: FaultCode;
-    /** Its standard output is told, not read: only the ends are kept. */
-    readonly toldOnly?: boolean;
+    /** Keeps only the head and tail of standard output, for commands whose output is logged and not parsed. */
+    readonly truncatesOutput?: boolean;
     readonly onLine?: (stream: 'stdout' | 'stderr', line: string) => void;
   }): Promise<RunOutput> {
-    const { program: path, leading } = await program();
-    const env = { ...environmentOf(), ...input.env };
+    const { program: path, prefixArgs } = await getProgram();
+    const env = { ...buildEnvironment(), ...input.env };
     for (const name of input.without ?? []) delete env[name];
     // With this variable the plugin accepts the docker client's global flags, as it does when the client starts it.
     if (input.without) env['DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND'] = 'docker';
     const command = input.without
       ? ['--config', dockerConfigFolder(environment), '--host', options.host.url, 'compose']
-      : leading;
+      : prefixArgs;
     try {
       return await run({
         program: path,
@@ -137,8 +136,8 @@ export function openCompose(options: {
         ...(input.stdin === undefined ? {} : { input: input.stdin }),
         deadlineMs: input.deadlineMs,
         signal: input.signal,
-        ...(input.toldOnly
-          ? { keepStdout: 'ends', maxOutputBytes: keptBuildBytes }
+        ...(input.truncatesOutput
+          ? { keepStdout: 'ends', maxOutputBytes: MAX_BUILD_OUTPUT_BYTES }
           : { maxOutputBytes: limits.modelBytes }),
         graceMs: 5_000,
         onLine: input.onLine,
@@ -149,11 +148,11 @@ export function openCompose(options: {
       switch (error.kind) {
         case 'missing':
         case 'refused':
-          found = null;
-          throw new Fault('COMPOSE_MISSING', `Docker Compose cannot be started: ${error.message}`, { cause: error });
+          cachedProgram = null;
+          throw new Fault('COMPOSE_MISSING', `cannot start Docker Compose: ${error.message}`, { cause: error });
         case 'deadline':
-          throw new Fault('ENGINE_TIMEOUT', 'Docker Compose did not end in time and was stopped', {
-            data: { lines: wordsOf(error.stderr).slice(-keptLines) },
+          throw new Fault('ENGINE_TIMEOUT', 'Docker Compose timed out and was stopped', {
+            data: { lines: extractErrorLines(error.stderr).slice(-MAX_ERROR_LINES) },
             cause: error,
           });
         default:
@@ -164,7 +163,7 @@ export function openCompose(options: {
 
   return {
     async version(signal) {
-      const output = await call({
+      const output = await runCompose({
         args: ['version', '--short'],
         cwd: '/',
         deadlineMs: limits.resolveMs,
@@ -172,11 +171,11 @@ export function openCompose(options: {
         failure: 'COMPOSE_MISSING',
       });
       const version = output.stdout.trim().replace(/^v/, '');
-      if (output.exitCode !== 0 || version === '') throw failed(output, 'COMPOSE_MISSING');
-      if (version.localeCompare(OLDEST, 'en', { numeric: true }) < 0)
+      if (output.exitCode !== 0 || version === '') throw toComposeFault(output, 'COMPOSE_MISSING');
+      if (version.localeCompare(MIN_COMPOSE_VERSION, 'en', { numeric: true }) < 0)
         throw new Fault(
           'COMPOSE_MISSING',
-          `Docker Compose ${version} is too old: each look would find drift that is none`,
+          `Docker Compose ${version} is too old: drift detection requires ${MIN_COMPOSE_VERSION} or newer`,
         );
       return version;
     },
@@ -185,7 +184,8 @@ export function openCompose(options: {
       const folder = await mkdtemp(join(tmpdir(), 'windlass-resolve-'));
       try {
         const files = input.text === undefined ? [...input.files] : ['-'];
-        // Labels of ours and nothing secret; Compose reads several files only by name.
+        // Compose reads only one file from standard input. Overrides contain labels and no secrets, so they can go to
+        // disk.
         for (const [index, override] of (input.overrides ?? []).entries()) {
           const path = join(folder, `override-${index + 1}.json`);
           await writeFile(path, override, { mode: 0o600 });
@@ -193,7 +193,7 @@ export function openCompose(options: {
         }
         const envFiles = await listEnvFiles(input, folder);
         const config = (without: readonly string[]): Promise<RunOutput> =>
-          call({
+          runCompose({
             without,
             args: [
               '-p',
@@ -208,8 +208,8 @@ export function openCompose(options: {
               'json',
             ],
             cwd: input.directory,
-            // As a shell in that folder has it: `$PWD/conf` is a common way to write a mount.
-            env: { PWD: input.directory, ...environmentOf(input.environment) },
+            // Set PWD as a shell would, because mounts are often written as `$PWD/conf`.
+            env: { PWD: input.directory, ...buildEnvironment(input.environment) },
             ...(input.text === undefined ? {} : { stdin: input.text }),
             deadlineMs: limits.resolveMs,
             signal: input.signal,
@@ -226,7 +226,7 @@ export function openCompose(options: {
         if (unneeded.length < ENGINE_VARIABLES.length) output = await config(unneeded);
         for (const name of findUnsetVariables(output.stderr)) input.onUnset?.(name);
         if (output.exitCode === 0) return output.stdout;
-        throw failed(output, 'COMPOSE_INVALID', (line) => withoutFolders(line, folder, input.directory));
+        throw toComposeFault(output, 'COMPOSE_INVALID', (line) => stripDirectories(line, folder, input.directory));
       } finally {
         await rm(folder, { recursive: true, force: true });
       }
@@ -235,10 +235,10 @@ export function openCompose(options: {
     async up(input) {
       if (input.services.length === 0) return;
       const messages: string[] = [];
-      const output = await call({
-        ...about(input),
+      const output = await runCompose({
+        ...buildModelOptions(input),
         args: [
-          ...onModel(input),
+          ...buildModelArguments(input),
           'up',
           ...(input.noStart ? ['--no-start'] : ['--detach']),
           '--no-deps',
@@ -252,37 +252,41 @@ export function openCompose(options: {
         ],
         deadlineMs: limits.upMs,
         onLine: (_stream, line) => {
-          const word = progressOf(line);
-          if (word === null) return;
-          messages.push(word.text);
-          if (messages.length > keptLines) messages.shift();
-          if (!word.isError) input.note?.(word.text);
+          const progress = parseProgressLine(line);
+          if (progress === null) return;
+          messages.push(progress.text);
+          if (messages.length > MAX_ERROR_LINES) messages.shift();
+          if (!progress.isError) input.note?.(progress.text);
         },
       });
-      // Asked with its input closed, Compose takes "no" for an answer, goes on with the old volume and ends well.
-      const question = /Volume "([^"]+)" exists but doesn't match configuration/.exec(output.stdout);
-      if (question !== null) {
-        throw new Fault('VOLUME_CHANGED', `the definition of volume ${question[1]} changed; it is left as it is`, {
-          data: { volume: question[1] ?? '' },
-        });
+      // Compose asks before it recreates a changed volume. With stdin closed, it keeps the old volume and exits with 0.
+      const prompt = /Volume "([^"]+)" exists but doesn't match configuration/.exec(output.stdout);
+      if (prompt !== null) {
+        throw new Fault(
+          'VOLUME_CHANGED',
+          `the definition of volume ${prompt[1]} changed, but the existing volume was not recreated`,
+          {
+            data: { volume: prompt[1] ?? '' },
+          },
+        );
       }
-      if (output.exitCode !== 0) throw failed(output, 'COMPOSE_FAILED');
+      if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
     },
 
     async stop(input) {
       if (input.services.length === 0) return;
-      const output = await call({
-        ...about(input),
-        args: [...onModel(input), 'stop', '--', ...input.services],
+      const output = await runCompose({
+        ...buildModelOptions(input),
+        args: [...buildModelArguments(input), 'stop', '--', ...input.services],
         deadlineMs: limits.upMs,
       });
-      if (output.exitCode !== 0) throw failed(output, 'COMPOSE_FAILED');
+      if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
     },
 
     async build(input) {
       if (input.services.length === 0) return;
-      const { hasBuildx } = await program();
-      const output = await call({
+      const { hasBuildx } = await getProgram();
+      const output = await runCompose({
         args: [
           '-p',
           input.project,
@@ -299,32 +303,32 @@ export function openCompose(options: {
           ...input.services,
         ],
         cwd: input.projectDir,
-        // Without buildx only the engine's classic builder is there.
-        env: { ...environmentOf(input.model.environment), ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }) },
+        // Without buildx, only the engine's classic builder is available.
+        env: { ...buildEnvironment(input.model.environment), ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }) },
         stdin: input.model.text,
         deadlineMs: limits.buildMs,
         signal: input.signal,
         failure: 'BUILD_FAILED',
-        toldOnly: true,
+        truncatesOutput: true,
         onLine: (_stream, line) => {
           if (line.trim() !== '') input.note?.(line);
         },
       });
-      if (output.exitCode !== 0) throw buildFailed(output);
+      if (output.exitCode !== 0) throw toBuildFault(output);
     },
 
     async down(project, signal) {
-      // In a folder with a Compose file only that file's services would go.
+      // Use an empty directory: if Compose found a file, it would remove only that file's services.
       const folder = await mkdtemp(join(tmpdir(), 'windlass-down-'));
       try {
-        const output = await call({
+        const output = await runCompose({
           args: ['-p', project, '--progress', 'json', 'down'],
           cwd: folder,
           deadlineMs: limits.upMs,
           signal,
           failure: 'COMPOSE_FAILED',
         });
-        if (output.exitCode !== 0) throw failed(output, 'COMPOSE_FAILED');
+        if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
       } finally {
         await rm(folder, { recursive: true, force: true });
       }
@@ -332,10 +336,11 @@ export function openCompose(options: {
   };
 }
 
-async function findProgram(environment: Environment): Promise<Program> {
-  const folders = [join(dockerConfigFolder(environment), 'cli-plugins'), ...pluginFolders];
-  const find = async (name: string, where: readonly string[]): Promise<string | null> => {
-    for (const folder of where) {
+/** Prefers the plugin binary, because the Docker CLI would start it twice for each command. */
+async function findComposeProgram(environment: Environment): Promise<ComposeProgram> {
+  const folders = [join(dockerConfigFolder(environment), 'cli-plugins'), ...PLUGIN_DIRECTORIES];
+  const find = async (name: string, directories: readonly string[]): Promise<string | null> => {
+    for (const folder of directories) {
       const path = join(folder, name);
       if (await isExecutable(path)) return path;
     }
@@ -343,12 +348,12 @@ async function findProgram(environment: Environment): Promise<Program> {
   };
   const hasBuildx = (await find('docker-buildx', folders)) !== null;
   const plugin = await find('docker-compose', folders);
-  if (plugin !== null) return { program: plugin, leading: [], hasBuildx };
+  if (plugin !== null) return { program: plugin, prefixArgs: [], hasBuildx };
   const searchPath = (environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin')
     .split(delimiter)
     .filter((folder) => folder !== '');
   const docker = await find('docker', searchPath);
-  if (docker !== null) return { program: docker, leading: ['compose'], hasBuildx };
+  if (docker !== null) return { program: docker, prefixArgs: ['compose'], hasBuildx };
   throw new Fault('COMPOSE_MISSING', 'neither the Docker Compose plugin nor the docker client is installed', {
     data: { folders },
   });
@@ -363,8 +368,8 @@ async function isExecutable(path: string): Promise<boolean> {
   }
 }
 
-/** One line of `--progress json`; null for what tells nothing. */
-function progressOf(line: string): { readonly text: string; readonly isError: boolean } | null {
+/** Parses one line of `--progress json` output. Returns null for a line without information. */
+function parseProgressLine(line: string): { readonly text: string; readonly isError: boolean } | null {
   if (line.trim() === '') return null;
   if (!line.startsWith('{')) return { text: line, isError: false };
   try {
@@ -378,46 +383,48 @@ function progressOf(line: string): { readonly text: string; readonly isError: bo
   }
 }
 
-/** Compose's words without progress and warnings: what a person needs to see. */
-function wordsOf(stderr: string, clean: (line: string) => string = (line) => line): string[] {
-  const words: string[] = [];
+/** Extracts the error lines from Compose's stderr, dropping progress and warnings. */
+function extractErrorLines(stderr: string, clean: (line: string) => string = (line) => line): string[] {
+  const lines: string[] = [];
   for (const line of stderr.split('\n')) {
     if (/^time="[^"]*" level=(?:warning|info|debug)/.test(line)) continue;
-    const word = progressOf(line);
-    if (word === null || (!word.isError && line.startsWith('{'))) continue;
-    words.push(clean(word.text.trim()));
+    const progress = parseProgressLine(line);
+    if (progress === null || (!progress.isError && line.startsWith('{'))) continue;
+    lines.push(clean(progress.text.trim()));
   }
-  return words;
+  return lines;
 }
 
-const clipped = (text: string): string => (text.length <= keptWords ? text : `${text.slice(0, keptWords - 1)}…`);
+const truncateMessage = (text: string): string =>
+  text.length <= MAX_MESSAGE_LENGTH ? text : `${text.slice(0, MAX_MESSAGE_LENGTH - 1)}…`;
 
-function failed(output: RunOutput, fallback: FaultCode, clean?: (line: string) => string): Fault {
-  const words = wordsOf(output.stderr, clean);
-  const data = { exitCode: output.exitCode, lines: words.slice(-keptLines) };
-  // About a file it says what is wrong first, and with what in the lines below. In work the last line is the one that ended it.
-  const said = fallback === 'COMPOSE_INVALID' ? clipped(words.filter((word) => word !== '').join(' ')) : words.at(-1);
-  const last = said || `Docker Compose ended with exit code ${output.exitCode}`;
+function toComposeFault(output: RunOutput, fallback: FaultCode, clean?: (line: string) => string): Fault {
+  const lines = extractErrorLines(output.stderr, clean);
+  const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
+  // An error about an invalid file spans several lines. For other failures, the last line is the cause.
+  const summary =
+    fallback === 'COMPOSE_INVALID' ? truncateMessage(lines.filter((line) => line !== '').join(' ')) : lines.at(-1);
+  const last = summary || `Docker Compose exited with code ${output.exitCode}`;
   const message = last.replace(/^Error response from daemon: /, '');
-  // What is wrong in a file stays that, even where the words look like another trouble.
+  // An invalid file stays COMPOSE_INVALID even if the message happens to match an engine error pattern.
   return fallback === 'COMPOSE_INVALID' ? new Fault(fallback, message, { data }) : refusal(message, fallback, data);
 }
 
-function buildFailed(output: RunOutput): Fault {
-  const words = `${output.stdout}\n${output.stderr}`
+function toBuildFault(output: RunOutput): Fault {
+  const lines = `${output.stdout}\n${output.stderr}`
     .split('\n')
     .map((line) => line.trimEnd())
     .filter((line) => line !== '');
   const last =
-    words.findLast((line) => /^(?:failed to|error|ERROR|The command)/i.test(line)) ??
-    words.at(-1) ??
+    lines.findLast((line) => /^(?:failed to|error|ERROR|The command)/i.test(line)) ??
+    lines.at(-1) ??
     'the build failed';
-  const data = { exitCode: output.exitCode, lines: words.slice(-keptLines) };
-  const unreachable = refusal(last, 'BUILD_FAILED', data);
-  return unreachable.code === 'ENGINE_UNREACHABLE' ? unreachable : new Fault('BUILD_FAILED', last, { data });
+  const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
+  const classified = refusal(last, 'BUILD_FAILED', data);
+  return classified.code === 'ENGINE_UNREACHABLE' ? classified : new Fault('BUILD_FAILED', last, { data });
 }
 
-function withoutFolders(line: string, overrides: string, directory: string): string {
+function stripDirectories(line: string, overrides: string, directory: string): string {
   const withoutOverrides = line.replaceAll(`${overrides}/`, '').replaceAll(overrides, '.');
   if (directory === '/') return withoutOverrides;
   return withoutOverrides.replaceAll(`${directory.replace(/\/$/, '')}/`, '').replaceAll(directory, '.');

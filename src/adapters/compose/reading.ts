@@ -1,4 +1,4 @@
-// Reading: the engine's lists as Observed. Pure mapping; fields that an engine leaves out get their neutral value.
+// Maps Docker Engine API objects to observed state. Fields that the engine omits get empty defaults.
 import type { Resources } from '../../core/state/desired.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import type {
@@ -83,7 +83,7 @@ export const composeLabel = {
   volume: 'com.docker.compose.volume',
 } as const;
 
-const states = new Set<string>(['created', 'running', 'paused', 'restarting', 'removing', 'exited', 'dead']);
+const CONTAINER_STATES = new Set<string>(['created', 'running', 'paused', 'restarting', 'removing', 'exited', 'dead']);
 
 export function containerOf(
   api: ApiContainer,
@@ -92,18 +92,18 @@ export function containerOf(
   deafPorts: readonly number[] = [],
 ): ObservedContainer {
   const labels = api.Labels ?? {};
-  const state = (states.has(api.State) ? api.State : 'dead') as ContainerState;
+  const state = (CONTAINER_STATES.has(api.State) ? api.State : 'dead') as ContainerState;
   return {
     id: api.Id,
-    name: nameOf(api.Names ?? []),
+    name: getPrimaryName(api.Names ?? []),
     project: labels[composeLabel.project] ?? '',
     service: labels[composeLabel.service] ?? '',
     number: Number(labels[composeLabel.number]) || 0,
     oneOff: labels[composeLabel.oneOff]?.toLowerCase() === 'true',
     configHash: labels[composeLabel.configHash] ?? '',
     state,
-    health: healthOf(api.Status),
-    exitCode: exitCodeOf(api.Status),
+    health: parseHealth(api.Status),
+    exitCode: parseExitCode(api.Status),
     image: api.Image,
     imageId: api.ImageID,
     workingDir: labels[composeLabel.workingDir] ?? '',
@@ -157,7 +157,7 @@ export function volumeOf(api: ApiVolume): ObservedVolume {
 export function imageOf(api: ApiImage): ObservedImage {
   return {
     id: api.Id,
-    // Engines write placeholders for an image that has lost its name.
+    // The engine reports placeholders for a dangling image.
     tags: (api.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
     digests: (api.RepoDigests ?? []).filter((digest) => digest !== '<none>@<none>'),
     labels: api.Labels ?? {},
@@ -170,9 +170,9 @@ export function detailOf(api: ApiInspect): ContainerDetail {
     aliases[name] = network?.Aliases ?? [];
   }
   return {
-    resources: resourcesOf(api),
+    resources: toResources(api),
     aliases,
-    shares: sharesOf(api),
+    shares: listSharedResources(api),
     startedAt: api.State?.StartedAt ?? '',
     finishedAt: api.State?.FinishedAt ?? '',
     restartCount: api.RestartCount ?? 0,
@@ -181,7 +181,7 @@ export function detailOf(api: ApiInspect): ContainerDetail {
   };
 }
 
-function sharesOf({ HostConfig: host = {} }: ApiInspect): ContainerDetail['shares'] {
+function listSharedResources({ HostConfig: host = {} }: ApiInspect): ContainerDetail['shares'] {
   const namespaces = [
     { what: 'network', mode: host.NetworkMode },
     { what: 'pid', mode: host.PidMode },
@@ -195,10 +195,10 @@ function sharesOf({ HostConfig: host = {} }: ApiInspect): ContainerDetail['share
   ];
 }
 
-function resourcesOf(api: ApiInspect): Resources {
+function toResources(api: ApiInspect): Resources {
   const host = api.HostConfig ?? {};
   const policy = host.RestartPolicy?.Name || 'no';
-  const tries = host.RestartPolicy?.MaximumRetryCount ?? 0;
+  const maxRetries = host.RestartPolicy?.MaximumRetryCount ?? 0;
   return {
     memoryBytes: host.Memory ?? 0,
     memoryReservationBytes: host.MemoryReservation ?? 0,
@@ -207,23 +207,23 @@ function resourcesOf(api: ApiInspect): Resources {
     cpuset: host.CpusetCpus ?? '',
     // The engine writes -1 or null for "no limit".
     pidsLimit: Math.max(0, host.PidsLimit ?? 0),
-    restart: policy === 'on-failure' && tries > 0 ? `on-failure:${tries}` : policy,
+    restart: policy === 'on-failure' && maxRetries > 0 ? `on-failure:${maxRetries}` : policy,
   };
 }
 
-// A container that others link to has further names with two slashes.
-function nameOf(names: readonly string[]): string {
-  const own = names.find((name) => name.lastIndexOf('/') === 0) ?? names[0] ?? '';
-  return own.replace(/^\//, '');
+// A linked container has additional names of the form `/other/alias`.
+function getPrimaryName(names: readonly string[]): string {
+  const primary = names.find((name) => name.lastIndexOf('/') === 0) ?? names[0] ?? '';
+  return primary.replace(/^\//, '');
 }
 
-function healthOf(status: string): ObservedContainer['health'] {
+function parseHealth(status: string): ObservedContainer['health'] {
   if (status.endsWith('(healthy)')) return 'healthy';
   if (status.endsWith('(unhealthy)')) return 'unhealthy';
   return status.endsWith('(health: starting)') ? 'starting' : 'none';
 }
 
-function exitCodeOf(status: string): number | null {
-  const found = /^(?:Exited|Restarting) \((-?\d+)\)/.exec(status);
-  return found === null ? null : Number(found[1]);
+function parseExitCode(status: string): number | null {
+  const match = /^(?:Exited|Restarting) \((-?\d+)\)/.exec(status);
+  return match === null ? null : Number(match[1]);
 }

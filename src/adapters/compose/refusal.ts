@@ -1,14 +1,14 @@
-// Refusal: the words of the engine and of Compose as a Fault. An ordered table, first match wins; it decides nothing else.
+// Maps the error messages of Docker and Compose to Faults. The first matching pattern wins.
 import { Fault, type FaultCode, type FaultData } from '../../core/fault.ts';
 
-interface Row {
+interface ErrorRule {
   readonly pattern: RegExp;
   readonly code: FaultCode;
-  /** Names of the pattern's groups that go into the data; `port` and `exitCode` as numbers. */
+  /** Fixed data for the Fault. The pattern's named groups are added to it. */
   readonly data?: FaultData;
 }
 
-const rows: readonly Row[] = [
+const ERROR_RULES: readonly ErrorRule[] = [
   {
     pattern: /cannot connect to the docker daemon|error during connect:|failed to connect to the docker api/i,
     code: 'ENGINE_UNREACHABLE',
@@ -59,22 +59,22 @@ const rows: readonly Row[] = [
   { pattern: /no space left on device/i, code: 'ENGINE_REFUSED', data: { reason: 'disk-full' } },
 ];
 
-const numeric = new Set(['port', 'exitCode']);
+const NUMERIC_GROUPS = new Set(['port', 'exitCode']);
 
-/** The engine names an endpoint by an id that is another one at each try: the same trouble must read the same. */
-const withoutIds = (message: string): string => message.replace(/(on endpoint \S+) \([0-9a-f]{64}\)/g, '$1');
+/** The endpoint ID differs on every attempt. Removing it lets a repeated failure be recognised as the same one. */
+const stripEndpointIds = (message: string): string => message.replace(/(on endpoint \S+) \([0-9a-f]{64}\)/g, '$1');
 
-/** `fallback` where no row knows the words. */
-export function refusal(words: string, fallback: FaultCode, data: FaultData = {}): Fault {
-  const message = withoutIds(words);
-  for (const row of rows) {
-    const found = row.pattern.exec(message);
-    if (found === null) continue;
+/** Uses the `fallback` code if no pattern matches. */
+export function refusal(engineMessage: string, fallback: FaultCode, data: FaultData = {}): Fault {
+  const message = stripEndpointIds(engineMessage);
+  for (const rule of ERROR_RULES) {
+    const match = rule.pattern.exec(message);
+    if (match === null) continue;
     const named: Record<string, string | number> = {};
-    for (const [name, value] of Object.entries(found.groups ?? {})) {
-      if (value !== undefined && value !== '') named[name] = numeric.has(name) ? Number(value) : value;
+    for (const [name, value] of Object.entries(match.groups ?? {})) {
+      if (value !== undefined && value !== '') named[name] = NUMERIC_GROUPS.has(name) ? Number(value) : value;
     }
-    return new Fault(row.code, message, { data: { ...data, ...row.data, ...named } });
+    return new Fault(rule.code, message, { data: { ...data, ...rule.data, ...named } });
   }
   return new Fault(fallback, message, { data });
 }

@@ -1,5 +1,4 @@
-// Registry auth: the credentials that the docker client's own configuration holds for an image, as the engine's header wants
-// them. Read for each pull and kept nowhere.
+// Reads registry credentials from the Docker CLI's configuration. They are read for each pull and never stored.
 import type { Run } from '../process/run.ts';
 import { dockerConfigFolder, type Environment, readDockerConfig } from './host.ts';
 
@@ -10,11 +9,11 @@ interface Credentials {
   readonly serveraddress: string;
 }
 
-const helperName = /^[a-zA-Z0-9._-]+$/;
-const helperDeadlineMs = 15_000;
-const defaultRegistry = 'https://index.docker.io/v1/';
+const HELPER_NAME = /^[a-zA-Z0-9._-]+$/;
+const HELPER_DEADLINE_MS = 15_000;
+const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
 
-/** Null when there are none; then the engine asks as anybody. */
+/** Returns the X-Registry-Auth header for an image, or null for an anonymous pull. */
 export async function registryAuth(
   image: string,
   environment: Environment,
@@ -23,22 +22,23 @@ export async function registryAuth(
 ): Promise<string | null> {
   const config = readDockerConfig(dockerConfigFolder(environment));
   const registry = registryOf(image);
-  const found = (await fromHelper(config, registry, environment, run, signal)) ?? fromFile(config, registry);
-  if (found === null) return null;
-  // With its padding, which Node leaves out: the engine would take it for no credentials at all.
-  const encoded = Buffer.from(JSON.stringify(found)).toString('base64url');
+  const credentials =
+    (await readFromHelper(config, registry, environment, run, signal)) ?? readFromConfig(config, registry);
+  if (credentials === null) return null;
+  // Node omits base64url padding, but the engine silently ignores credentials without it.
+  const encoded = Buffer.from(JSON.stringify(credentials)).toString('base64url');
   return encoded.padEnd(Math.ceil(encoded.length / 4) * 4, '=');
 }
 
-/** The docker client's rule: a first part with a dot, a colon or `localhost` is a registry. */
+/** As in the Docker CLI, the first path component is a registry if it contains a dot or a colon, or is `localhost`. */
 export function registryOf(image: string): string {
   const slash = image.indexOf('/');
   const first = slash < 0 ? '' : image.slice(0, slash);
-  const named = first.includes('.') || first.includes(':') || first === 'localhost';
-  return named && first !== 'docker.io' && first !== 'index.docker.io' ? first : defaultRegistry;
+  const isRegistry = first.includes('.') || first.includes(':') || first === 'localhost';
+  return isRegistry && first !== 'docker.io' && first !== 'index.docker.io' ? first : DEFAULT_REGISTRY;
 }
 
-async function fromHelper(
+async function readFromHelper(
   config: Readonly<Record<string, unknown>>,
   registry: string,
   environment: Environment,
@@ -47,7 +47,7 @@ async function fromHelper(
 ): Promise<Credentials | null> {
   const helpers = config['credHelpers'] as Record<string, unknown> | undefined;
   const helper = helpers?.[registry] ?? config['credsStore'];
-  if (typeof helper !== 'string' || !helperName.test(helper)) return null;
+  if (typeof helper !== 'string' || !HELPER_NAME.test(helper)) return null;
   try {
     const output = await run({
       program: `docker-credential-${helper}`,
@@ -55,7 +55,7 @@ async function fromHelper(
       cwd: '/',
       env: { PATH: environment['PATH'] ?? '', HOME: environment['HOME'] ?? '/' },
       input: registry,
-      deadlineMs: helperDeadlineMs,
+      deadlineMs: HELPER_DEADLINE_MS,
       signal,
       maxOutputBytes: 256 * 1024,
     });
@@ -66,13 +66,13 @@ async function fromHelper(
       ? { identitytoken: Secret, serveraddress: registry }
       : { username: Username, password: Secret, serveraddress: registry };
   } catch {
-    // A helper that is missing or broken is no reason not to try a public image.
+    // The image may be public, so a missing or broken credential helper must not prevent the pull.
     signal.throwIfAborted();
     return null;
   }
 }
 
-function fromFile(config: Readonly<Record<string, unknown>>, registry: string): Credentials | null {
+function readFromConfig(config: Readonly<Record<string, unknown>>, registry: string): Credentials | null {
   const auths = config['auths'] as Record<string, { auth?: unknown; identitytoken?: unknown }> | undefined;
   const entry = auths?.[registry] ?? auths?.[`https://${registry}`] ?? auths?.[`https://${registry}/v1/`];
   if (typeof entry?.identitytoken === 'string' && entry.identitytoken !== '') {

@@ -1,5 +1,4 @@
-// Runtime on a real engine: lists and primitives through its API, files and `up` through Docker Compose. It decides nothing;
-// it says what was done or why not.
+// DockerEngine implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
 import { Fault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
@@ -42,33 +41,33 @@ import { registryAuth } from './registry-auth.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
 export interface RuntimeLimits {
-  /** A call that only reads or changes one small thing. */
+  /** The deadline for an ordinary API call. */
   readonly callMs: number;
-  /** A call that waits for a container's own grace period. */
+  /** The deadline for a call that waits for a container's stop grace period. */
   readonly stopMs: number;
   readonly resolveMs: number;
   readonly upMs: number;
   readonly buildMs: number;
-  /** A list or inspect. */
+  /** The maximum size of a list or inspect response. */
   readonly answerBytes: number;
-  /** A resolved project. */
+  /** The maximum size of a resolved project. */
   readonly modelBytes: number;
   readonly inspectsAtOnce: number;
 }
 
 export interface RuntimeOptions {
-  /** `unix://…` or `tcp://…`; found as the docker client does when absent. */
+  /** A `unix://` or `tcp://` address. By default it is resolved as the Docker CLI does. */
   readonly host?: string;
   readonly run: Run;
   readonly clock: Clock;
-  /** Where PATH, HOME and the DOCKER_ variables come from; default: this process. */
+  /** Supplies PATH, HOME and the DOCKER_* variables. It defaults to `process.env`. */
   readonly environment?: Environment;
-  /** For log lines and the engine's words; what Compose says is redacted by `run`. */
+  /** Redacts log lines and engine errors. `run` already redacts the output of Compose. */
   readonly redact?: (text: string) => string;
   readonly limits?: Partial<RuntimeLimits>;
 }
 
-const defaultLimits: RuntimeLimits = {
+const DEFAULT_LIMITS: RuntimeLimits = {
   callMs: 30_000,
   stopMs: 15 * 60_000,
   resolveMs: 60_000,
@@ -79,11 +78,11 @@ const defaultLimits: RuntimeLimits = {
   inspectsAtOnce: 8,
 };
 
-/** Throws ENGINE_UNREACHABLE when the address cannot be made out; whether an engine answers there is seen at the first call. */
+/** Throws ENGINE_UNREACHABLE if the address cannot be resolved. It does not connect until the first call. */
 export function openRuntime(options: RuntimeOptions): Runtime {
   const { run, clock } = options;
   const environment = options.environment ?? process.env;
-  const limits = { ...defaultLimits, ...options.limits };
+  const limits = { ...DEFAULT_LIMITS, ...options.limits };
   const redact = options.redact ?? ((text: string) => text);
   const host =
     options.host === undefined
@@ -96,7 +95,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     redact,
   );
   const compose = openCompose({ run, environment, host, limits });
-  const memory = new Memory(() => clock.nowMs());
+  const cache = new Memory(() => clock.nowMs());
   let owners: { readonly network: ReadonlyMap<string, string>; readonly volume: ReadonlyMap<string, string> } = {
     network: new Map(),
     volume: new Map(),
@@ -111,23 +110,23 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     return identity;
   }
 
-  const path = (id: string, rest = '') => `/containers/${encodeURIComponent(id)}${rest}`;
+  const containerPath = (id: string, rest = '') => `/containers/${encodeURIComponent(id)}${rest}`;
 
-  /** Changes one container; what is remembered of it is void before and after. */
-  async function change(id: string, request: ApiRequest): Promise<void> {
-    memory.forget(id);
+  /** Sends a request that changes a container, and invalidates its cached details before and after. */
+  async function mutateContainer(id: string, request: ApiRequest): Promise<void> {
+    cache.forget(id);
     try {
-      await memory.asOurs(id, () => client.send(request));
+      await cache.asOurs(id, () => client.send(request));
     } finally {
-      memory.forget(id);
+      cache.forget(id);
     }
   }
 
   async function inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null> {
     try {
-      return await client.json<ApiInspect>({ method: 'GET', path: path(id, '/json'), signal });
+      return await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
     } catch (error) {
-      if (isGone(error)) return null;
+      if (isNotFound(error)) return null;
       throw error;
     }
   }
@@ -137,14 +136,14 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     const atMs = clock.nowMs();
     const list = <T>(listPath: string, query?: ApiRequest['query']) =>
       client.json<T>({ method: 'GET', path: listPath, signal, ...(query ? { query } : {}) });
-    const [engine, containers, networks, volumes, images] = await allOf([
+    const [engine, containers, networks, volumes, images] = await awaitAll([
       identity ?? identify(signal),
       list<readonly ApiContainer[]>('/containers/json', { all: 1 }),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
       list<readonly ApiImage[]>('/images/json'),
     ]).catch((error: unknown) => {
-      // Another engine may answer at this address next time.
+      // A different engine may be at this address after reconnecting.
       if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
       throw error;
     });
@@ -154,47 +153,52 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       network: new Map(observedNetworks.map((network) => [network.id, network.project])),
       volume: new Map(observedVolumes.map((volume) => [volume.name, volume.project])),
     };
-    memory.saw(new Map(containers.map((api) => [api.Id, api.Labels?.[composeLabel.project] ?? ''])));
+    cache.saw(new Map(containers.map((container) => [container.Id, container.Labels?.[composeLabel.project] ?? ''])));
 
     const wanted = typeof input.inspect === 'string' ? null : new Set(input.inspect);
     const missing = containers.filter(
-      (api) =>
+      (container) =>
         input.inspect !== 'known' &&
-        memory.detail(api.Id) === null &&
-        (wanted === null || wanted.has(api.Labels?.[composeLabel.project] ?? '')),
+        cache.detail(container.Id) === null &&
+        (wanted === null || wanted.has(container.Labels?.[composeLabel.project] ?? '')),
     );
     const fresh = new Map<string, ContainerDetail | null>();
-    const look = async (api: ApiContainer): Promise<void> => {
-      const ticket = memory.ticket(api.Id);
-      const found = await inspect(api.Id, signal).catch((error: unknown) => {
-        // One that does not answer is one whose detail is not known; the engine as a whole has just answered.
+    const loadDetail = async (container: ApiContainer): Promise<void> => {
+      const version = cache.ticket(container.Id);
+      const found = await inspect(container.Id, signal).catch((error: unknown) => {
+        // The engine has just responded, so one hanging inspect only leaves that container's details unknown.
         if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return undefined;
         throw error;
       });
       if (found === undefined) return;
       const detail = found === null ? null : detailOf(found);
-      fresh.set(api.Id, detail);
-      if (detail !== null) memory.remember(api.Id, ticket, detail);
+      fresh.set(container.Id, detail);
+      if (detail !== null) cache.remember(container.Id, version, detail);
     };
-    await eachOf(missing, limits.inspectsAtOnce, look);
+    await forEachConcurrently(missing, limits.inspectsAtOnce, loadDetail);
     const shared = new Set(
       containers
-        .filter((api) => wanted?.has(api.Labels?.[composeLabel.project] ?? ''))
-        .flatMap(({ Id }) => (fresh.get(Id) ?? memory.detail(Id))?.shares.map(({ id }) => id) ?? []),
+        .filter((container) => wanted?.has(container.Labels?.[composeLabel.project] ?? ''))
+        .flatMap(({ Id }) => (fresh.get(Id) ?? cache.detail(Id))?.shares.map(({ id }) => id) ?? []),
     );
-    const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && memory.detail(Id) === null);
-    await eachOf(others, limits.inspectsAtOnce, look);
+    const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.detail(Id) === null);
+    await forEachConcurrently(others, limits.inspectsAtOnce, loadDetail);
 
-    const deaf = isLocal
+    const portsWithoutListener = isLocal
       ? await deafPorts(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'))
       : new Map<string, readonly number[]>();
     const observed: ObservedContainer[] = [];
-    for (const api of containers) {
-      const inspected = fresh.get(api.Id);
-      // Listed, and gone a moment later.
+    for (const container of containers) {
+      const inspected = fresh.get(container.Id);
+      // The container was removed between the list and the inspect.
       if (inspected === null) continue;
       observed.push(
-        containerOf(api, memory.stoppedByHand(api.Id), inspected ?? memory.detail(api.Id), deaf.get(api.Id)),
+        containerOf(
+          container,
+          cache.stoppedByHand(container.Id),
+          inspected ?? cache.detail(container.Id),
+          portsWithoutListener.get(container.Id),
+        ),
       );
     }
     return {
@@ -207,24 +211,24 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     };
   }
 
-  async function composed(
+  async function mutateProject(
     input: { readonly project: string; readonly signal: AbortSignal },
     work: () => Promise<void>,
   ): Promise<void> {
-    memory.forgetProject(input.project);
+    cache.forgetProject(input.project);
     try {
-      await memory.asOurs(input.project, work);
+      await cache.asOurs(input.project, work);
     } finally {
-      memory.forgetProject(input.project);
+      cache.forgetProject(input.project);
     }
   }
 
   async function removeContainer(id: string, signal: AbortSignal): Promise<void> {
-    // First within its own grace period; what cannot be stopped (paused, dead) is removed by force.
+    // Try a graceful stop first. A paused or dead container cannot be stopped and is removed by force.
     try {
-      await change(id, {
+      await mutateContainer(id, {
         method: 'POST',
-        path: path(id, '/stop'),
+        path: containerPath(id, '/stop'),
         accept: [304, 404],
         deadlineMs: limits.stopMs,
         signal,
@@ -233,14 +237,20 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       if (!(error instanceof Fault) || error.code !== 'ENGINE_REFUSED') throw error;
     }
     try {
-      await change(id, { method: 'DELETE', path: path(id), query: { force: true, v: false }, accept: [404], signal });
+      await mutateContainer(id, {
+        method: 'DELETE',
+        path: containerPath(id),
+        query: { force: true, v: false },
+        accept: [404],
+        signal,
+      });
     } catch (error) {
       if (!(error instanceof Fault) || !/already in progress/.test(error.message)) throw error;
-      await waitUntilGone(id, signal);
+      await waitUntilRemoved(id, signal);
     }
   }
 
-  // The engine answers a stop a moment before its lists show it.
+  // The engine confirms a stop shortly before the container list reflects it.
   async function waitUntilStopped(id: string, signal: AbortSignal): Promise<void> {
     const query = { all: 1, filters: JSON.stringify({ id: [id] }) };
     const untilMs = clock.nowMs() + limits.callMs;
@@ -251,16 +261,17 @@ export function openRuntime(options: RuntimeOptions): Runtime {
         query,
         signal,
       });
-      if (!found.some((api) => ['running', 'paused', 'restarting'].includes(api.State))) return;
-      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `container ${id} was told to stop and still runs`);
+      if (!found.some((container) => ['running', 'paused', 'restarting'].includes(container.State))) return;
+      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `timed out waiting for container ${id} to stop`);
       await clock.sleep(50, signal);
     }
   }
 
-  async function waitUntilGone(id: string, signal: AbortSignal): Promise<void> {
+  async function waitUntilRemoved(id: string, signal: AbortSignal): Promise<void> {
     const untilMs = clock.nowMs() + limits.callMs;
     while ((await inspect(id, signal)) !== null) {
-      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `the removal of container ${id} does not end`);
+      if (clock.nowMs() > untilMs)
+        throw new Fault('ENGINE_TIMEOUT', `timed out waiting for the removal of container ${id}`);
       await clock.sleep(100, signal);
     }
   }
@@ -273,18 +284,18 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     const { project, signal } = input;
     const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
     const model = joinSharedNetworks(input.model, project, networks.map(networkOf));
-    await composed(input, () => compose.up({ ...input, model }));
+    await mutateProject(input, () => compose.up({ ...input, model }));
   }
 
   async function down(project: string, signal: AbortSignal): Promise<void> {
-    await composed({ project, signal }, async () => {
+    await mutateProject({ project, signal }, async () => {
       const failure = await compose.down(project, signal).then(
         () => null,
         (error: unknown) => error,
       );
       if (signal.aborted) throw aborted(signal);
       if (failure instanceof Fault && failure.code === 'ENGINE_UNREACHABLE') throw failure;
-      // Compose does not see containers without a hash.
+      // Compose ignores containers without a config hash label, so remove whatever is left.
       const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
       const containers = await client.json<readonly ApiContainer[]>({
         method: 'GET',
@@ -308,37 +319,37 @@ export function openRuntime(options: RuntimeOptions): Runtime {
   }
 
   async function update(id: string, resources: Resources, signal: AbortSignal): Promise<void> {
-    const before = await client.json<ApiInspect>({ method: 'GET', path: path(id, '/json'), signal });
-    const now = detailOf(before).resources;
-    // The engine reads zero as "leave it as it is".
-    const lifted = (['memoryBytes', 'memoryReservationBytes', 'nanoCpus', 'cpuShares', 'cpuset'] as const).filter(
-      (field) => !resources[field] && now[field],
-    );
-    if (lifted.length > 0) {
+    const before = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
+    const current = detailOf(before).resources;
+    // The update API treats zero as "unchanged", so it cannot remove a limit.
+    const removedLimits = (
+      ['memoryBytes', 'memoryReservationBytes', 'nanoCpus', 'cpuShares', 'cpuset'] as const
+    ).filter((field) => !resources[field] && current[field]);
+    if (removedLimits.length > 0) {
       throw new Fault(
         'ENGINE_REFUSED',
-        `the engine cannot lift a limit of a container that exists: ${lifted.join(', ')}`,
+        `Docker cannot remove limits from an existing container: ${removedLimits.join(', ')}`,
         {
-          data: { reason: 'recreate', container: id, fields: lifted },
+          data: { reason: 'recreate', container: id, fields: removedLimits },
         },
       );
     }
-    const [policy = 'no', tries = '0'] = resources.restart.split(':');
-    await change(id, {
+    const [policy = 'no', maxRetries = '0'] = resources.restart.split(':');
+    await mutateContainer(id, {
       method: 'POST',
-      path: path(id, '/update'),
+      path: containerPath(id, '/update'),
       body: {
         Memory: resources.memoryBytes,
         MemoryReservation: resources.memoryReservationBytes,
-        // Memory may not pass the swap limit, which is twice the memory unless it was lifted.
+        // The memory limit must not exceed the swap limit, which is twice the memory unless it is unlimited.
         ...(resources.memoryBytes > 0
           ? { MemorySwap: before.HostConfig?.MemorySwap === -1 ? -1 : 2 * resources.memoryBytes }
           : {}),
         NanoCpus: resources.nanoCpus,
         CpuShares: resources.cpuShares,
         CpusetCpus: resources.cpuset,
-        PidsLimit: resources.pidsLimit > 0 ? resources.pidsLimit : now.pidsLimit > 0 ? -1 : undefined,
-        RestartPolicy: { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(tries) : 0 },
+        PidsLimit: resources.pidsLimit > 0 ? resources.pidsLimit : current.pidsLimit > 0 ? -1 : undefined,
+        RestartPolicy: { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(maxRetries) : 0 },
       },
       signal,
     });
@@ -346,11 +357,11 @@ export function openRuntime(options: RuntimeOptions): Runtime {
 
   async function* logs(id: string, input: LogOptions): AsyncGenerator<LogLine> {
     const { signal } = input;
-    const about = await client.json<ApiInspect>({ method: 'GET', path: path(id, '/json'), signal });
-    const reader = about.Config?.Tty ? new PlainReader() : new FrameReader();
+    const container = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
+    const reader = container.Config?.Tty ? new PlainReader() : new FrameReader();
     const body = await client.stream({
       method: 'GET',
-      path: path(id, '/logs'),
+      path: containerPath(id, '/logs'),
       query: {
         stdout: true,
         stderr: true,
@@ -360,13 +371,16 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       },
       signal,
     });
-    const told = (line: LogLine): LogLine => ({ stream: line.stream, text: redact(line.text) });
+    const redactLine = (line: LogLine): LogLine => ({ stream: line.stream, text: redact(line.text) });
     try {
-      for await (const chunk of body as AsyncIterable<Buffer>) for (const line of reader.push(chunk)) yield told(line);
-      for (const line of reader.flush()) yield told(line);
+      for await (const chunk of body as AsyncIterable<Buffer>)
+        for (const line of reader.push(chunk)) yield redactLine(line);
+      for (const line of reader.flush()) yield redactLine(line);
     } catch (error) {
       if (signal?.aborted) return;
-      throw new Fault('ENGINE_UNREACHABLE', 'the engine was lost while reading a log', { cause: error });
+      throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine while reading logs', {
+        cause: error,
+      });
     } finally {
       body.destroy();
     }
@@ -374,48 +388,71 @@ export function openRuntime(options: RuntimeOptions): Runtime {
 
   return {
     async info(signal): Promise<EngineInfo> {
-      const [engine, composeVersion] = await allOf([identify(signal), compose.version(signal)]);
+      const [engine, composeVersion] = await awaitAll([identify(signal), compose.version(signal)]);
       return { id: engine.id, name: engine.name, version: engine.version, apiVersion: engine.api, composeVersion };
     },
     observe,
     events: (signal): AsyncIterable<EngineEvent> =>
       readEvents(
         client,
-        memory,
+        cache,
         (kind, id) => owners[kind].get(id) ?? '',
         () => clock.nowMs(),
         signal,
       ),
     resolve: (input: ResolveInput) => compose.resolve(input),
     up,
-    stopServices: (input) => composed(input, () => compose.stop(input)),
+    stopServices: (input) => mutateProject(input, () => compose.stop(input)),
     down,
     build: (input) => compose.build(input),
     async pull(image, signal, platform) {
       await pullImage(client, image, await registryAuth(image, environment, run, signal), signal, platform);
     },
     start: (id, signal) =>
-      change(id, { method: 'POST', path: path(id, '/start'), accept: [304], deadlineMs: limits.stopMs, signal }),
+      mutateContainer(id, {
+        method: 'POST',
+        path: containerPath(id, '/start'),
+        accept: [304],
+        deadlineMs: limits.stopMs,
+        signal,
+      }),
     async stop(id, signal) {
-      await change(id, { method: 'POST', path: path(id, '/stop'), accept: [304], deadlineMs: limits.stopMs, signal });
+      await mutateContainer(id, {
+        method: 'POST',
+        path: containerPath(id, '/stop'),
+        accept: [304],
+        deadlineMs: limits.stopMs,
+        signal,
+      });
       await waitUntilStopped(id, signal);
     },
     restart: (id, signal) =>
-      change(id, { method: 'POST', path: path(id, '/restart'), deadlineMs: limits.stopMs, signal }),
+      mutateContainer(id, { method: 'POST', path: containerPath(id, '/restart'), deadlineMs: limits.stopMs, signal }),
     kill: (id, signalName, signal) =>
-      change(id, { method: 'POST', path: path(id, '/kill'), query: { signal: signalName }, signal }),
-    pause: (id, signal) => change(id, { method: 'POST', path: path(id, '/pause'), signal }),
-    unpause: (id, signal) => change(id, { method: 'POST', path: path(id, '/unpause'), signal }),
-    rename: (id, name, signal) => change(id, { method: 'POST', path: path(id, '/rename'), query: { name }, signal }),
+      mutateContainer(id, { method: 'POST', path: containerPath(id, '/kill'), query: { signal: signalName }, signal }),
+    pause: (id, signal) => mutateContainer(id, { method: 'POST', path: containerPath(id, '/pause'), signal }),
+    unpause: (id, signal) => mutateContainer(id, { method: 'POST', path: containerPath(id, '/unpause'), signal }),
+    rename: (id, name, signal) =>
+      mutateContainer(id, { method: 'POST', path: containerPath(id, '/rename'), query: { name }, signal }),
     remove: removeContainer,
     update,
     async connect(id, network, aliases, signal) {
       const body = { Container: id, EndpointConfig: { Aliases: aliases } };
-      await change(id, { method: 'POST', path: `/networks/${encodeURIComponent(network)}/connect`, body, signal });
+      await mutateContainer(id, {
+        method: 'POST',
+        path: `/networks/${encodeURIComponent(network)}/connect`,
+        body,
+        signal,
+      });
     },
     async disconnect(id, network, signal) {
       const body = { Container: id, Force: false };
-      await change(id, { method: 'POST', path: `/networks/${encodeURIComponent(network)}/disconnect`, body, signal });
+      await mutateContainer(id, {
+        method: 'POST',
+        path: `/networks/${encodeURIComponent(network)}/disconnect`,
+        body,
+        signal,
+      });
     },
     removeNetwork,
     async removeVolume(name, signal) {
@@ -431,12 +468,12 @@ export function openRuntime(options: RuntimeOptions): Runtime {
   };
 }
 
-function isGone(error: unknown): boolean {
+function isNotFound(error: unknown): boolean {
   return error instanceof Fault && error.data['status'] === 404;
 }
 
-/** Like Promise.all, and waits for the rest to end before it throws: no call outlives its caller. */
-async function allOf<const T extends readonly unknown[] | []>(
+/** Works like Promise.all, but waits for every promise before it throws, so that no call outlives its caller. */
+async function awaitAll<const T extends readonly unknown[] | []>(
   work: T,
 ): Promise<{ -readonly [K in keyof T]: Awaited<T[K]> }> {
   const results: readonly PromiseSettledResult<unknown>[] = await Promise.allSettled(work);
@@ -446,8 +483,12 @@ async function allOf<const T extends readonly unknown[] | []>(
   }) as never;
 }
 
-/** At most `atOnce` at a time; the first failure stops new ones and is thrown when all have ended. */
-async function eachOf<T>(items: readonly T[], atOnce: number, work: (item: T) => Promise<void>): Promise<void> {
+/** After the first failure no new work starts. That failure is thrown once the running work has finished. */
+async function forEachConcurrently<T>(
+  items: readonly T[],
+  concurrency: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
   let next = 0;
   const failures: unknown[] = [];
   const worker = async () => {
@@ -457,6 +498,6 @@ async function eachOf<T>(items: readonly T[], atOnce: number, work: (item: T) =>
       await work(item).catch((error: unknown) => failures.push(error));
     }
   };
-  await Promise.all(Array.from({ length: Math.min(atOnce, items.length) }, worker));
+  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, worker));
   if (failures.length > 0) throw failures[0];
 }

@@ -1,13 +1,12 @@
-// Volume owner: numeric owner and mode of a named volume's root, through a helper container that is created and never started.
-// Nothing of the image is run, nothing below the root is touched, the helper is always removed.
+// Sets the owner and mode of a volume's root directory through a temporary helper container that is never started.
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { ApiClient } from './api-client.ts';
 
-const mountPoint = 'windlass-volume';
-/** Lets helpers that a crash left behind be found. */
+const MOUNT_POINT = 'windlass-volume';
+/** Marks helper containers, so that those left by a crash can be found. */
 export const helperLabel = 'dev.windlass.helper';
-/** Whose it is: host and process. */
+/** Records the host and process that created a helper container. */
 export const helperOwnerLabel = 'dev.windlass.helper-owner';
 
 export async function chownVolumeRoot(
@@ -19,11 +18,11 @@ export async function chownVolumeRoot(
 ): Promise<void> {
   const mode = /^[0-7]{3,5}$/.test(owner.mode) ? Number.parseInt(owner.mode, 8) : Number.NaN;
   if (Number.isNaN(mode) || mode > 0o7777 || !isOwnerId(owner.uid) || !isOwnerId(owner.gid)) {
-    throw new Error(`not an owner: ${JSON.stringify(owner)}`);
+    throw new Error(`invalid volume owner: ${JSON.stringify(owner)}`);
   }
-  // Mounting a name that is not there would make a volume without labels, which Compose then takes for a stranger's.
+  // Fail if the volume is missing. Mounting it would create it without labels, and Compose would not recognise it.
   await client.send({ method: 'GET', path: `/volumes/${encodeURIComponent(volume)}`, signal });
-  // One name a volume: a helper that a crash left behind is found and replaced.
+  // The name depends only on the volume, so a helper left by a crash is found and replaced.
   const name = `windlass-volume-owner-${createHash('sha256').update(volume).digest('hex').slice(0, 16)}`;
   await removeHelper(client, name);
   const { Id: id } = await client.json<{ Id: string }>({
@@ -32,13 +31,13 @@ export async function chownVolumeRoot(
     query: { name },
     body: {
       Image: image,
-      // Never run; an image without a command is refused otherwise.
+      // The entrypoint never runs, but Docker refuses to create a container without a command.
       Entrypoint: ['true'],
       Labels: { [helperLabel]: 'volume-owner' },
       NetworkDisabled: true,
       HostConfig: {
         NetworkMode: 'none',
-        Mounts: [{ Type: 'volume', Source: volume, Target: `/${mountPoint}`, VolumeOptions: { NoCopy: true } }],
+        Mounts: [{ Type: 'volume', Source: volume, Target: `/${MOUNT_POINT}`, VolumeOptions: { NoCopy: true } }],
       },
     },
     signal,
@@ -48,11 +47,11 @@ export async function chownVolumeRoot(
       method: 'PUT',
       path: `/containers/${id}/archive`,
       query: { path: '/', noOverwriteDirNonDir: true },
-      body: folderArchive(mountPoint, mode, owner.uid, owner.gid),
+      body: packEmptyDirectory(MOUNT_POINT, mode, owner.uid, owner.gid),
       signal,
     });
   } finally {
-    // Also when the caller has given up; what it threw counts more than a helper that stays.
+    // Clean up even after an abort. A failed cleanup must not hide the original error.
     await removeHelper(client, id).catch((error: unknown) => {
       if (!(error instanceof Fault)) throw error;
     });
@@ -69,21 +68,21 @@ async function removeHelper(client: ApiClient, idOrName: string): Promise<void> 
 }
 
 function isOwnerId(id: number): boolean {
-  // 7 octal digits are what the archive's field holds.
+  // The tar header has space for seven octal digits.
   return Number.isInteger(id) && id >= 0 && id <= 0o7777777;
 }
 
-/** A tar archive (ustar) of one empty folder. */
-function folderArchive(name: string, mode: number, uid: number, gid: number): Buffer {
+/** Builds a ustar archive of one empty directory. Extracting it leaves the contents of the volume untouched. */
+function packEmptyDirectory(name: string, mode: number, uid: number, gid: number): Buffer {
   const header = Buffer.alloc(512);
-  const octal = (value: number, at: number, width: number) =>
-    header.write(value.toString(8).padStart(width - 1, '0'), at, 'latin1');
+  const writeOctal = (value: number, offset: number, width: number) =>
+    header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
   header.write(`${name}/`, 0, 'latin1');
-  octal(mode, 100, 8);
-  octal(uid, 108, 8);
-  octal(gid, 116, 8);
-  octal(0, 124, 12);
-  octal(0, 136, 12);
+  writeOctal(mode, 100, 8);
+  writeOctal(uid, 108, 8);
+  writeOctal(gid, 116, 8);
+  writeOctal(0, 124, 12);
+  writeOctal(0, 136, 12);
   header.write('        ', 148, 'latin1');
   header.write('5', 156, 'latin1');
   header.write('ustar\x0000', 257, 'latin1');

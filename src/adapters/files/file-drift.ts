@@ -6,7 +6,7 @@ import type { Files } from '../../ports/files.ts';
 import { factsOf, hasContent, hasMode } from './file-facts.ts';
 import { isAccessDenied } from './folder-entries.ts';
 
-const MAX_REMEMBERED = 100_000;
+const MAX_CACHE_ENTRIES = 100_000;
 
 type EditedInput = Parameters<Files['edited']>[0];
 
@@ -17,7 +17,7 @@ export class FileDrift {
   async findEditedMounts(input: EditedInput): Promise<readonly string[]> {
     const found: string[] = [];
     for (const mounted of input.mounted)
-      for (const path of writtenBelow(input, mounted)) {
+      for (const path of listWrittenPaths(input, mounted)) {
         if (!(await this.#isEdited(input, path))) continue;
         found.push(mounted);
         break;
@@ -31,8 +31,8 @@ export class FileDrift {
     const path = join(directory, relativePath);
     try {
       const stats = statIfExists(path);
-      const facts = stats && factsOf(stats);
-      if (facts === known.facts) return false;
+      const fingerprint = stats && factsOf(stats);
+      if (fingerprint === known.facts) return false;
       const { keepsEdits, mountFolder } = ownership?.(relativePath) ?? {};
       if (keepsEdits) {
         // A service cannot remove its own mount point, so only that is drift.
@@ -40,10 +40,10 @@ export class FileDrift {
         return !stats || (stats.isDirectory() && readdirSync(path).length === 0);
       }
       if (!stats || !hasMode(stats, known.mode)) return true;
-      if (this.#unedited.get(path) === `${known.oid} ${facts}`) return false;
+      if (this.#unedited.get(path) === `${known.oid} ${fingerprint}`) return false;
       if (!(await hasContent(path, stats, known.oid, known))) return true;
-      if (this.#unedited.size >= MAX_REMEMBERED) this.#unedited.clear();
-      this.#unedited.set(path, `${known.oid} ${facts}`);
+      if (this.#unedited.size >= MAX_CACHE_ENTRIES) this.#unedited.clear();
+      this.#unedited.set(path, `${known.oid} ${fingerprint}`);
       return false;
     } catch (error) {
       if (isAccessDenied(error) && ownership?.(relativePath).keepsEdits) return false;
@@ -62,7 +62,7 @@ function statIfExists(path: string): BigIntStats | undefined {
   }
 }
 
-function writtenBelow({ directory, written }: EditedInput, mounted: string): readonly string[] {
+function listWrittenPaths({ directory, written }: EditedInput, mounted: string): readonly string[] {
   if (mounted === directory) return Object.keys(written);
   if (!mounted.startsWith(`${directory}/`)) return [];
   const path = mounted.slice(directory.length + 1).replace(/\/+$/, '');

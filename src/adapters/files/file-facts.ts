@@ -1,5 +1,4 @@
-// What Windlass remembers of a file that it wrote, as one line: mode, object id, and what `lstat` said afterwards. While
-// that is the same the content is too, and need not be read.
+// Compares files on disk with their records. A file whose `lstat` fingerprint is unchanged does not need to be read.
 import { createHash } from 'node:crypto';
 import { type BigIntStats, constants } from 'node:fs';
 import { open, readlink } from 'node:fs/promises';
@@ -10,28 +9,28 @@ export function formatLine(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: BigIn
   return `${file.mode} ${file.oid} ${factsOf(stats)}`;
 }
 
-/** The time of change cannot be set by a program, so an edit that hides itself behind its old size and date is seen. */
+/** Includes ctime, which programs cannot set, to detect edits that preserve the size and mtime. */
 export function factsOf(stats: BigIntStats): string {
   return [stats.size, stats.ino, stats.mtimeNs, stats.ctimeNs].join(':');
 }
 
-/** Is it of the kind and with the executable bit that `mode` asks for? Other permissions are left to the containers. */
+/** Checks the file type and executable bit against a git mode. Containers may change the other permissions. */
 export function hasMode(stats: BigIntStats, mode: string): boolean {
   if (mode === '120000') return stats.isSymbolicLink();
   return stats.isFile() && ((stats.mode & 0o100n) !== 0n) === (mode === '100755');
 }
 
-/** Is it of the kind that `mode` asks for, whatever its permissions? */
+/** Checks the file type against a git mode, ignoring permissions. */
 export function hasKind(stats: BigIntStats, mode: string): boolean {
   return mode === '120000' ? stats.isSymbolicLink() : stats.isFile();
 }
 
-/** A larger file is none that was written from git: a container cannot make us read without end. */
+/** No file written from git is larger. The limit stops a container from causing an unbounded read. */
 const MAX_READ_BYTES = 256n * 1024n * 1024n;
 
 /**
- * Reads it to see whether its content is that of the object. Not readable means no. Never follows a link. `known` is
- * what was remembered of the path: when it tells the size of this object, another size needs no reading.
+ * Checks whether the file has the content of blob `oid`, without following links. An unreadable file does not match. If
+ * the `known` record gives the blob's size, a file of another size is not read.
  */
 export async function hasContent(
   path: string,
@@ -45,23 +44,24 @@ export async function hasContent(
 
 const SIZE = /^\d+:/;
 
-/** The object id that git would give it; null when it is too large, no file and no link, or cannot be read. */
+/** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. */
 export async function oidOf(path: string, stats: BigIntStats): Promise<string | null> {
   if (stats.size > MAX_READ_BYTES) return null;
   if (stats.isSymbolicLink()) {
     const target = await readlink(path, 'buffer').catch(() => null);
-    return target === null ? null : blobId(target.length, [target]);
+    return target === null ? null : hashBlob(target.length, [target]);
   }
   if (!stats.isFile()) return null;
-  // Not waiting: the file may have been swapped for a pipe since it was looked at.
+  // The file may have been replaced by a named pipe since the lstat, so the open must not block.
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
   const file = await open(path, flags).catch(() => null);
   if (file === null) return null;
   try {
-    const now = await file.stat({ bigint: true });
-    if (!now.isFile() || now.ino !== stats.ino || now.size !== stats.size) return null;
-    const hash = createHash('sha1').update(`blob ${now.size}\0`);
-    for await (const chunk of file.createReadStream({ autoClose: false, end: Number(now.size) })) hash.update(chunk);
+    const current = await file.stat({ bigint: true });
+    if (!current.isFile() || current.ino !== stats.ino || current.size !== stats.size) return null;
+    const hash = createHash('sha1').update(`blob ${current.size}\0`);
+    for await (const chunk of file.createReadStream({ autoClose: false, end: Number(current.size) }))
+      hash.update(chunk);
     return hash.digest('hex');
   } catch {
     return null;
@@ -70,7 +70,7 @@ export async function oidOf(path: string, stats: BigIntStats): Promise<string | 
   }
 }
 
-function blobId(sizeBytes: number, chunks: readonly Uint8Array[]): string {
+function hashBlob(sizeBytes: number, chunks: readonly Uint8Array[]): string {
   const hash = createHash('sha1').update(`blob ${sizeBytes}\0`);
   for (const chunk of chunks) hash.update(chunk);
   return hash.digest('hex');

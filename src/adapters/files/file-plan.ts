@@ -50,15 +50,15 @@ async function planFile(input: FilesInput, file: FileToWrite, state: PathState):
       return planObstacle(
         state.obstacle,
         state.isLink
-          ? 'is a link where a folder should be; it is not followed'
-          : 'is not a folder, but a file should be written below it',
+          ? 'is a symbolic link where git has a folder, and Windlass does not follow links'
+          : 'is not a folder, but git has files below this path',
       );
     case 'present':
       if (!state.stats.isDirectory()) return planExisting(input, file, known, state);
       if (staysDeleted(input, file, known)) return keep(file, known);
       // The engine creates an empty folder in place of a missing mount source.
       if (await holdsOnlyRemovable(input, file.path, state.location)) return create;
-      return planObstacle(file.path, 'is a folder that holds files, but a file should be there');
+      return planObstacle(file.path, 'is a non-empty folder, but git has a file at this path');
   }
 }
 
@@ -78,14 +78,14 @@ async function planExisting(
   if ((oid === known.oid && hasKind(stats, known.mode)) || known.pending.includes(oid ?? '')) return replace;
   if (force) return { ...replace, savesCopy: true };
   if (file.keepsEdits && (known.facts !== '' || file.winsConflicts))
-    return keepOrConflict(file, known, file.path, 'was changed here and in git since it was written');
+    return keepOrConflict(file, known, file.path, 'was changed both on disk and in git since Windlass wrote it');
   // Without a record, content that git has is an older checkout. A link target is short enough to match by chance.
   if (oid !== null && stats.isFile() && (await input.isKnown?.(oid))) return { ...replace, savesCopy: true };
   return keepOrConflict(
     file,
     known,
     file.path,
-    'was not written by Windlass and is not in git, which now has another file of this name',
+    'was not written by Windlass and differs from the file that git now has at this path',
   );
 }
 

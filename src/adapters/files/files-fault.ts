@@ -6,15 +6,15 @@ import { InTheWay } from './open-folder.ts';
 export class NotToWrite extends Error {
   readonly path: string;
 
-  constructor(path: string, what: string) {
-    super(`${path} ${what}`);
+  constructor(path: string, reason: string) {
+    super(`${path} ${reason}`);
     this.path = path;
   }
 }
 
 export function asFilesFault(directory: string, error: unknown, signal: AbortSignal | undefined): Fault {
   if (error instanceof Fault) return error;
-  if (signal?.aborted) return new Fault('CANCELLED', `writing ${directory} was called off`, { cause: error });
+  if (signal?.aborted) return new Fault('CANCELLED', `writing ${directory} was cancelled`, { cause: error });
   if (error instanceof InTheWay || error instanceof NotToWrite) {
     return new Fault(error instanceof InTheWay ? 'FILE_IN_THE_WAY' : 'FILES_FAILED', `${directory}: ${error.message}`, {
       data: { directory, path: error.path },
@@ -22,14 +22,14 @@ export function asFilesFault(directory: string, error: unknown, signal: AbortSig
     });
   }
   const { code, path } = error as NodeJS.ErrnoException;
-  const what =
+  const reason =
     code === 'ENOSPC' || code === 'EDQUOT'
       ? 'the disk is full'
       : error instanceof Error
         ? error.message
         : String(error);
-  const shown = what.replaceAll(/\/proc\/self\/fd\/\d+/g, directory);
-  return new Fault('FILES_FAILED', `${directory}: ${shown}`, {
+  const message = reason.replaceAll(/\/proc\/self\/fd\/\d+/g, directory);
+  return new Fault('FILES_FAILED', `${directory}: ${message}`, {
     data: { directory, ...(path === undefined ? {} : { path: path.replace(/^\/proc\/self\/fd\/\d+/, directory) }) },
     cause: error,
   });

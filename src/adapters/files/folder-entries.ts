@@ -10,11 +10,12 @@ const WITHOUT_HARD_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOSYS', 'ENO
 export const isAccessDenied = (error: unknown): boolean =>
   ['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
 
-/** False when something lies there, which is left. Never follows a link. */
+/** Moves a staged copy to `name`. Returns false and changes nothing if that name already exists. */
 export async function putNew(folder: OpenFolder, copy: string, name: string, mode: string): Promise<boolean> {
   const [from, to] = [folder.at(copy), folder.at(name)];
   try {
-    // Neither call replaces anything, as a rename would. Some systems follow a link that is given another name.
+    // Unlike rename, these calls never replace an entry. A symlink is recreated because link() follows it on some
+    // systems.
     if (mode === '120000') await symlink(await readlink(from, 'buffer'), to);
     else await link(from, to);
   } catch (error) {
@@ -29,8 +30,9 @@ export async function putNew(folder: OpenFolder, copy: string, name: string, mod
 }
 
 export async function writeAll(handle: Awaited<ReturnType<typeof open>>, bytes: Uint8Array): Promise<void> {
-  let at = 0;
-  while (at < bytes.length) at += (await handle.write(bytes, at, bytes.length - at, at)).bytesWritten;
+  let offset = 0;
+  while (offset < bytes.length)
+    offset += (await handle.write(bytes, offset, bytes.length - offset, offset)).bytesWritten;
   await handle.truncate(bytes.length);
   await handle.sync();
 }
@@ -44,15 +46,15 @@ export async function lookAt(folder: OpenFolder, name: string): Promise<BigIntSt
   }
 }
 
-/** An engine makes an empty folder where a mounted file is missing; that one may go. */
+/** Removes the empty folder that Docker creates in place of a missing bind-mounted file. */
 export async function makeRoom(folder: OpenFolder, name: string): Promise<void> {
   await rmdir(folder.at(name)).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return;
-    throw new InTheWay(folder.show(name), 'is a folder that holds files, but a file should be there');
+    throw new InTheWay(folder.show(name), 'is a non-empty folder, but git has a file at this path');
   });
 }
 
-/** Copies that a crash left in a folder. */
+/** Removes the staged copies that a crash left in the folder. */
 export async function removeStaged(folder: OpenFolder): Promise<void> {
   for (const name of await readdir(folder.at('.'))) if (STAGED.test(name)) await unlinkIfThere(folder.at(name));
 }

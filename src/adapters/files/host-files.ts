@@ -1,4 +1,4 @@
-// Host files on the local file system.
+// The HostFiles port on the local file system.
 import { type BigIntStats, constants, type Dir } from 'node:fs';
 import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -21,7 +21,7 @@ export class LocalHostFiles implements HostFiles {
     if (stats === null) return null;
     if (stats.isFile())
       return { kind: 'file', fingerprint: [stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs].join(':') };
-    const kind = kindOf(stats);
+    const kind = getFileKind(stats);
     return { kind, fingerprint: kind };
   }
 
@@ -42,7 +42,7 @@ export class LocalHostFiles implements HostFiles {
         await handle.close();
       }
     } catch (error) {
-      throw unreadable(path, error);
+      throw toUnreadableFault(path, error);
     }
   }
 
@@ -53,7 +53,7 @@ export class LocalHostFiles implements HostFiles {
       return null;
     }
     return {
-      kind: kindOf(stats),
+      kind: getFileKind(stats),
       realPath: (await unlessMissing(path, realpath(path))) ?? path,
       inode: String(stats.ino),
       isEmpty: stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n,
@@ -74,7 +74,7 @@ export class LocalHostFiles implements HostFiles {
   }
 }
 
-function kindOf(stats: BigIntStats): HostFileStat['kind'] {
+function getFileKind(stats: BigIntStats): HostFileStat['kind'] {
   if (stats.isFile()) return 'file';
   return stats.isDirectory() ? 'directory' : 'other';
 }
@@ -87,7 +87,7 @@ async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> 
   try {
     yield {
       path,
-      kind: stats.isDirectory() && directory === null ? 'other' : kindOf(stats),
+      kind: stats.isDirectory() && directory === null ? 'other' : getFileKind(stats),
       uid: Number(stats.uid),
       mode: Number(stats.mode),
       blobId: () => oidOf(absolute, stats),
@@ -105,7 +105,7 @@ async function openIfPermitted(path: string): Promise<Dir | null> {
     return await opendir(path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EACCES') return null;
-    throw unreadable(path, error);
+    throw toUnreadableFault(path, error);
   }
 }
 
@@ -132,11 +132,11 @@ async function unlessMissing<Result>(path: string, operation: Promise<Result>): 
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return null;
-    throw unreadable(path, error);
+    throw toUnreadableFault(path, error);
   }
 }
 
-function unreadable(path: string, cause: unknown): Fault {
+function toUnreadableFault(path: string, cause: unknown): Fault {
   if (cause instanceof Fault) return cause;
   const { code, message } = cause as NodeJS.ErrnoException;
   return new Fault('HOST_FILE_UNREADABLE', `cannot read ${path}: ${code ?? message}`, { data: { path }, cause });

@@ -23,7 +23,7 @@ export async function inspectPaths<Item extends { readonly path: string }, Resul
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (const [path, group] of byFolder(items, (item) => item.path)) {
-    const folder = await openParent(directory, path).catch(stateOfError);
+    const folder = await openParent(directory, path).catch(errorToPathState);
     if (!(folder instanceof OpenFolder)) {
       for (const item of group) results.push(await visit(item, folder));
       continue;
@@ -31,7 +31,7 @@ export async function inspectPaths<Item extends { readonly path: string }, Resul
     try {
       await onFolder?.(folder);
       for (const item of group)
-        results.push(await visit(item, await inspectEntry(folder, nameOf(item.path)).catch(stateOfError)));
+        results.push(await visit(item, await inspectEntry(folder, nameOf(item.path)).catch(errorToPathState)));
     } finally {
       await folder.close();
     }
@@ -48,14 +48,14 @@ async function inspectEntry(folder: OpenFolder, name: string): Promise<PathState
 async function openParent(directory: string, path: string): Promise<OpenFolder | PathState> {
   const folder = await OpenFolder.below(directory, path, false);
   if (folder !== null) return folder;
-  const outer = await openParent(directory, folderOf(path));
-  if (!(outer instanceof OpenFolder)) return outer;
-  const stats = await lookAt(outer, nameOf(path)).finally(() => outer.close());
+  const parent = await openParent(directory, folderOf(path));
+  if (!(parent instanceof OpenFolder)) return parent;
+  const stats = await lookAt(parent, nameOf(path)).finally(() => parent.close());
   if (stats === null || stats.isDirectory()) return { kind: 'missing' };
   return { kind: 'blocked', obstacle: path, isLink: stats.isSymbolicLink() };
 }
 
-function stateOfError(error: unknown): PathState {
+function errorToPathState(error: unknown): PathState {
   if (isAccessDenied(error)) return { kind: 'unreadable' };
   if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { kind: 'missing' };
   throw error;

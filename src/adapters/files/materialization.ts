@@ -17,37 +17,37 @@ import { readUpTo } from './read-up-to.ts';
 import { copyToSaved, moveToSaved } from './saved-copies.ts';
 import { byFolder, folderOf, isObstacle, linkTarget, nameOf } from './tree-paths.ts';
 
-const MEANWHILE = 'was made or changed by somebody else meanwhile';
-const FILES_AT_ONCE = 8;
-/** What is written over is kept in memory meanwhile. No file of git is as large; a container can make any of it. */
-const MAX_KEPT_MIB = 64;
+const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
+const WRITE_CONCURRENCY = 8;
+/** An in-place write keeps the old content in memory. No file from git is this large, but a container can grow one. */
+const MAX_OVERWRITE_MIB = 64;
 
 type MaterializeInput = Parameters<Files['materialize']>[0];
 
-/** A file that must be written: staged beside its place, or (in place) waiting for its turn. */
-interface Staged extends PlannedWrite {
+/** A pending write whose new content is staged next to its destination. */
+interface StagedWrite extends PlannedWrite {
   inPlace: boolean;
   readonly permissions: number;
   readonly name: string;
-  /** Name of the staged copy in the same folder. */
+  /** The name of the staged copy in the same folder. */
   readonly copy: string;
-  /** May a file that lies in its place now be replaced? Only one that was judged, and is since as it was. */
-  readonly mayGo: (there: BigIntStats) => boolean;
+  /** Allows replacing the destination only if it is unchanged since planning, or the write is forced. */
+  readonly mayReplace: (current: BigIntStats) => boolean;
 }
 
 export class Materialization {
   readonly #input: MaterializeInput;
-  readonly #isLasting: boolean;
+  readonly #isDurable: boolean;
   readonly #written: Record<string, string> = {};
-  /** What was put in place so far, and what was taken away (null). */
+  /** The records of the files changed so far, by path. A removed file has null. */
   readonly #changed = new Map<string, string | null>();
 
   readonly #isPrivate: boolean;
 
-  /** A scratch folder is not lasting and needs no fsync. A private folder is one that other host users cannot reach. */
-  constructor(input: MaterializeInput, folder: { readonly isLasting: boolean; readonly isPrivate: boolean }) {
+  /** A scratch folder is not durable and needs no fsync. A private folder is one that other host users cannot reach. */
+  constructor(input: MaterializeInput, folder: { readonly isDurable: boolean; readonly isPrivate: boolean }) {
     this.#input = input;
-    this.#isLasting = folder.isLasting;
+    this.#isDurable = folder.isDurable;
     this.#isPrivate = folder.isPrivate;
   }
 
@@ -56,32 +56,32 @@ export class Materialization {
     const writes = await this.#plan();
     await this.#createRoot();
     const wanted = new Set(files.map((file) => file.path));
-    const gone = Object.keys(before).filter((path) => !wanted.has(path));
+    const obsolete = Object.keys(before).filter((path) => !wanted.has(path));
     const folders = byFolder(writes, ({ file }) => file.path);
-    const staged = new Map<string, Staged[]>();
+    const staged = new Map<string, StagedWrite[]>();
     try {
-      // A file of ours where a folder is wanted now, or below a name that is to be a file, must make room first.
-      const obstacles = gone.filter((path) => isObstacle(path, wanted, folders));
+      // When a path changes from file to folder or back, the old files must be removed first.
+      const obstacles = obsolete.filter((path) => isObstacle(path, wanted, folders));
       await this.#remove(obstacles);
       await this.#saveObstacles(writes);
       for (const [path, group] of folders) {
-        const list: Staged[] = [];
+        const list: StagedWrite[] = [];
         staged.set(path, list);
-        await this.#orLeave(
+        await this.#skipIfBlocked(
           group.map(({ file }) => file),
           () => this.#stageFolder(path, group, list),
         );
       }
       for (const [path, list] of staged) {
         const group = list.map((entry) => entry.file);
-        if (!(await this.#orLeave(group, () => this.#placeFolder(path, list)))) await this.#unstage(path, list);
+        if (!(await this.#skipIfBlocked(group, () => this.#placeFolder(path, list)))) await this.#unstage(path, list);
       }
-      const isEarly = new Set(obstacles);
-      await this.#remove(gone.filter((path) => !isEarly.has(path)));
+      const alreadyRemoved = new Set(obstacles);
+      await this.#remove(obsolete.filter((path) => !alreadyRemoved.has(path)));
       for (const { path, createsFolder } of writable) if (createsFolder) await this.#createMountFolder(path);
     } catch (error) {
       for (const [path, list] of staged) await this.#unstage(path, list);
-      if (this.#changed.size > 0) this.#input.cut?.(this.#writtenNow());
+      if (this.#changed.size > 0) this.#input.cut?.(this.#getPartialRecords());
       throw error;
     }
     return this.#written;
@@ -94,8 +94,11 @@ export class Materialization {
       const { file } = planned;
       if (planned.action === 'keep') this.#written[file.path] = planned.line;
       else if (planned.action === 'write') writes.push(planned);
-      else if (!this.#isLasting) writes.push({ action: 'write', file, existing: null, force: true });
-      else await this.#orLeave([file], () => Promise.reject(this.#inTheWay(planned.obstacle, planned.reason)));
+      else if (!this.#isDurable) writes.push({ action: 'write', file, existing: null, force: true });
+      else
+        await this.#skipIfBlocked([file], () =>
+          Promise.reject(this.#createConflictFault(planned.obstacle, planned.reason)),
+        );
     }
     return writes;
   }
@@ -103,7 +106,8 @@ export class Materialization {
   async #saveObstacles(writes: readonly PlannedWrite[]): Promise<void> {
     const { directory, saveTo } = this.#input;
     for (const obstacle of new Set(writes.flatMap((write) => write.obstacle ?? []))) {
-      if (saveTo === undefined) throw this.#inTheWay(obstacle, 'cannot be replaced without a folder for its copy');
+      if (saveTo === undefined)
+        throw this.#createConflictFault(obstacle, 'cannot be replaced without a folder for its copy');
       await moveToSaved(directory, obstacle, saveTo);
     }
   }
@@ -145,17 +149,22 @@ export class Materialization {
     );
   }
 
-  /** Half way. What only lay there already is none of it: another attempt may leave it to whoever made it. */
-  #writtenNow(): Written {
-    const now = { ...this.#input.before };
+  /**
+   * Returns the records after a partial run. Files that merely matched are not adopted, so a later run will not delete
+   * them.
+   */
+  #getPartialRecords(): Written {
+    const records = { ...this.#input.before };
     for (const [path, line] of this.#changed)
-      if (line === null) delete now[path];
-      else now[path] = line;
-    return now;
+      if (line === null) delete records[path];
+      else records[path] = line;
+    return records;
   }
 
-  /** False when something is in the way of them that may be left; what was on record of them before still is. */
-  async #orLeave(files: readonly FileToWrite[], work: () => Promise<void>): Promise<boolean> {
+  /**
+   * Returns false if the files are blocked and the caller allows skipping them. They then keep their previous records.
+   */
+  async #skipIfBlocked(files: readonly FileToWrite[], work: () => Promise<void>): Promise<boolean> {
     const { directory, before, left, signal } = this.#input;
     try {
       await work();
@@ -174,30 +183,30 @@ export class Materialization {
 
   // --- staging
 
-  async #stageFolder(path: string, writes: readonly PlannedWrite[], staged: Staged[]): Promise<void> {
+  async #stageFolder(path: string, writes: readonly PlannedWrite[], staged: StagedWrite[]): Promise<void> {
     const folder = await this.#openOrCreate(path);
     try {
       await eachOf(writes, async (write) => {
-        await this.#orLeave([write.file], () => this.#stage(folder, write, staged));
+        await this.#skipIfBlocked([write.file], () => this.#stage(folder, write, staged));
       });
     } finally {
       await folder.close();
     }
   }
 
-  async #stage(folder: OpenFolder, write: PlannedWrite, staged: Staged[]): Promise<void> {
+  async #stage(folder: OpenFolder, write: PlannedWrite, staged: StagedWrite[]): Promise<void> {
     this.#input.signal?.throwIfAborted();
     const { file, existing } = write;
     const name = nameOf(file.path);
     const permissions = permissionsFor(file, existing, parseLine(this.#input.before[file.path] ?? '').mode);
     if (write.modeOnly && (await this.#setMode(folder, name, file, permissions))) return;
-    const entry: Staged = {
+    const entry: StagedWrite = {
       ...write,
       name,
       permissions,
       copy: `.wl-new-${randomBytes(12).toString('hex')}`,
       inPlace: file.inPlace === true && file.mode !== '120000',
-      mayGo: (there) => write.force === true || (existing !== null && factsOf(there) === factsOf(existing)),
+      mayReplace: (current) => write.force === true || (existing !== null && factsOf(current) === factsOf(existing)),
     };
     const bytes = await this.#input.read(file.oid);
     staged.push(entry);
@@ -205,14 +214,14 @@ export class Materialization {
     else await this.#writeCopy(folder.at(entry.copy), entry, bytes);
   }
 
-  #inTheWay(path: string, what: string): Fault {
+  #createConflictFault(path: string, reason: string): Fault {
     const { directory } = this.#input;
-    return new Fault('FILE_IN_THE_WAY', `${directory}: ${path} ${what}`, { data: { directory, path } });
+    return new Fault('FILE_IN_THE_WAY', `${directory}: ${path} ${reason}`, { data: { directory, path } });
   }
 
-  /** False when it is not ours to change: then it is replaced by one that is. */
+  /** Returns false if the mode cannot be changed, in which case the caller replaces the file. */
   async #setMode(folder: OpenFolder, name: string, file: FileToWrite, permissions: number): Promise<boolean> {
-    // By the open file: the name may be a link by now, and `chmod` would follow it.
+    // Use a handle, because the path may have become a link, which `chmod` would follow.
     const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
     const handle = await open(folder.at(name), flags).catch(() => null);
     if (handle === null) return false;
@@ -229,7 +238,7 @@ export class Materialization {
     }
   }
 
-  async #writeCopy(path: string, entry: Staged, bytes: Uint8Array): Promise<void> {
+  async #writeCopy(path: string, entry: StagedWrite, bytes: Uint8Array): Promise<void> {
     const handle = await open(
       path,
       constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW,
@@ -242,39 +251,41 @@ export class Materialization {
       if (!file.keepsEdits || !existing?.isFile()) await this.#grantAccess(handle, file.path);
       // Without the right to change owners, only writing in place keeps the owner.
       else if (!(await tryChown(handle, Number(existing.uid), Number(existing.gid)))) entry.inPlace = true;
-      if (this.#isLasting) await handle.sync();
+      if (this.#isDurable) await handle.sync();
     } finally {
       await handle.close();
     }
   }
 
-  // --- putting in place
+  // --- replacing
 
-  async #placeFolder(path: string, staged: readonly Staged[]): Promise<void> {
+  async #placeFolder(path: string, staged: readonly StagedWrite[]): Promise<void> {
     if (staged.length === 0) return;
     const folder = await this.#openOrCreate(path);
     try {
       for (const entry of staged)
-        if (!(await this.#orLeave([entry.file], () => this.#place(folder, entry))))
+        if (!(await this.#skipIfBlocked([entry.file], () => this.#place(folder, entry))))
           await unlinkIfThere(folder.at(entry.copy));
-      if (this.#isLasting) await folder.sync();
+      if (this.#isDurable) await folder.sync();
     } finally {
       await folder.close();
     }
   }
 
-  async #place(folder: OpenFolder, entry: Staged): Promise<void> {
-    const { file, name, copy, mayGo } = entry;
+  async #place(folder: OpenFolder, entry: StagedWrite): Promise<void> {
+    const { file, name, copy, mayReplace } = entry;
     const { directory, saveTo } = this.#input;
     if (entry.savesCopy && saveTo !== undefined && (await copyToSaved(directory, file.path, saveTo)) === null)
       await moveToSaved(directory, file.path, saveTo);
-    const there = await lookAt(folder, name);
-    if (there?.isDirectory()) await makeRoom(folder, name);
-    // Staging took its time. Where nothing is, not even the moment from here to the call is left open.
-    if (there !== null && !there.isDirectory() && !mayGo(there)) throw this.#inTheWay(file.path, MEANWHILE);
-    if (entry.inPlace && there?.isFile() && there.nlink === 1n) await this.#overwrite(folder, entry);
-    else if (this.#isLasting && (there === null || there.isDirectory())) {
-      if (!(await putNew(folder, copy, name, file.mode))) throw this.#inTheWay(file.path, MEANWHILE);
+    const current = await lookAt(folder, name);
+    if (current?.isDirectory()) await makeRoom(folder, name);
+    // The destination may have changed during staging. If it is absent, `placeIfAbsent` also closes the remaining race.
+    if (current !== null && !current.isDirectory() && !mayReplace(current))
+      throw this.#createConflictFault(file.path, CHANGED_CONCURRENTLY);
+    if (entry.inPlace && current?.isFile() && current.nlink === 1n) await this.#overwrite(folder, entry);
+    else if (this.#isDurable && (current === null || current.isDirectory())) {
+      if (!(await putNew(folder, copy, name, file.mode)))
+        throw this.#createConflictFault(file.path, CHANGED_CONCURRENTLY);
     } else await rename(folder.at(copy), folder.at(name));
     const stats = await lookAt(folder, name);
     if (stats === null) return;
@@ -285,40 +296,42 @@ export class Materialization {
     this.#changed.set(file.path, line);
   }
 
-  /** Keeps the inode, which a container holds by a mount of just this file. What was there comes back when it fails. */
-  async #overwrite(folder: OpenFolder, { file, name, copy, mayGo, permissions }: Staged): Promise<void> {
+  /** Writes in place, because a single-file bind mount is tied to the inode. Restores the old content on failure. */
+  async #overwrite(folder: OpenFolder, { file, name, copy, mayReplace, permissions }: StagedWrite): Promise<void> {
     const handle = await open(folder.at(name), constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
       const bytes = await this.#input.read(file.oid);
-      const there = await handle.stat();
-      if (!there.isFile()) throw new InTheWay(file.path, 'was swapped for something else');
-      const mebibytes = Math.ceil(there.size / 2 ** 20);
-      if (mebibytes > MAX_KEPT_MIB) throw new InTheWay(file.path, `has grown to ${mebibytes} MiB`);
-      const old = await readUpTo(handle, MAX_KEPT_MIB * 2 ** 20);
-      if (old === null) throw new InTheWay(file.path, `grows beyond ${MAX_KEPT_MIB} MiB`);
-      if (!mayGo(await handle.stat({ bigint: true }))) throw this.#inTheWay(file.path, MEANWHILE);
+      const current = await handle.stat();
+      if (!current.isFile()) throw new InTheWay(file.path, 'is no longer a regular file');
+      const mebibytes = Math.ceil(current.size / 2 ** 20);
+      if (mebibytes > MAX_OVERWRITE_MIB)
+        throw new InTheWay(file.path, `has grown to ${mebibytes} MiB, which is too large to overwrite safely`);
+      const old = await readUpTo(handle, MAX_OVERWRITE_MIB * 2 ** 20);
+      if (old === null) throw new InTheWay(file.path, `grew beyond ${MAX_OVERWRITE_MIB} MiB while it was being read`);
+      if (!mayReplace(await handle.stat({ bigint: true })))
+        throw this.#createConflictFault(file.path, CHANGED_CONCURRENTLY);
       try {
         await writeAll(handle, bytes);
       } catch (error) {
         await writeAll(handle, old).catch(() => {});
         throw error;
       }
-      if ((there.mode & 0o100) !== (permissions & 0o100)) await handle.chmod(permissions);
+      if ((current.mode & 0o100) !== (permissions & 0o100)) await handle.chmod(permissions);
     } finally {
       await handle.close();
     }
     await unlink(folder.at(copy));
   }
 
-  // --- taking away
+  // --- removing
 
   async #remove(paths: readonly string[]): Promise<void> {
-    for (const [path, names] of byFolder(paths, (gone) => gone)) {
-      // Null also when somebody put a link there: what lies behind it is not what we wrote.
+    for (const [path, names] of byFolder(paths, (filePath) => filePath)) {
+      // A folder that was replaced by a link is skipped too, because Windlass did not write the link's target.
       const folder = await OpenFolder.below(this.#input.directory, path, false).catch(ignoreAccessDenied);
       if (folder === null) continue;
       try {
-        for (const gone of names) await this.#removeFile(folder, gone).catch(ignoreAccessDenied);
+        for (const filePath of names) await this.#removeFile(folder, filePath).catch(ignoreAccessDenied);
         await removeStaged(folder);
       } finally {
         await folder.close();
@@ -339,24 +352,24 @@ export class Materialization {
     this.#changed.set(path, null);
   }
 
-  /** Takes away the folders that became empty by it, from the inside out. */
+  /** Removes the folder and then its parents, as long as they are empty. */
   async #removeEmpty(path: string): Promise<void> {
-    for (let at = path; at !== ''; at = folderOf(at)) {
+    for (let current = path; current !== ''; current = folderOf(current)) {
       // A container may still use the mounted folder, and its owner and mode are the service's.
-      if (this.#input.writable?.some((mount) => mount.path === at)) return;
-      const outer = await OpenFolder.below(this.#input.directory, folderOf(at), false).catch(() => null);
-      if (outer === null) return;
+      if (this.#input.writable?.some((mount) => mount.path === current)) return;
+      const parent = await OpenFolder.below(this.#input.directory, folderOf(current), false).catch(() => null);
+      if (parent === null) return;
       try {
-        await rmdir(outer.at(nameOf(at)));
+        await rmdir(parent.at(nameOf(current)));
       } catch {
         return;
       } finally {
-        await outer.close();
+        await parent.close();
       }
     }
   }
 
-  async #unstage(path: string, staged: readonly Staged[]): Promise<void> {
+  async #unstage(path: string, staged: readonly StagedWrite[]): Promise<void> {
     if (staged.length === 0) return;
     const folder = await OpenFolder.below(this.#input.directory, path, false).catch(() => null);
     if (folder === null) return;
@@ -381,6 +394,6 @@ async function eachOf<Item>(items: readonly Item[], work: (item: Item) => Promis
       await work(item).catch((error: unknown) => failures.push(error));
     }
   };
-  await Promise.all(Array.from({ length: Math.min(FILES_AT_ONCE, items.length) }, worker));
+  await Promise.all(Array.from({ length: Math.min(WRITE_CONCURRENCY, items.length) }, worker));
   if (failures.length > 0) throw failures[0];
 }

@@ -1,19 +1,18 @@
-// OpenFolder: a folder held open, in which names are looked up. A container that shares the project folder can swap any
-// part of it for a link at any moment; what is held open cannot be swapped, and a link on the way is never followed.
+// Resolves names relative to an open directory handle, so a container cannot redirect a write by swapping in a symlink.
 import { constants, existsSync } from 'node:fs';
 import { type FileHandle, lstat, mkdir, open } from 'node:fs/promises';
 
 const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY;
 const FOLDER_MODE = 0o755;
-/** Where the system shows open files as paths, a name is looked up in the open folder itself, like openat does. */
-const SHOWS_HANDLES = existsSync('/proc/self/fd');
+/** With /proc, a name can be resolved relative to a file descriptor, as openat(2) does. */
+const HAS_PROC_FD = existsSync('/proc/self/fd');
 
-/** A folder or link is in the way of what should be written; `path` is relative to the project folder. */
+/** An existing entry blocks a write. `path` is relative to the project folder. */
 export class InTheWay extends Error {
   readonly path: string;
 
-  constructor(path: string, what: string) {
-    super(`${path} ${what}`);
+  constructor(path: string, reason: string) {
+    super(`${path} ${reason}`);
     this.path = path;
   }
 }
@@ -21,7 +20,7 @@ export class InTheWay extends Error {
 type OnCreate = (handle: FileHandle, path: string) => Promise<void>;
 
 export class OpenFolder {
-  /** Relative to the project folder; '' is the project folder. */
+  /** The path relative to the project folder, which itself has the empty path. */
   readonly path: string;
   readonly #handle: FileHandle;
   readonly #base: string;
@@ -29,15 +28,17 @@ export class OpenFolder {
   private constructor(path: string, handle: FileHandle, realPath: string) {
     this.path = path;
     this.#handle = handle;
-    this.#base = SHOWS_HANDLES ? `/proc/self/fd/${handle.fd}` : realPath;
+    this.#base = HAS_PROC_FD ? `/proc/self/fd/${handle.fd}` : realPath;
   }
 
-  /** The project folder; links above and at it are the operator's own and are followed. */
+  /** Opens the project folder. Links in its own path are followed, because the operator controls them. */
   static async root(directory: string): Promise<OpenFolder> {
     return new OpenFolder('', await open(directory, FOLDER_FLAGS), directory);
   }
 
-  /** Opens the folder at `path` below the root, part by part. Null when it is not there and `create` is false. */
+  /**
+   * Opens `path` one component at a time, without following links. Returns null if it is missing and `create` is false.
+   */
   static async below(
     directory: string,
     path: string,
@@ -47,29 +48,29 @@ export class OpenFolder {
     let folder = await OpenFolder.root(directory);
     if (path === '') return folder;
     for (const name of path.split('/')) {
-      const outer = folder;
+      const parent = folder;
       try {
-        const inner = await outer.#inner(name, create, onCreate);
-        if (inner === null) return null;
-        folder = inner;
+        const child = await parent.#openChild(name, create, onCreate);
+        if (child === null) return null;
+        folder = child;
       } finally {
-        await outer.close();
+        await parent.close();
       }
     }
     return folder;
   }
 
-  /** A path by which a system call reaches `name` in this folder. The last part may be a link: say so to the call. */
+  /** Returns a path to `name` for system calls. The entry may be a link, so use O_NOFOLLOW or an equivalent. */
   at(name: string): string {
     return `${this.#base}/${name}`;
   }
 
-  /** Its path relative to the project folder, for people. */
+  /** Returns the path of `name` relative to the project folder, for messages. */
   show(name: string): string {
     return this.path === '' ? name : `${this.path}/${name}`;
   }
 
-  /** Has the names in this folder on disk when it returns. */
+  /** Flushes the directory entries to disk. */
   async sync(): Promise<void> {
     await this.#handle.sync();
   }
@@ -78,13 +79,13 @@ export class OpenFolder {
     await this.#handle.close();
   }
 
-  async #whatIsThere(name: string): Promise<string> {
+  async #describeObstacle(name: string): Promise<string> {
     const stats = await lstat(this.at(name)).catch(() => null);
-    if (stats?.isSymbolicLink()) return 'is a link where a folder should be; it is not followed';
-    return 'is not a folder, but a file should be written below it';
+    if (stats?.isSymbolicLink()) return 'is a symbolic link where git has a folder, and Windlass does not follow links';
+    return 'is not a folder, but git has files below this path';
   }
 
-  async #inner(name: string, create: boolean, onCreate?: OnCreate): Promise<OpenFolder | null> {
+  async #openChild(name: string, create: boolean, onCreate?: OnCreate): Promise<OpenFolder | null> {
     const path = this.show(name);
     for (let tries = 0; ; tries += 1) {
       try {
@@ -99,7 +100,7 @@ export class OpenFolder {
         const { code } = error as NodeJS.ErrnoException;
         if (code === 'ENOTDIR' || code === 'ELOOP') {
           if (!create) return null;
-          throw new InTheWay(path, await this.#whatIsThere(name));
+          throw new InTheWay(path, await this.#describeObstacle(name));
         }
         if (code !== 'ENOENT') throw error;
         if (!create) return null;

@@ -1,5 +1,4 @@
-// Private file: a small text for its owner alone, such as a key. Made once, whole or not at all; refused when others could read it. How a
-// refusal is told is the caller's to say; the text itself is in none.
+// Reads and atomically creates small owner-only files, such as keys. Errors never include the content.
 import { randomBytes } from 'node:crypto';
 import {
   closeSync,
@@ -19,33 +18,35 @@ import { fsyncDirectory } from '../journal/database.ts';
 
 const MAX_BYTES = 64 * 1024;
 
-/** `what` follows the name of the file: "could not be read: …". */
-export type Refuse = (what: string, cause?: unknown) => Fault;
+/** Builds the caller's Fault. `reason` is worded to follow the file name, as in "could not be read: …". */
+export type Refuse = (reason: string, cause?: unknown) => Fault;
 
-/** Null when there is no such file. Throws what `refuse` makes when it cannot be trusted or read. */
-export function readPrivateFile(path: string, refuse: Refuse): string | null {
+/** Returns null if the file does not exist. Throws if it is unreadable or other users have access to it. */
+export function readPrivateFile(path: string, createFault: Refuse): string | null {
   let file: number;
   try {
     file = openSync(path, constants.O_RDONLY);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return null;
-    throw refuse(`could not be read: ${messageOf(error)}`, error);
+    if (getErrorCode(error) === 'ENOENT') return null;
+    throw createFault(`could not be read: ${getErrorMessage(error)}`, error);
   }
   try {
-    // Of the opened file, so that it cannot be exchanged between the look and the read.
-    const facts = fstatSync(file);
-    if (!facts.isFile()) throw refuse('is not a file');
-    if (process.platform !== 'win32' && (facts.mode & 0o077) !== 0)
-      throw refuse(`may be read by others (mode ${(facts.mode & 0o777).toString(8)}): run \`chmod 600 ${path}\``);
-    if (facts.size > MAX_BYTES) throw refuse('is too large to be a key');
+    // Check the descriptor, so that the file cannot be replaced between the check and the read.
+    const stats = fstatSync(file);
+    if (!stats.isFile()) throw createFault('is not a regular file');
+    if (process.platform !== 'win32' && (stats.mode & 0o077) !== 0)
+      throw createFault(
+        `is accessible to other users (mode ${(stats.mode & 0o777).toString(8)}): run \`chmod 600 ${path}\``,
+      );
+    if (stats.size > MAX_BYTES) throw createFault('is too large to be a key');
     return readFileSync(file, 'utf8');
   } finally {
     closeSync(file);
   }
 }
 
-/** False, and nothing is written, when another process was faster: then that one's counts. */
-export function createPrivateFile(path: string, text: string, refuse: Refuse): boolean {
+/** Returns false if another process created the file first. That file is kept. */
+export function createPrivateFile(path: string, text: string, createFault: Refuse): boolean {
   const directory = dirname(path);
   const partial = `${path}.${randomBytes(6).toString('hex')}.partial`;
   try {
@@ -58,21 +59,21 @@ export function createPrivateFile(path: string, text: string, refuse: Refuse): b
       closeSync(file);
     }
     try {
-      // A link, not a rename: it fails when the name is taken, and the name never stands for half a file.
+      // Unlike rename, link fails if the name exists. It also never exposes a partly written file.
       linkSync(partial, path);
       return true;
     } catch (error) {
-      if (codeOf(error) === 'EEXIST') return false;
+      if (getErrorCode(error) === 'EEXIST') return false;
       throw error;
     } finally {
       unlinkSync(partial);
       fsyncDirectory(directory);
     }
   } catch (error) {
-    throw refuse(`could not be made: ${messageOf(error)}`, error);
+    throw createFault(`could not be created: ${getErrorMessage(error)}`, error);
   }
 }
 
-const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code;
+const getErrorCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code;
 
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -27,16 +27,16 @@ export class ProjectFolders implements Files {
     this.#stateDir = resolve(stateDir);
     this.#scratchDir = join(stateDir, 'scratch');
     this.#scratch = new ScratchFolders(this.#scratchDir);
-    // Early, beside other work; who wants a folder waits for it, and hears of its failure.
+    // Start the cleanup in the background. `scratch()` waits for it and reports a failure.
     this.#scratch.clean().catch(() => {});
   }
 
   async materialize(input: MaterializeInput): Promise<Written> {
     try {
       for (const file of input.files) checkPath(file.path);
-      const isLasting = !input.directory.startsWith(`${this.#scratchDir}/`);
+      const isDurable = !input.directory.startsWith(`${this.#scratchDir}/`);
       const isPrivate = input.writable !== undefined && (await this.#isPrivate(input.directory));
-      return await new Materialization(input, { isLasting, isPrivate }).run();
+      return await new Materialization(input, { isDurable, isPrivate }).run();
     } catch (error) {
       throw asFilesFault(input.directory, error, input.signal);
     }
@@ -85,19 +85,20 @@ export class ProjectFolders implements Files {
 
   async others({ directory, written, folder, except, most }: OthersInput): Promise<readonly string[]> {
     const found: string[] = [];
-    const open = [folder];
+    const pending = [folder];
     try {
-      for (let at = open.pop(); at !== undefined && found.length < most; at = open.pop()) {
-        if (at === except) continue;
-        const entries = await opendir(at).catch((error: NodeJS.ErrnoException) => {
+      for (let current = pending.pop(); current !== undefined && found.length < most; current = pending.pop()) {
+        if (current === except) continue;
+        const entries = await opendir(current).catch((error: NodeJS.ErrnoException) => {
           if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
-          if (error.code === 'ENOTDIR' && written[relative(directory, at)] === undefined) found.push(nameOf(at));
+          if (error.code === 'ENOTDIR' && written[relative(directory, current)] === undefined)
+            found.push(nameOf(current));
           return null;
         });
         if (entries === null) continue;
         for await (const entry of entries) {
-          const path = join(at, entry.name);
-          if (entry.isDirectory()) open.push(path);
+          const path = join(current, entry.name);
+          if (entry.isDirectory()) pending.push(path);
           else if (!STAGED.test(entry.name) && written[relative(directory, path)] === undefined)
             found.push(relative(folder, path));
           if (found.length >= most) break;
@@ -123,7 +124,7 @@ export class ProjectFolders implements Files {
       return true;
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      // Anything else is "could not look", which must never be taken for "is not there".
+      // Other errors mean that the path could not be checked, which must not be reported as missing.
       if (code === 'ENOENT' || code === 'ENOTDIR') return false;
       throw asFilesFault(path, error, undefined);
     }
@@ -131,7 +132,7 @@ export class ProjectFolders implements Files {
 
   async removeFolder(path: string): Promise<void> {
     if (!resolve(path).startsWith(`${join(this.#stateDir, 'stacks')}/`))
-      throw new Fault('FILES_FAILED', `${path} is no folder of a stack`, { data: { path } });
+      throw new Fault('FILES_FAILED', `refusing to remove ${path}: it is not a stack folder`, { data: { path } });
     try {
       await rm(path, { recursive: true, force: true });
     } catch (error) {

@@ -1,4 +1,4 @@
-// Copies or moves a service's file out of harm's way. Saved copies are private and are never removed by Windlass.
+// Saves a service's file before it is overwritten. Saved copies are private, and Windlass never removes them.
 import { createHash, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { cp, type FileHandle, mkdir, open, rename, rm } from 'node:fs/promises';
@@ -43,7 +43,7 @@ async function writeCopy(source: FileHandle, path: string, saveTo: string): Prom
   }
 }
 
-/** For folders, links and whatever else cannot be copied as a file. A missing entry is no error. */
+/** Saves a folder, link or other entry that cannot be copied as a file. A missing entry is ignored. */
 export async function moveToSaved(directory: string, path: string, saveTo: string): Promise<void> {
   await inspectPaths(directory, [{ path }], async (_item, state) => {
     if (state.kind === 'present') await moveDurably(state.location, join(saveTo, randomBytes(8).toString('hex'), path));

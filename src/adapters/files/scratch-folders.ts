@@ -1,12 +1,12 @@
-// Scratch folders: fresh, empty, only for us, with names nobody guesses. Those of crashed runs are taken away.
+// Creates private temporary folders with random names, and removes those that crashed processes left behind.
 import { randomBytes } from 'node:crypto';
 import { lstat, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
 
-const NAME = /^wl-scratch-[0-9a-f]{32}$/;
-const NOTE = '.owner';
-/** No render takes this long. */
+const SCRATCH_NAME = /^wl-scratch-[0-9a-f]{32}$/;
+const OWNER_SUFFIX = '.owner';
+/** A folder this old is abandoned even if its process still runs, because no render takes that long. */
 const ABANDONED_MS = 3_600_000;
 const CLEAN_INTERVAL_MS = 60_000;
 
@@ -45,20 +45,20 @@ export class ScratchFolders {
     await this.clean();
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const directory = join(this.#directory, `wl-scratch-${randomBytes(16).toString('hex')}`);
-    const note = directory + NOTE;
-    // The note first: a folder without one would be taken for abandoned by another process.
-    await writeFile(note, JSON.stringify(ownIdentity), { mode: 0o600, flag: 'wx' });
+    const ownerFile = directory + OWNER_SUFFIX;
+    // Write the owner file first, or another process could treat the folder as abandoned.
+    await writeFile(ownerFile, JSON.stringify(ownIdentity), { mode: 0o600, flag: 'wx' });
     await mkdir(directory, { mode: 0o700 });
     return {
       directory,
       dispose: async () => {
         await rm(directory, { recursive: true, force: true });
-        await rm(note, { force: true });
+        await rm(ownerFile, { force: true });
       },
     };
   }
 
-  /** Takes away what crashed runs left; once, however often it is called. */
+  /** Removes abandoned folders. After one success, further calls do nothing. */
   clean(): Promise<void> {
     this.#cleaned ??= this.#clean().catch((error: unknown) => {
       this.#cleaned = null;
@@ -73,24 +73,26 @@ export class ScratchFolders {
       if (error.code === 'ENOENT') return [];
       throw error;
     });
-    const names = new Set(entries.map((name) => (name.endsWith(NOTE) ? name.slice(0, -NOTE.length) : name)));
+    const names = new Set(
+      entries.map((name) => (name.endsWith(OWNER_SUFFIX) ? name.slice(0, -OWNER_SUFFIX.length) : name)),
+    );
     for (const name of names) {
-      if (!NAME.test(name) || !(await this.#isAbandoned(name))) continue;
+      if (!SCRATCH_NAME.test(name) || !(await this.#isAbandoned(name))) continue;
       await rm(join(this.#directory, name), { recursive: true, force: true });
-      await rm(join(this.#directory, name + NOTE), { force: true });
+      await rm(join(this.#directory, name + OWNER_SUFFIX), { force: true });
     }
   }
 
   async #isAbandoned(name: string): Promise<boolean> {
-    const note = join(this.#directory, name + NOTE);
+    const ownerFile = join(this.#directory, name + OWNER_SUFFIX);
     try {
-      const owner = parseIdentity(JSON.parse(await readFile(note, 'utf8')));
+      const owner = parseIdentity(JSON.parse(await readFile(ownerFile, 'utf8')));
       if (owner === null || !isAlive(owner)) return true;
-      return Date.now() - (await stat(note)).mtimeMs > ABANDONED_MS;
+      return Date.now() - (await stat(ownerFile)).mtimeMs > ABANDONED_MS;
     } catch {
-      // Without a note, or with half of one, written by a process that is just making it or that died of it.
-      const made = await stat(join(this.#directory, name)).catch(() => stat(note).catch(() => null));
-      return made === null || Date.now() - made.mtimeMs > 60_000;
+      // The owner file is missing or incomplete. Its process either crashed or is still writing it, so allow a minute.
+      const stats = await stat(join(this.#directory, name)).catch(() => stat(ownerFile).catch(() => null));
+      return stats === null || Date.now() - stats.mtimeMs > 60_000;
     }
   }
 }

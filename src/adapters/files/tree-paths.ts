@@ -3,52 +3,52 @@ import { NotToWrite } from './files-fault.ts';
 
 const MAX_LINK_BYTES = 4_096;
 
-/** Is `gone` a file where a folder is wanted, or does it lie below a name that is to be a file? */
+/** Checks whether an obsolete file is where a folder is now needed, or is below a path that becomes a file. */
 export function isObstacle(
-  gone: string,
+  obsolete: string,
   wanted: ReadonlySet<string>,
   folders: ReadonlyMap<string, readonly unknown[]>,
 ): boolean {
-  if (folders.has(gone)) return true;
-  for (const folder of folders.keys()) if (folder.startsWith(`${gone}/`)) return true;
-  for (let at = folderOf(gone); at !== ''; at = folderOf(at)) if (wanted.has(at)) return true;
+  if (folders.has(obsolete)) return true;
+  for (const folder of folders.keys()) if (folder.startsWith(`${obsolete}/`)) return true;
+  for (let parent = folderOf(obsolete); parent !== ''; parent = folderOf(parent)) if (wanted.has(parent)) return true;
   return false;
 }
 
 /**
- * The target of a link, when it stays inside the project folder whatever other links there are: steps up first, then
- * only down. A step up after a name could leave through a link that the name is.
+ * Returns the target of a symlink, or throws if it could leave the project folder. `..` is allowed only at the start,
+ * because after a name it could escape through another link.
  */
 export function linkTarget(path: string, bytes: Uint8Array): string {
   if (bytes.length === 0 || bytes.length > MAX_LINK_BYTES)
-    throw new NotToWrite(path, 'is a link with an unusable target');
+    throw new NotToWrite(path, 'is a link with an empty or overlong target');
   const target = Buffer.from(bytes).toString('utf8');
   const parts = target.split('/').filter((part) => part !== '' && part !== '.');
-  const ups = parts.findIndex((part) => part !== '..');
-  const down = ups < 0 ? [] : parts.slice(ups);
+  const firstName = parts.findIndex((part) => part !== '..');
+  const descent = firstName < 0 ? [] : parts.slice(firstName);
   const depth = path.split('/').length - 1;
-  const isInside = (ups < 0 ? parts.length : ups) <= depth && !down.includes('..');
+  const isInside = (firstName < 0 ? parts.length : firstName) <= depth && !descent.includes('..');
   if (target.startsWith('/') || !isInside || target.includes('\0') || !Buffer.from(target).equals(bytes)) {
-    throw new NotToWrite(path, `is a link to ${JSON.stringify(target)}, which leaves the folder`);
+    throw new NotToWrite(path, `is a link to ${JSON.stringify(target)}, which may point outside the project folder`);
   }
   return target;
 }
 
-/** The paths were judged before; here a mistake would write outside the folder, so they are looked at again. */
+/** Callers have validated the path already. It is checked again because a bad one would write outside the folder. */
 export function checkPath(path: string): void {
-  const isBad =
+  const isUnsafe =
     path === '' ||
     path.includes('\0') ||
     path.split('/').some((part) => part === '' || part === '.' || part === '..' || part.toLowerCase() === '.git');
-  if (isBad) throw new NotToWrite(JSON.stringify(path), 'is not a path that may be written');
+  if (isUnsafe) throw new NotToWrite(JSON.stringify(path), 'is not a safe relative path');
   if (!path.isWellFormed()) throw new NotToWrite(JSON.stringify(path), 'has a name that is not UTF-8');
 }
 
-/** In the order of their first appearance. */
-export function byFolder<Item>(items: readonly Item[], pathOf: (item: Item) => string): ReadonlyMap<string, Item[]> {
+/** Groups items by parent folder, in order of first appearance. */
+export function byFolder<Item>(items: readonly Item[], getPath: (item: Item) => string): ReadonlyMap<string, Item[]> {
   const folders = new Map<string, Item[]>();
   for (const item of items) {
-    const folder = folderOf(pathOf(item));
+    const folder = folderOf(getPath(item));
     const group = folders.get(folder);
     if (group === undefined) folders.set(folder, [item]);
     else group.push(item);

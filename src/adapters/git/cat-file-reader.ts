@@ -1,5 +1,5 @@
-// Reads objects through one long-lived `git cat-file --batch`, many times quicker than in process. The child is started
-// at the first read, given ids only, ended when idle, and started again when it dies.
+// Reads objects through `git cat-file --batch`. The process starts on demand, stops when idle and restarts after a
+// crash.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -16,23 +16,23 @@ import {
 } from './object-reader.ts';
 
 const IDLE_MS = 30_000;
-/** A read that takes longer is a disk that hangs. */
-const ANSWER_MS = 60_000;
-/** Too large an object up to here is skipped; beyond, ending the child is cheaper than reading past it. */
-const SKIP_BYTES = 32 * 1024 * 1024;
+/** A read that takes longer than this is treated as hung. */
+const RESPONSE_TIMEOUT_MS = 60_000;
+/** An oversized object up to this size is read and discarded. Beyond it, restarting git is cheaper. */
+const MAX_SKIP_BYTES = 32 * 1024 * 1024;
 const MAX_HEADER_LENGTH = 200;
 
-interface Question {
+interface PendingRead {
   readonly oid: string;
   readonly maxBytes: number;
   readonly resolve: (object: GitObject) => void;
   readonly reject: (error: unknown) => void;
-  /** Asked again once when the child dies under it. */
-  asked: number;
+  /** Counts the attempts, because a read is retried when git exits before responding. */
+  attempts: number;
 }
 
 interface Session {
-  readonly parser: AnswerParser;
+  readonly parser: BatchParser;
   readonly child: Promise<StreamedChild>;
 }
 
@@ -40,9 +40,9 @@ export class CatFileReader implements ObjectReader {
   readonly #mirrorDir: string;
   readonly #programs: Pick<Programs, 'spawnStream'>;
   #session: Session | null = null;
-  #waiting: Question[] = [];
-  #idle: NodeJS.Timeout | undefined;
-  #answer: NodeJS.Timeout | undefined;
+  #waiting: PendingRead[] = [];
+  #idleTimer: NodeJS.Timeout | undefined;
+  #responseTimer: NodeJS.Timeout | undefined;
   #closed = false;
 
   constructor(mirrorDir: string, programs: Pick<Programs, 'spawnStream'>) {
@@ -53,7 +53,7 @@ export class CatFileReader implements ObjectReader {
   read(oid: string, maxBytes: number): Promise<GitObject> {
     requireOid(oid);
     if (this.#closed) return Promise.reject(new Error('the reader is closed'));
-    return new Promise((resolve, reject) => this.#ask({ oid, maxBytes, resolve, reject, asked: 0 }));
+    return new Promise((resolve, reject) => this.#send({ oid, maxBytes, resolve, reject, attempts: 0 }));
   }
 
   async close(): Promise<void> {
@@ -61,59 +61,59 @@ export class CatFileReader implements ObjectReader {
     await this.#stop();
   }
 
-  #ask(question: Question): void {
-    question.asked += 1;
-    clearTimeout(this.#idle);
+  #send(request: PendingRead): void {
+    request.attempts += 1;
+    clearTimeout(this.#idleTimer);
     this.#session ??= this.#start();
     const session = this.#session;
     session.child.then(
       (child) => {
-        // The child ended between: this question was not yet among those that are asked anew.
-        if (this.#session !== session) return this.#again(question);
-        this.#waiting.push(question);
-        session.parser.expect(question.maxBytes);
-        if (this.#waiting.length === 1) this.#watch();
-        child.stdin.write(`${question.oid}\n`);
+        // Git exited before this read was queued, so it was not retried with the others.
+        if (this.#session !== session) return this.#retry(request);
+        this.#waiting.push(request);
+        session.parser.expect(request.maxBytes);
+        if (this.#waiting.length === 1) this.#resetTimers();
+        child.stdin.write(`${request.oid}\n`);
       },
       (error: unknown) => {
         if (this.#session === session) this.#session = null;
-        question.reject(error);
+        request.reject(error);
       },
     );
   }
 
-  #again(question: Question): void {
-    const { oid } = question;
-    if (this.#closed) question.reject(new Fault('GIT_UNREACHABLE', `git ended while it read object ${oid}`));
-    else if (question.asked > 2)
-      question.reject(
+  #retry(request: PendingRead): void {
+    const { oid } = request;
+    if (this.#closed) request.reject(new Fault('GIT_UNREACHABLE', `git exited while reading object ${oid}`));
+    else if (request.attempts > 2)
+      request.reject(
         new Fault(
           'GIT_UNREACHABLE',
-          `git ended each time that it read object ${oid} in the mirror ${this.#mirrorDir}: unless somebody ends it, the mirror is damaged; stop Windlass and remove that folder, and it is fetched anew`,
+          `git exited repeatedly while reading object ${oid} from the mirror ${this.#mirrorDir}; unless another process is killing git, the mirror is damaged: stop Windlass and remove that folder to fetch it again`,
         ),
       );
     else {
-      this.#ask(question);
+      this.#send(request);
     }
   }
 
   #start(): Session {
-    const parser = new AnswerParser(
-      (answer) => this.#settle(answer),
+    const parser = new BatchParser(
+      (response) => this.#handleResponse(response),
       () => void this.#stop(),
     );
     const session: Session = { parser, child: this.#spawn(parser) };
-    const lose = (): void => {
-      if (this.#session === session) this.#lose();
+    const onExit = (): void => {
+      if (this.#session === session) this.#dropSession();
     };
     session.child.then(
-      (child) => child.exited.then(lose),
+      (child) => child.exited.then(onExit),
       () => {},
     );
     return session;
   }
 
-  async #spawn(parser: AnswerParser): Promise<StreamedChild> {
+  async #spawn(parser: BatchParser): Promise<StreamedChild> {
     const child = await this.#programs.spawnStream({
       program: 'git',
       args: [...mirrorArguments(this.#mirrorDir), 'cat-file', '--batch'],
@@ -126,74 +126,75 @@ export class CatFileReader implements ObjectReader {
     return child;
   }
 
-  #settle(answer: Answer): void {
-    const question = this.#waiting.shift();
-    this.#watch();
-    if (question === undefined) return void this.#stop();
+  #handleResponse(response: BatchResponse): void {
+    const request = this.#waiting.shift();
+    this.#resetTimers();
+    if (request === undefined) return void this.#stop();
     try {
-      if (answer.kind === 'missing')
-        throw this.#isLoose(question.oid) ? damagedObject(question.oid) : missingObject(question.oid);
-      if (answer.kind === 'too-large') throw tooLargeObject(question.oid, answer.sizeBytes, question.maxBytes);
-      question.resolve(checkedObject(question.oid, answer.type, answer.bytes));
+      if (response.kind === 'missing')
+        throw this.#isLoose(request.oid) ? damagedObject(request.oid) : missingObject(request.oid);
+      if (response.kind === 'too-large') throw tooLargeObject(request.oid, response.sizeBytes, request.maxBytes);
+      request.resolve(checkedObject(request.oid, response.type, response.bytes));
     } catch (error) {
-      question.reject(error);
+      request.reject(error);
     }
   }
 
-  /** Git calls an object missing also where its file is there and cannot be read. */
+  /** Git also reports an object as missing when its loose file exists but is unreadable. */
   #isLoose(oid: string): boolean {
     return existsSync(join(this.#mirrorDir, 'objects', oid.slice(0, 2), oid.slice(2)));
   }
 
-  /** Either an answer is due, or the child may rest. */
-  #watch(): void {
-    clearTimeout(this.#answer);
-    clearTimeout(this.#idle);
-    if (this.#waiting.length > 0) this.#answer = setTimeout(() => void this.#stop(), ANSWER_MS).unref();
-    else this.#idle = setTimeout(() => void this.#stop(), IDLE_MS).unref();
+  /** Starts the response timer if reads are pending, and the idle timer otherwise. */
+  #resetTimers(): void {
+    clearTimeout(this.#responseTimer);
+    clearTimeout(this.#idleTimer);
+    if (this.#waiting.length > 0)
+      this.#responseTimer = setTimeout(() => void this.#stop(), RESPONSE_TIMEOUT_MS).unref();
+    else this.#idleTimer = setTimeout(() => void this.#stop(), IDLE_MS).unref();
   }
 
   async #stop(): Promise<void> {
     const session = this.#session;
     if (session === null) return;
-    this.#lose();
+    this.#dropSession();
     const child = await session.child.catch(() => null);
-    // It ends by itself at the end of its input; a kill is for the one that hangs.
+    // Git exits when its input closes. The kill covers a process that hangs.
     child?.stdin.end();
     await child?.kill();
   }
 
-  #lose(): void {
-    clearTimeout(this.#answer);
-    clearTimeout(this.#idle);
+  #dropSession(): void {
+    clearTimeout(this.#responseTimer);
+    clearTimeout(this.#idleTimer);
     this.#session = null;
     const lost = this.#waiting;
     this.#waiting = [];
-    for (const question of lost) this.#again(question);
+    for (const request of lost) this.#retry(request);
   }
 }
 
-type Answer =
+type BatchResponse =
   | { readonly kind: 'object'; readonly type: string; readonly bytes: Uint8Array }
   | { readonly kind: 'missing' }
   | { readonly kind: 'too-large'; readonly sizeBytes: number };
 
-/** Cuts the stream into answers: `oid SP type SP size LF bytes LF`, or `oid SP missing LF`. */
-class AnswerParser {
-  readonly #onAnswer: (answer: Answer) => void;
-  readonly #onNonsense: () => void;
+/** Parses batch responses: `oid SP type SP size LF bytes LF`, or `oid SP missing LF`. */
+class BatchParser {
+  readonly #onResponse: (response: BatchResponse) => void;
+  readonly #onAbort: () => void;
   readonly #limits: number[] = [];
   #header = '';
   #type = '';
   #parts: Buffer[] = [];
-  /** Bytes of the body and its LF that are still to come; -1 while in a header. */
-  #due = -1;
+  /** The number of body bytes still expected, including the final LF. It is -1 while a header is being read. */
+  #remainingBytes = -1;
   #skipping = false;
-  #dead = false;
+  #isAborted = false;
 
-  constructor(onAnswer: (answer: Answer) => void, onNonsense: () => void) {
-    this.#onAnswer = onAnswer;
-    this.#onNonsense = onNonsense;
+  constructor(onResponse: (response: BatchResponse) => void, onAbort: () => void) {
+    this.#onResponse = onResponse;
+    this.#onAbort = onAbort;
   }
 
   expect(maxBytes: number): void {
@@ -201,64 +202,64 @@ class AnswerParser {
   }
 
   write(chunk: Buffer): void {
-    let at = 0;
-    while (at < chunk.length && !this.#dead) {
-      at = this.#due < 0 ? this.#readHeader(chunk, at) : this.#readBody(chunk, at);
+    let offset = 0;
+    while (offset < chunk.length && !this.#isAborted) {
+      offset = this.#remainingBytes < 0 ? this.#readHeader(chunk, offset) : this.#readBody(chunk, offset);
     }
   }
 
-  #readHeader(chunk: Buffer, at: number): number {
-    const end = chunk.indexOf(0x0a, at);
-    this.#header += chunk.toString('latin1', at, end < 0 ? chunk.length : end);
+  #readHeader(chunk: Buffer, offset: number): number {
+    const end = chunk.indexOf(0x0a, offset);
+    this.#header += chunk.toString('latin1', offset, end < 0 ? chunk.length : end);
     if (this.#header.length > MAX_HEADER_LENGTH) {
-      this.#giveUp();
+      this.#abort();
       return chunk.length;
     }
     if (end < 0) return chunk.length;
-    this.#takeHeader();
+    this.#parseHeader();
     return end + 1;
   }
 
-  #takeHeader(): void {
+  #parseHeader(): void {
     const [, type = '', size = ''] = this.#header.split(' ');
     this.#header = '';
     const maxBytes = this.#limits.shift() ?? 0;
     if (type === 'missing') {
-      this.#onAnswer({ kind: 'missing' });
+      this.#onResponse({ kind: 'missing' });
       return;
     }
     if (!/^\d{1,15}$/.test(size)) {
-      this.#giveUp();
+      this.#abort();
       return;
     }
     const sizeBytes = Number(size);
     this.#type = type;
-    this.#due = sizeBytes + 1;
+    this.#remainingBytes = sizeBytes + 1;
     this.#skipping = sizeBytes > maxBytes;
     if (!this.#skipping) return;
-    this.#onAnswer({ kind: 'too-large', sizeBytes });
-    if (sizeBytes > SKIP_BYTES) this.#giveUp();
+    this.#onResponse({ kind: 'too-large', sizeBytes });
+    if (sizeBytes > MAX_SKIP_BYTES) this.#abort();
   }
 
-  #readBody(chunk: Buffer, at: number): number {
-    const part = chunk.subarray(at, at + this.#due);
-    this.#due -= part.length;
+  #readBody(chunk: Buffer, offset: number): number {
+    const part = chunk.subarray(offset, offset + this.#remainingBytes);
+    this.#remainingBytes -= part.length;
     if (!this.#skipping) this.#parts.push(part);
-    if (this.#due > 0) return chunk.length;
-    this.#due = -1;
+    if (this.#remainingBytes > 0) return chunk.length;
+    this.#remainingBytes = -1;
     if (!this.#skipping) {
-      const whole = this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts);
-      // A copy: a small blob must not keep the whole chunk of the pipe in memory.
-      const bytes = Uint8Array.prototype.slice.call(whole, 0, whole.length - 1);
+      const body = this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts);
+      // Copy the bytes, so that a small blob does not keep the pipe's whole chunk in memory.
+      const bytes = Uint8Array.prototype.slice.call(body, 0, body.length - 1);
       this.#parts = [];
-      this.#onAnswer({ kind: 'object', type: this.#type, bytes });
+      this.#onResponse({ kind: 'object', type: this.#type, bytes });
     }
-    return at + part.length;
+    return offset + part.length;
   }
 
-  #giveUp(): void {
-    this.#dead = true;
+  #abort(): void {
+    this.#isAborted = true;
     this.#parts = [];
-    this.#onNonsense();
+    this.#onAbort();
   }
 }

@@ -1,11 +1,13 @@
-// How the git client is called in a person's clone: with their home, agents and signing set-up, and with no variable that would point
-// git to another repository. It asks nothing on a terminal of its own: what must be asked is asked by the person's agent.
+// Runs git in the operator's clone, with their configuration and signing agents. Only those agents may prompt.
 import { readlinkSync } from 'node:fs';
 import { Fault } from '../../core/fault.ts';
 import { ProcessError, type Run, type RunInput, type RunOutput } from '../process/run.ts';
 
-/** What finding and using a key of the person needs; no secret of ours and nothing of GIT_DIR and its like. */
-const HANDED_ON = [
+/**
+ * The variables that signing needs. Windlass's secrets are excluded, as are GIT_DIR and others that select a
+ * repository.
+ */
+const INHERITED_VARIABLES = [
   'PATH',
   'HOME',
   'USER',
@@ -40,34 +42,34 @@ const HANDED_ON = [
 ];
 
 const READ_MS = 60_000;
-/** Somebody looks for their security key or types a passphrase. */
+/** Leaves time for the operator to find a security key or type a passphrase. */
 const SIGN_MS = 5 * 60_000;
-const MOST_BYTES = 64 * 1024 * 1024;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 export interface CloneGit {
-  /** Any exit code is an answer. */
+  /** Returns the result for any exit code. */
   try(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
-  /** Throws a CLONE_REFUSED Fault with the words of git. */
+  /** Throws CLONE_REFUSED with git's error output if the exit code is not 0. */
   must(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
-  /** Null where git answers that there is none; that it did not answer is thrown. */
+  /** Returns the output, or null for exit code 1, which means "not found". Throws on other failures. */
   find(args: readonly string[]): Promise<string | null>;
-  bytes(args: readonly string[], input?: string, most?: number): Promise<RunOutput<Uint8Array>>;
-  /** Makes an object; `isSigned` says whose fault a failure most likely is. */
+  bytes(args: readonly string[], input?: string, maxBytes?: number): Promise<RunOutput<Uint8Array>>;
+  /** Creates a commit or tag. A failure is SIGNING_FAILED if `isSigned` is set, and CLONE_REFUSED otherwise. */
   sign(args: readonly string[], message: string, isSigned: boolean): Promise<RunOutput>;
-  /** The same with another index than the person's. */
+  /** Returns a runner that uses a separate index file and leaves the operator's index alone. */
   withIndex(file: string): CloneGit;
 }
 
 export function personEnvironment(env: Readonly<Record<string, string | undefined>>): Record<string, string> {
-  const handed: Record<string, string> = {};
-  for (const name of HANDED_ON) {
+  const inherited: Record<string, string> = {};
+  for (const name of INHERITED_VARIABLES) {
     const value = env[name];
-    if (value !== undefined) handed[name] = value;
+    if (value !== undefined) inherited[name] = value;
   }
-  // Git runs in a session of its own, where gpg could not find the terminal by itself.
-  const tty = handed['GPG_TTY'] === undefined && process.stdin.isTTY ? terminalOf() : null;
+  // Git runs in its own process session, where gpg cannot find the terminal without GPG_TTY.
+  const tty = inherited['GPG_TTY'] === undefined && process.stdin.isTTY ? findTerminal() : null;
   return {
-    ...handed,
+    ...inherited,
     ...(tty === null ? {} : { GPG_TTY: tty }),
     GIT_NO_REPLACE_OBJECTS: '1',
     GIT_OPTIONAL_LOCKS: '0',
@@ -75,7 +77,7 @@ export function personEnvironment(env: Readonly<Record<string, string | undefine
   };
 }
 
-function terminalOf(): string | null {
+function findTerminal(): string | null {
   try {
     const path = readlinkSync('/proc/self/fd/0');
     return path.startsWith('/dev/') ? path : null;
@@ -91,9 +93,9 @@ export function openCloneGit(options: {
   readonly index?: string;
 }): CloneGit {
   const { folder, run, index } = options;
-  const call = (args: readonly string[], more: Partial<RunInput>): RunInput => ({
+  const buildInput = (args: readonly string[], overrides: Partial<RunInput>): RunInput => ({
     program: 'git',
-    // No monitor, hook or pager of the person has a say in what is read and made here.
+    // The operator's pager, hooks and fsmonitor must not affect what is read or committed.
     args: [
       '--no-pager',
       '-c',
@@ -107,49 +109,45 @@ export function openCloneGit(options: {
     cwd: folder,
     env: { ...personEnvironment(options.env), ...(index === undefined ? {} : { GIT_INDEX_FILE: index }) },
     deadlineMs: READ_MS,
-    maxOutputBytes: MOST_BYTES,
-    ...more,
+    maxOutputBytes: MAX_OUTPUT_BYTES,
+    ...overrides,
   });
   const asFault = (error: unknown): never => {
     if (error instanceof ProcessError)
       throw new Fault('CLONE_REFUSED', error.message, { cause: error, data: { log: lastLines(error.stderr) } });
     throw error;
   };
-  const refused = (args: readonly string[], { stderr }: { readonly stderr: string }): Fault =>
-    new Fault(
-      'CLONE_REFUSED',
-      `git ${args.find((word) => !word.startsWith('-') && !word.includes('=')) ?? ''} failed`,
-      {
-        data: { log: lastLines(stderr) },
-      },
-    );
+  const toCommandFault = (args: readonly string[], { stderr }: { readonly stderr: string }): Fault =>
+    new Fault('CLONE_REFUSED', `git ${args.find((arg) => !arg.startsWith('-') && !arg.includes('=')) ?? ''} failed`, {
+      data: { log: lastLines(stderr) },
+    });
   const attempt = async (args: readonly string[], input?: string | Uint8Array): Promise<RunOutput> =>
-    run(call(args, input === undefined ? {} : { input })).catch(asFault);
+    run(buildInput(args, input === undefined ? {} : { input })).catch(asFault);
   return {
     try: attempt,
     async must(args, input) {
-      const done = await attempt(args, input);
-      if (done.exitCode !== 0) throw refused(args, done);
-      return done;
+      const result = await attempt(args, input);
+      if (result.exitCode !== 0) throw toCommandFault(args, result);
+      return result;
     },
     async find(args) {
-      const done = await attempt(args);
-      if (done.exitCode === 1) return null;
-      if (done.exitCode !== 0) throw refused(args, done);
-      return done.stdout.replace(/\n$/, '');
+      const result = await attempt(args);
+      if (result.exitCode === 1) return null;
+      if (result.exitCode !== 0) throw toCommandFault(args, result);
+      return result.stdout.replace(/\n$/, '');
     },
-    async bytes(args, input, most = MOST_BYTES) {
-      const done = await run({
-        ...call(args, { maxOutputBytes: most, ...(input === undefined ? {} : { input }) }),
+    async bytes(args, input, maxBytes = MAX_OUTPUT_BYTES) {
+      const result = await run({
+        ...buildInput(args, { maxOutputBytes: maxBytes, ...(input === undefined ? {} : { input }) }),
         encoding: 'buffer',
       }).catch(asFault);
-      if (done.exitCode !== 0) throw refused(args, done);
-      return done;
+      if (result.exitCode !== 0) throw toCommandFault(args, result);
+      return result;
     },
     async sign(args, message, isSigned) {
-      const done = await run(call(args, { input: message, deadlineMs: SIGN_MS })).catch(asFault);
-      if (done.exitCode === 0) return done;
-      throw notMade(done.stderr, isSigned);
+      const result = await run(buildInput(args, { input: message, deadlineMs: SIGN_MS })).catch(asFault);
+      if (result.exitCode === 0) return result;
+      throw toCommitFault(result.stderr, isSigned);
     },
     withIndex: (file) => openCloneGit({ ...options, index: file }),
   };
@@ -157,31 +155,31 @@ export function openCloneGit(options: {
 
 export const lastLines = (text: string): readonly string[] => text.trimEnd().split('\n').slice(-12);
 
-/** Git's own words, and for what people meet most often which words they mean. First match wins. */
-const MEANINGS: readonly (readonly [RegExp, string])[] = [
+/** Advice for common commit and signing errors. The first matching pattern wins. */
+const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     /identity unknown|tell me who you are|empty ident|auto-detect email/i,
-    'git does not know your name: git config user.name "…" and git config user.email …',
+    'no git identity is configured; run git config user.name NAME and git config user.email ADDRESS',
   ],
   [
     /user\.signing[kK]ey/,
-    'no signing key is configured: git config gpg.format ssh, then git config user.signingkey FILE.pub',
+    'no signing key is configured; run git config gpg.format ssh, then git config user.signingkey FILE.pub',
   ],
   [
     /incorrect passphrase|agent refused|No private key found|couldn't find key in agent/i,
-    'the key cannot be used: put it into your agent first, ssh-add FILE',
+    'cannot use the SSH signing key; add it to your agent with ssh-add FILE',
   ],
-  [/No secret key|skipped "/i, 'gpg has no secret key for it: gpg --list-secret-keys'],
+  [/No secret key|skipped "/i, 'gpg cannot find the secret signing key; check gpg --list-secret-keys'],
   [
     /Inappropriate ioctl|No pinentry|cannot open '\/dev\/tty'/i,
-    'gpg could not ask for the passphrase: export GPG_TTY=$(tty), or open the key in gpg-agent first',
+    'gpg could not ask for the passphrase; run export GPG_TTY=$(tty), or unlock the key in gpg-agent first',
   ],
 ];
 
-function notMade(stderr: string, isSigned: boolean): Fault {
-  const meaning = MEANINGS.find(([words]) => words.test(stderr))?.[1];
+function toCommitFault(stderr: string, isSigned: boolean): Fault {
+  const advice = ERROR_ADVICE.find(([pattern]) => pattern.test(stderr))?.[1];
   const code = isSigned ? 'SIGNING_FAILED' : 'CLONE_REFUSED';
-  return new Fault(code, meaning ?? (isSigned ? 'git could not sign' : 'git could not commit'), {
+  return new Fault(code, advice ?? (isSigned ? 'git could not sign' : 'git could not commit'), {
     data: { log: lastLines(stderr) },
   });
 }

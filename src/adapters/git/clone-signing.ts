@@ -1,4 +1,4 @@
-// With which key git would sign in a person's clone, as far as that can be told before. Reads public halves only.
+// Predicts which key git will sign with in the operator's clone, using only public key data.
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
@@ -19,47 +19,48 @@ export interface SigningSystem {
 export async function signingOf(git: CloneGit, system: SigningSystem): Promise<SigningSetUp> {
   const { stdout } = await git.try(['config', '-z', '--get-regexp', '^(gpg|user|commit)\\.']);
   const settings = new Map<string, string>();
-  // The last one counts; a name without a value is true.
+  // In git config, the last value wins and a key without a value means true.
   for (const line of stdout.split('\0')) {
-    const at = line.indexOf('\n');
-    if (line !== '') settings.set(at < 0 ? line : line.slice(0, at), at < 0 ? 'true' : line.slice(at + 1));
+    const separator = line.indexOf('\n');
+    if (line !== '')
+      settings.set(separator < 0 ? line : line.slice(0, separator), separator < 0 ? 'true' : line.slice(separator + 1));
   }
   const setting = (name: string): string => settings.get(name) ?? '';
-  const said = setting('gpg.format') || 'openpgp';
+  const format = setting('gpg.format') || 'openpgp';
   const key = setting('user.signingkey');
   const isWanted = key !== '' || /^(?:true|yes|on|1)$/i.test(setting('commit.gpgsign'));
-  if (said === 'ssh') {
+  if (format === 'ssh') {
     const hasKey = key !== '' || setting('gpg.ssh.defaultkeycommand') !== '';
-    return { format: 'ssh', isWanted, hasKey, fingerprint: await sshFingerprint(key, system) };
+    return { format: 'ssh', isWanted, hasKey, fingerprint: await readSshFingerprint(key, system) };
   }
-  if (said !== 'openpgp')
-    return { format: said === 'x509' ? 'x509' : 'unknown', isWanted, hasKey: key !== '', fingerprint: null };
-  const program = atHome(setting('gpg.openpgp.program') || setting('gpg.program') || 'gpg', system);
-  const wanted = key || setting('user.email');
-  const fingerprint = wanted === '' ? null : await openPgpFingerprint(program, wanted, system);
+  if (format !== 'openpgp')
+    return { format: format === 'x509' ? 'x509' : 'unknown', isWanted, hasKey: key !== '', fingerprint: null };
+  const program = expandHome(setting('gpg.openpgp.program') || setting('gpg.program') || 'gpg', system);
+  const keyQuery = key || setting('user.email');
+  const fingerprint = keyQuery === '' ? null : await readOpenPgpFingerprint(program, keyQuery, system);
   // Without `user.signingkey` gpg looks for a secret key of the committer's address.
   return { format: 'openpgp', isWanted, hasKey: key !== '' || fingerprint !== null, fingerprint };
 }
 
-const atHome = (path: string, { env }: Pick<SigningSystem, 'env'>): string =>
+const expandHome = (path: string, { env }: Pick<SigningSystem, 'env'>): string =>
   path.startsWith('~/') ? join(env['HOME'] ?? homedir(), path.slice(2)) : path;
 
-/** The key itself, or the file of either half: git reads the public one beside a private one. */
-async function sshFingerprint(key: string, { env, folder }: SigningSystem): Promise<string | null> {
+/** `key` is a literal public key or the path of a key file. For a private key, git reads the `.pub` file next to it. */
+async function readSshFingerprint(key: string, { env, folder }: SigningSystem): Promise<string | null> {
   if (key === '') return null;
   const line = key.startsWith('key::') ? key.slice('key::'.length) : key;
-  if (/^(?:ssh|ecdsa|sk)-\S+ \S/.test(line)) return fingerprintOf(line);
-  const home = atHome(key, { env });
-  const path = isAbsolute(home) ? home : join(folder, home);
+  if (/^(?:ssh|ecdsa|sk)-\S+ \S/.test(line)) return parseFingerprint(line);
+  const expanded = expandHome(key, { env });
+  const path = isAbsolute(expanded) ? expanded : join(folder, expanded);
   for (const file of path.endsWith('.pub') ? [path] : [`${path}.pub`, path]) {
     const text = await readFile(file, 'utf8').catch(() => '');
-    const found = text.length <= MAX_KEY_BYTES ? fingerprintOf(text.split('\n')[0] ?? '') : null;
+    const found = text.length <= MAX_KEY_BYTES ? parseFingerprint(text.split('\n')[0] ?? '') : null;
     if (found !== null) return found;
   }
   return null;
 }
 
-function fingerprintOf(line: string): string | null {
+function parseFingerprint(line: string): string | null {
   try {
     return parseKeyLine(line.trim()).fingerprint;
   } catch {
@@ -67,8 +68,8 @@ function fingerprintOf(line: string): string | null {
   }
 }
 
-/** Of the primary key, 40 upper-case hex. */
-async function openPgpFingerprint(
+/** Returns the fingerprint of the primary key as 40 upper-case hex digits. */
+async function readOpenPgpFingerprint(
   program: string,
   key: string,
   { run, env, folder }: SigningSystem,

@@ -1,5 +1,4 @@
-// The work tree of a person, through the git client with the person's own set-up. Commits are made by plumbing: no hook, template or
-// clean-up of the person's changes a statement, and nothing that is staged slips into it.
+// The Clone port. It commits with git plumbing, so hooks, templates and staged changes cannot alter a signed statement.
 import { lstat, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -20,23 +19,23 @@ import { signingOf } from './clone-signing.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_STATEMENTS = 20_000;
-/** What is larger is no statement. */
+/** Larger commits and tags are not treated as statements. */
 const MAX_STATEMENT_BYTES = 1024 * 1024;
 const MAX_OBJECTS_BYTES = 256 * 1024 * 1024;
-/** What git keeps while a merge, cherry-pick, revert or rebase has not ended. */
-const UNDER_WAY = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'rebase-merge', 'rebase-apply'];
-const REGULAR = /^100(?:644|755)$/;
+/** These entries exist in the git directory during a merge, cherry-pick, revert or rebase. */
+const IN_PROGRESS_MARKERS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'rebase-merge', 'rebase-apply'];
+const REGULAR_FILE_MODE = /^100(?:644|755)$/;
 const TRAILER = '^Windlass-Type: ';
 
 export interface CloneOptions {
-  /** Any folder of the work tree. */
+  /** Any folder inside the working tree. */
   readonly folder: string;
   readonly run: Run;
-  /** The person's environment; what signing needs of it is handed on. */
+  /** The operator's environment. Git receives only the variables that signing needs. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** Throws a CLONE_REFUSED Fault where there is no work tree. */
+/** Throws CLONE_REFUSED if the folder is not in a git working tree. */
 export async function openClone({ folder, run, env }: CloneOptions): Promise<Clone> {
   const git = openCloneGit({ folder, run, env });
   const found = await git.try([
@@ -47,12 +46,12 @@ export async function openClone({ folder, run, env }: CloneOptions): Promise<Clo
     '--is-shallow-repository',
   ]);
   if (found.exitCode !== 0) {
-    // Git refuses also one that is there, such as one that belongs to somebody else.
-    if (await isBelowClone(folder))
-      throw new Fault('CLONE_REFUSED', `git does not read the clone around ${folder}`, {
+    // Git can also reject an existing clone, for example one that another user owns.
+    if (await isInsideClone(folder))
+      throw new Fault('CLONE_REFUSED', `git cannot open the clone that contains ${folder}`, {
         data: { log: lastLines(found.stderr) },
       });
-    throw new Fault('CLONE_REFUSED', `${folder} is no work tree of git; run this in your clone of the fleet`);
+    throw new Fault('CLONE_REFUSED', `${folder} is not in a git working tree; run this in your clone of the fleet`);
   }
   const [top = '', gitDir = '', format = '', shallow] = found.stdout.split('\n');
   if (format !== 'sha1')
@@ -66,17 +65,17 @@ export async function openClone({ folder, run, env }: CloneOptions): Promise<Clo
   });
 }
 
-async function isBelowClone(folder: string): Promise<boolean> {
-  for (let at = resolve(folder); ; at = dirname(at)) {
-    if ((await lstat(join(at, '.git')).catch(() => null)) !== null) return true;
-    if (dirname(at) === at) return false;
+async function isInsideClone(folder: string): Promise<boolean> {
+  for (let current = resolve(folder); ; current = dirname(current)) {
+    if ((await lstat(join(current, '.git')).catch(() => null)) !== null) return true;
+    if (dirname(current) === current) return false;
   }
 }
 
-/** The clone around this process, with the environment of who started it. */
+/** Opens the clone that contains the current directory, with this process's environment. */
 export const cloneHere = (): Promise<Clone> => openClone({ folder: process.cwd(), run, env: process.env });
 
-const oneLine = (text: string): string => text.replace(/\n$/, '');
+const trimNewline = (text: string): string => text.replace(/\n$/, '');
 
 interface BatchObject {
   readonly oid: string;
@@ -84,7 +83,7 @@ interface BatchObject {
   readonly bytes: Uint8Array;
 }
 
-const isSigned = (object: BatchObject): object is CloneObject => object.type === 'commit' || object.type === 'tag';
+const isCommitOrTag = (object: BatchObject): object is CloneObject => object.type === 'commit' || object.type === 'tag';
 
 class GitClone implements Clone {
   readonly folder: string;
@@ -94,13 +93,13 @@ class GitClone implements Clone {
   readonly #system: Pick<CloneOptions, 'run' | 'env'>;
 
   constructor(
-    place: { readonly folder: string; readonly gitDir: string; readonly isShallow: boolean },
+    location: { readonly folder: string; readonly gitDir: string; readonly isShallow: boolean },
     git: CloneGit,
     system: Pick<CloneOptions, 'run' | 'env'>,
   ) {
-    this.folder = place.folder;
-    this.isShallow = place.isShallow;
-    this.#gitDir = place.gitDir;
+    this.folder = location.folder;
+    this.isShallow = location.isShallow;
+    this.#gitDir = location.gitDir;
     this.#git = git;
     this.#system = system;
   }
@@ -109,31 +108,31 @@ class GitClone implements Clone {
     const [commit, branch, ...busy] = await Promise.all([
       this.#git.try(['rev-parse', '--verify', '--quiet', 'HEAD^{commit}']),
       this.#git.try(['symbolic-ref', '--quiet', 'HEAD']),
-      ...UNDER_WAY.map((name) => lstat(join(this.#gitDir, name)).catch(() => null)),
+      ...IN_PROGRESS_MARKERS.map((name) => lstat(join(this.#gitDir, name)).catch(() => null)),
     ]);
     return {
-      commit: commit.exitCode === 0 ? oneLine(commit.stdout) : null,
-      branch: branch.exitCode === 0 ? oneLine(branch.stdout) : null,
-      isBusy: busy.some((one) => one !== null),
+      commit: commit.exitCode === 0 ? trimNewline(commit.stdout) : null,
+      branch: branch.exitCode === 0 ? trimNewline(branch.stdout) : null,
+      isBusy: busy.some((marker) => marker !== null),
     };
   }
 
   async file(commit: string, path: string): Promise<CloneFile | null> {
-    return (await this.#blobsOf(commit, path)).find((file) => file.path === path) ?? null;
+    return (await this.#readFiles(commit, path)).find((file) => file.path === path) ?? null;
   }
 
   files(commit: string, folder: string): Promise<readonly CloneFile[]> {
-    return this.#blobsOf(commit, `${folder}/`);
+    return this.#readFiles(commit, `${folder}/`);
   }
 
   async draft(path: string): Promise<Uint8Array | null> {
     await this.#refuseLinks(path);
-    const whole = join(this.folder, path);
-    const facts = await lstat(whole).catch(() => null);
-    if (facts === null) return null;
-    if (!facts.isFile() || facts.size > MAX_FILE_BYTES)
-      throw new Fault('CLONE_REFUSED', `${path} is no regular file of at most 1 MiB`);
-    return new Uint8Array(await readFile(whole));
+    const absolutePath = join(this.folder, path);
+    const stats = await lstat(absolutePath).catch(() => null);
+    if (stats === null) return null;
+    if (!stats.isFile() || stats.size > MAX_FILE_BYTES)
+      throw new Fault('CLONE_REFUSED', `${path} must be a regular file of at most 1 MiB`);
+    return new Uint8Array(await readFile(absolutePath));
   }
 
   async changed(paths: readonly string[]): Promise<readonly string[]> {
@@ -145,7 +144,7 @@ class GitClone implements Clone {
       '--untracked-files=all',
       '--ignore-submodules=all',
       '--',
-      ...paths.map(literal),
+      ...paths.map(toLiteralPathspec),
     ]);
     return stdout
       .split('\0')
@@ -154,7 +153,7 @@ class GitClone implements Clone {
   }
 
   async changes(path: string): Promise<readonly string[]> {
-    const { stdout } = await this.#git.must(['rev-list', '-10', 'HEAD', '--', literal(path)]);
+    const { stdout } = await this.#git.must(['rev-list', '-10', 'HEAD', '--', toLiteralPathspec(path)]);
     return stdout.split('\n').filter((line) => line !== '');
   }
 
@@ -171,14 +170,15 @@ class GitClone implements Clone {
       '--end-of-options',
       commit,
       '--',
-      literal(folder),
+      toLiteralPathspec(folder),
     ]);
     const changes: FileChange[] = [];
-    let at = '';
+    let currentCommit = '';
     for (const line of stdout.split('\n')) {
-      if (/^[0-9a-f]{40}$/.test(line)) at = line;
+      if (/^[0-9a-f]{40}$/.test(line)) currentCommit = line;
       const [, mode = '', oid = '', path] = /^:\d{6} (\d{6}) [0-9a-f]{40} ([0-9a-f]{40}) [A-Z]\t(.+)$/.exec(line) ?? [];
-      if (path !== undefined) changes.push({ commit: at, path, oid: REGULAR.test(mode) ? oid : null });
+      if (path !== undefined)
+        changes.push({ commit: currentCommit, path, oid: REGULAR_FILE_MODE.test(mode) ? oid : null });
     }
     return changes;
   }
@@ -194,24 +194,25 @@ class GitClone implements Clone {
       const [, commit = '', ref = ''] = /^commit ([0-9a-f]{40}) (refs\/\S+)$/.exec(line) ?? [];
       return ref === '' ? [] : [{ commit, ref }];
     });
-    const there = refs.flatMap(({ commit, ref }): CloneBase[] => {
+    const remoteBases = refs.flatMap(({ commit, ref }): CloneBase[] => {
       const [, name = '', short = ''] = /^refs\/remotes\/([^/]+\/(\S+))$/.exec(ref) ?? [];
       const branch = `refs/heads/${short}`;
       return branches.includes(branch) ? [{ name, branch, commit }] : [];
     });
-    if (there.length > 0) return there;
+    if (remoteBases.length > 0) return remoteBases;
     return refs.flatMap(({ commit, ref }) =>
       branches.includes(ref) ? [{ name: ref.replace('refs/heads/', ''), branch: ref, commit }] : [],
     );
   }
 
-  mergeBase(one: string, other: string): Promise<string | null> {
-    return this.#git.find(['merge-base', '--end-of-options', one, other]);
+  mergeBase(first: string, second: string): Promise<string | null> {
+    return this.#git.find(['merge-base', '--end-of-options', first, second]);
   }
 
   async firstParent(commit: string): Promise<string | null> {
     const parent = await this.#git.find(['rev-parse', '--verify', '--quiet', `${commit}^1^{commit}`]);
-    // Git answers the same of a first commit, and of a commit or a parent that it cannot read; this fails for those.
+    // rev-parse gives the same result for a root commit and for an unreadable commit or parent. rev-list fails on the
+    // latter.
     if (parent === null) await this.#git.must(['rev-list', '--max-count=1', '--parents', '--end-of-options', commit]);
     return parent;
   }
@@ -236,11 +237,11 @@ class GitClone implements Clone {
       ...tags.stdout.split('\n').flatMap((line) => (line.startsWith('tag ') ? [line.slice(4)] : [])),
       ...commits.stdout.split('\n').filter((line) => line !== ''),
     ];
-    return (await this.#objects(await this.#small([...new Set(oids)]))).filter(isSigned);
+    return (await this.#readObjects(await this.#dropOversized([...new Set(oids)]))).filter(isCommitOrTag);
   }
 
-  /** Without those that are too large: one of them must not stand in the way of all the others. */
-  async #small(oids: readonly string[]): Promise<readonly string[]> {
+  /** Drops oversized objects, so that one of them cannot make the whole batch fail. */
+  async #dropOversized(oids: readonly string[]): Promise<readonly string[]> {
     if (oids.length === 0) return [];
     const { stdout } = await this.#git.must(['cat-file', '--batch-check'], Buffer.from(`${oids.join('\n')}\n`));
     return stdout.split('\n').flatMap((line) => {
@@ -250,7 +251,7 @@ class GitClone implements Clone {
   }
 
   async object(oid: string): Promise<CloneObject | null> {
-    return (await this.#objects([oid])).find(isSigned) ?? null;
+    return (await this.#readObjects([oid])).find(isCommitOrTag) ?? null;
   }
 
   signing() {
@@ -258,21 +259,21 @@ class GitClone implements Clone {
   }
 
   async canBranch(name: string): Promise<boolean> {
-    const form = await this.#git.try(['check-ref-format', '--branch', name]);
-    if (form.exitCode !== 0 || name.startsWith('-') || oneLine(form.stdout) !== name) return false;
+    const formatCheck = await this.#git.try(['check-ref-format', '--branch', name]);
+    if (formatCheck.exitCode !== 0 || name.startsWith('-') || trimNewline(formatCheck.stdout) !== name) return false;
     const { exitCode } = await this.#git.try(['show-ref', '--verify', '--quiet', `refs/heads/${name}`]);
     return exitCode !== 0;
   }
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
     await this.#refuseLinks(path);
-    const whole = join(this.folder, path);
-    await mkdir(dirname(whole), { recursive: true });
+    const absolutePath = join(this.folder, path);
+    await mkdir(dirname(absolutePath), { recursive: true });
     try {
-      await writeFile(whole, bytes, { flag: 'wx' });
+      await writeFile(absolutePath, bytes, { flag: 'wx' });
     } catch (cause) {
-      const there = (cause as NodeJS.ErrnoException).code === 'EEXIST';
-      throw new Fault('CLONE_REFUSED', there ? `${path} is there already` : `${path} cannot be written`, { cause });
+      const exists = (cause as NodeJS.ErrnoException).code === 'EEXIST';
+      throw new Fault('CLONE_REFUSED', exists ? `${path} already exists` : `cannot write ${path}`, { cause });
     }
   }
 
@@ -280,33 +281,33 @@ class GitClone implements Clone {
     const head = await this.head();
     const ref = branch === undefined ? head.branch : `refs/heads/${branch}`;
     if (head.commit === null || ref === null)
-      throw new Fault('CLONE_REFUSED', 'there is no branch with a commit to go on from');
-    // Found now, before anything is made; afterwards the index could not follow the commit.
+      throw new Fault('CLONE_REFUSED', 'cannot commit: check out a branch that has at least one commit');
+    // Check the lock before committing, or the branch would move and the index could not be updated to match.
     if (files.length > 0 && (await lstat(join(this.#gitDir, 'index.lock')).catch(() => null)) !== null)
-      throw new Fault('CLONE_REFUSED', 'another git process works in this clone: .git/index.lock is there');
-    const written = await this.#blobs(files);
-    const tree = await this.#tree(head.commit, written);
-    const made = await this.#git.sign(
-      // The strict profile of statements knows no encoding header.
+      throw new Fault('CLONE_REFUSED', 'another git process is using this clone: .git/index.lock exists');
+    const written = await this.#writeBlobs(files);
+    const tree = await this.#writeTree(head.commit, written);
+    const result = await this.#git.sign(
+      // Statements must not have an encoding header, which git adds for any other encoding.
       ['-c', 'i18n.commitEncoding=UTF-8', 'commit-tree', ...(sign ? ['-S'] : []), '-p', head.commit, '-F', '-', tree],
       message,
       sign,
     );
-    const commit = oneLine(made.stdout);
+    const commit = trimNewline(result.stdout);
     const title = message.split('\n')[0] ?? '';
     const before = branch === undefined ? head.commit : '0'.repeat(40);
     await this.#git.must(['update-ref', '-m', `windlass: ${title}`, ref, commit, before]);
     if (branch !== undefined) await this.#git.must(['symbolic-ref', '-m', `windlass: to ${branch}`, 'HEAD', ref]);
     for (const { path, bytes, oid } of written) {
       await this.#git.must(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
-      await this.#put(path, bytes);
+      await this.#replaceFile(path, bytes);
     }
     return commit;
   }
 
   async tag({ name, message, commit }: NewTag): Promise<string> {
     if ((await this.#git.try(['check-ref-format', `refs/tags/${name}`])).exitCode !== 0)
-      throw new Fault('CLONE_REFUSED', `${name} is no name for a tag`);
+      throw new Fault('CLONE_REFUSED', `${name} is not a valid tag name`);
     await this.#git.sign(
       [
         '-c',
@@ -324,96 +325,99 @@ class GitClone implements Clone {
       true,
     );
     const { stdout } = await this.#git.must(['rev-parse', '--verify', `refs/tags/${name}`]);
-    return oneLine(stdout);
+    return trimNewline(stdout);
   }
 
-  /** The regular files that `ls-tree` finds there. Throws CLONE_REFUSED when the clone lacks one of them: that is not the same as none. */
-  async #blobsOf(commit: string, path: string): Promise<readonly CloneFile[]> {
+  /**
+   * Reads the regular files at `path`. Throws CLONE_REFUSED if a blob is missing, so that its file does not appear
+   * deleted.
+   */
+  async #readFiles(commit: string, path: string): Promise<readonly CloneFile[]> {
     const { stdout } = await this.#git.must(['ls-tree', '-lz', '--full-tree', commit, '--', path]);
     const entries = stdout.split('\0').flatMap((line) => {
       const [, mode = '', oid = '', size = '', name = ''] =
         /^(\d{6}) blob ([0-9a-f]{40}) +(\S+)\t(.+)$/s.exec(line) ?? [];
-      if (REGULAR.test(mode) && !/^\d+$/.test(size)) throw lacking(name);
-      return REGULAR.test(mode) && Number(size) <= MAX_FILE_BYTES ? [{ oid, path: name }] : [];
+      if (REGULAR_FILE_MODE.test(mode) && !/^\d+$/.test(size)) throw createMissingBlobFault(name);
+      return REGULAR_FILE_MODE.test(mode) && Number(size) <= MAX_FILE_BYTES ? [{ oid, path: name }] : [];
     });
-    const blobs = await this.#objects(entries.map(({ oid }) => oid));
+    const blobs = await this.#readObjects(entries.map(({ oid }) => oid));
     return entries.map(({ oid, path: name }) => {
-      const blob = blobs.find((one) => one.oid === oid && one.type === 'blob');
-      if (!blob) throw lacking(name);
+      const blob = blobs.find((object) => object.oid === oid && object.type === 'blob');
+      if (!blob) throw createMissingBlobFault(name);
       return { path: name, bytes: blob.bytes };
     });
   }
 
-  async #objects(oids: readonly string[]): Promise<readonly BatchObject[]> {
+  async #readObjects(oids: readonly string[]): Promise<readonly BatchObject[]> {
     if (oids.length === 0) return [];
     const { stdout } = await this.#git.bytes(['cat-file', '--batch'], `${oids.join('\n')}\n`, MAX_OBJECTS_BYTES);
-    return [...batchOf(Buffer.from(stdout))];
+    return [...parseBatchOutput(Buffer.from(stdout))];
   }
 
-  async #blobs(files: readonly CloneFile[]): Promise<readonly (CloneFile & { readonly oid: string })[]> {
+  async #writeBlobs(files: readonly CloneFile[]): Promise<readonly (CloneFile & { readonly oid: string })[]> {
     const written: (CloneFile & { readonly oid: string })[] = [];
     for (const file of files) {
       await this.#refuseLinks(file.path);
       const { stdout } = await this.#git.must(['hash-object', '-w', '--stdin'], file.bytes);
-      written.push({ ...file, oid: oneLine(stdout) });
+      written.push({ ...file, oid: trimNewline(stdout) });
     }
     return written;
   }
 
-  /** The tree of a commit with these files in it, made in an index of its own. */
-  async #tree(commit: string, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
+  /** Writes the tree of `commit` plus these files, using a temporary index. */
+  async #writeTree(commit: string, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
     if (files.length === 0)
-      return oneLine((await this.#git.must(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
+      return trimNewline((await this.#git.must(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
     const scratch = await mkdtemp(join(tmpdir(), 'windlass-index-'));
     try {
       const git = this.#git.withIndex(join(scratch, 'index'));
       await git.must(['read-tree', commit]);
       for (const { path, oid } of files)
         await git.must(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
-      return oneLine((await git.must(['write-tree'])).stdout);
+      return trimNewline((await git.must(['write-tree'])).stdout);
     } finally {
       await rm(scratch, { recursive: true, force: true });
     }
   }
 
-  /** Over what is there: the commit holds it now. */
-  async #put(path: string, bytes: Uint8Array): Promise<void> {
-    const whole = join(this.folder, path);
-    await mkdir(dirname(whole), { recursive: true });
-    const beside = `${whole}.windlass-new`;
-    await writeFile(beside, bytes);
-    await rename(beside, whole);
+  /** Replaces the file in the working tree with the content that was just committed. */
+  async #replaceFile(path: string, bytes: Uint8Array): Promise<void> {
+    const absolutePath = join(this.folder, path);
+    await mkdir(dirname(absolutePath), { recursive: true });
+    const temporaryPath = `${absolutePath}.windlass-new`;
+    await writeFile(temporaryPath, bytes);
+    await rename(temporaryPath, absolutePath);
   }
 
-  /** A folder of the work tree that is a link would lead out of the clone. */
+  /** Rejects a path that contains a symlink, which could lead outside the clone. */
   async #refuseLinks(path: string): Promise<void> {
     const parts = path.split('/');
     for (let depth = 1; depth <= parts.length; depth++) {
       const part = parts.slice(0, depth).join('/');
-      const facts = await lstat(join(this.folder, part)).catch(() => null);
-      if (facts?.isSymbolicLink()) throw new Fault('CLONE_REFUSED', `${part} is a link`);
-      if (facts === null) return;
+      const stats = await lstat(join(this.folder, part)).catch(() => null);
+      if (stats?.isSymbolicLink()) throw new Fault('CLONE_REFUSED', `cannot use ${path}: ${part} is a symbolic link`);
+      if (stats === null) return;
     }
   }
 }
 
-const lacking = (path: string): Fault =>
-  new Fault('CLONE_REFUSED', `this clone lacks the content of ${path}; \`git fetch --refetch\` brings it`);
+const createMissingBlobFault = (path: string): Fault =>
+  new Fault('CLONE_REFUSED', `the content of ${path} is missing from this clone; run \`git fetch --refetch\``);
 
-const literal = (path: string): string => `:(top,literal)${path}`;
+const toLiteralPathspec = (path: string): string => `:(top,literal)${path}`;
 
-/** What `cat-file --batch` prints: `OID TYPE SIZE LF bytes LF`. What is missing is passed over. */
-function* batchOf(bytes: Buffer): Generator<BatchObject> {
-  let at = 0;
-  while (at < bytes.length) {
-    const end = bytes.indexOf(0x0a, at);
+/** Parses `cat-file --batch` output (`OID TYPE SIZE LF bytes LF`) and skips missing objects. */
+function* parseBatchOutput(bytes: Buffer): Generator<BatchObject> {
+  let offset = 0;
+  while (offset < bytes.length) {
+    const end = bytes.indexOf(0x0a, offset);
     if (end < 0) return;
     const [, oid = '', type = '', size = ''] =
-      /^([0-9a-f]{40}) ([a-z]+) (\d+)$/.exec(bytes.toString('latin1', at, end)) ?? [];
-    at = end + 1;
+      /^([0-9a-f]{40}) ([a-z]+) (\d+)$/.exec(bytes.toString('latin1', offset, end)) ?? [];
+    offset = end + 1;
     if (oid === '') continue;
-    const content = bytes.subarray(at, at + Number(size));
-    at += Number(size) + 1;
+    const content = bytes.subarray(offset, offset + Number(size));
+    offset += Number(size) + 1;
     yield { oid, type, bytes: Uint8Array.from(content) };
   }
 }

@@ -1,5 +1,4 @@
-// How the git client is called: nothing of the user's or the machine's configuration, one protocol, no hooks, no
-// prompts, no helpers. Credentials travel in its environment, never in arguments, addresses or configuration files.
+// Builds git's arguments and environment for the mirror, isolated from host configuration, hooks, prompts and helpers.
 import { randomBytes } from 'node:crypto';
 import { readFile, realpath, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -7,22 +6,23 @@ import { Fault } from '../../core/fault.ts';
 import { redactor } from '../process/redact.ts';
 import type { SourceAddress } from './source-address.ts';
 
+/** Credentials reach git through its environment, never through arguments, URLs or configuration files. */
 export interface Credentials {
-  /** For http(s), with `password`. */
+  /** The HTTP(S) user name that goes with `password`. */
   readonly username?: string;
-  /** Token or password for http(s). */
+  /** The token or password for HTTP(S). */
   readonly password?: string;
-  /** Private key for ssh; without it the keys of the user and the agent are tried. */
+  /** The SSH private key. Without it, ssh tries the user's default keys and the agent. */
   readonly sshKeyFile?: string;
-  /** Known hosts for ssh, strictly checked. Default: `known_hosts` in the folder of the mirrors. */
+  /** SSH host keys are checked strictly against this file. It defaults to `known_hosts` next to the mirror. */
   readonly knownHostsFile?: string;
 }
 
-/** What forges take as the user beside a token. */
+/** The user name that git hosting services accept with a token. */
 const TOKEN_USER = 'x-access-token';
 
-/** Mistakes of old or odd tools that harm nobody: a wrong date must not stop a fleet. */
-const HARMLESS = [
+/** Old tools produce these harmless fsck errors. A malformed date must not block a fleet. */
+const HARMLESS_FSCK_ERRORS = [
   'badDate',
   'badDateOverflow',
   'badEmail',
@@ -40,18 +40,20 @@ const HARMLESS = [
   'zeroPaddedFilemode',
 ];
 
-/** What endangers a work tree, and the mirror has none. A tree is refused by whoever reads it, that of the tip before it is taken; one that
- * only lies in the history, or under a tag, stops nothing. */
-const OF_CHECKOUTS = [
+/**
+ * These fsck errors only endanger a checkout, and the mirror is bare. TreeReader validates the trees that are used,
+ * including the tip's before it is accepted, so a bad tree elsewhere in history or under a tag blocks nothing.
+ */
+const CHECKOUT_FSCK_ERRORS = [
   ...['hasDot', 'hasDotdot', 'hasDotgit', 'fullPathname', 'duplicateEntries', 'treeNotSorted', 'badFilemode'],
   ...['gitmodulesName', 'gitmodulesPath', 'gitmodulesUrl', 'gitmodulesUpdate', 'gitmodulesSymlink', 'gitmodulesBlob'],
 ];
 
 const MIB = 1024 * 1024;
-/** A single piece of memory that git may ask for; a pack that unfolds beyond it is refused instead. */
+/** Limits a single allocation in git, so that a pack with a larger decompressed object is rejected. */
 const ALLOCATION_LIMIT = '512m';
 
-/** Variables of ours that a client behind a proxy or a private authority cannot do without. */
+/** Git inherits these variables so that it works behind a proxy or with a private CA. */
 const NETWORK_VARIABLES = [
   'http_proxy',
   'https_proxy',
@@ -77,11 +79,11 @@ export function networkEnvironment(from: NodeJS.ProcessEnv = process.env): Recor
   return found;
 }
 
-/** The part of the environment that every call has; it reaches the helper programs of git too. */
+/** Builds the base environment of every git command. Git's helper programs inherit it. */
 export function gitEnvironment(mirrorDir: string): Record<string, string> {
   return {
     PATH: process.env['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
-    // Not the user's home: it may hold .netrc and .gitconfig.
+    // The user's home is avoided because it may contain .netrc and .gitconfig.
     HOME: mirrorDir,
     LC_ALL: 'C',
     GIT_CONFIG_NOSYSTEM: '1',
@@ -97,7 +99,7 @@ export function gitEnvironment(mirrorDir: string): Record<string, string> {
   };
 }
 
-/** The environment of a fetch: transport and credentials on top. */
+/** Adds transport settings and credentials to the base environment. */
 export function fetchEnvironment(
   mirrorDir: string,
   address: SourceAddress,
@@ -105,17 +107,17 @@ export function fetchEnvironment(
   network: Readonly<Record<string, string>>,
 ): Record<string, string> {
   const environment = gitEnvironment(mirrorDir);
-  if (address.kind === 'http') return { ...environment, ...network, ...headerVariables(address.url, credentials) };
-  if (address.kind === 'ssh') return { ...environment, ...sshVariables(mirrorDir, credentials) };
+  if (address.kind === 'http') return { ...environment, ...network, ...buildHeaderVariables(address.url, credentials) };
+  if (address.kind === 'ssh') return { ...environment, ...buildSshVariables(mirrorDir, credentials) };
   return environment;
 }
 
-function headerVariables(url: string, credentials: Credentials): Record<string, string> {
+function buildHeaderVariables(url: string, credentials: Credentials): Record<string, string> {
   const header = authorization(credentials);
   if (header === null) return {};
   return {
     GIT_CONFIG_COUNT: '2',
-    // Bound to the origin, and no redirects: the header goes to the host that was named and to nobody else.
+    // Scope the header to the origin and disable redirects, so that only the configured host receives it.
     GIT_CONFIG_KEY_0: `http.${new URL(url).origin}/.extraHeader`,
     GIT_CONFIG_VALUE_0: `Authorization: ${header}`,
     GIT_CONFIG_KEY_1: 'http.followRedirects',
@@ -123,33 +125,33 @@ function headerVariables(url: string, credentials: Credentials): Record<string, 
   };
 }
 
-/** The value of the Authorization header, made known to the redactor; null without credentials. */
+/** Returns the Authorization header, or null without credentials, and registers it with the redactor. */
 export function authorization(credentials: Credentials): string | null {
   const { password } = credentials;
   if (password === undefined || (password === '' && !credentials.username)) return null;
-  if (/[\r\n\0]/.test(password)) throw new Fault('USAGE', 'the token of the source holds a line break');
+  if (/[\r\n\0]/.test(password)) throw new Fault('USAGE', "the source's token contains a line break");
   const basic = Buffer.from(`${credentials.username ?? TOKEN_USER}:${password}`).toString('base64');
   redactor.add(password);
   redactor.add(basic);
   return `Basic ${basic}`;
 }
 
-function sshVariables(mirrorDir: string, credentials: Credentials): Record<string, string> {
+function buildSshVariables(mirrorDir: string, credentials: Credentials): Record<string, string> {
   const knownHosts = credentials.knownHostsFile ?? join(dirname(mirrorDir), 'known_hosts');
   const options = [
     '-F',
     '/dev/null',
     ...['BatchMode=yes', 'StrictHostKeyChecking=yes', 'GlobalKnownHostsFile=/dev/null'].flatMap(asOption),
-    ...[`UserKnownHostsFile="${plainPath(knownHosts)}"`, 'ForwardAgent=no', 'ForwardX11=no'].flatMap(asOption),
+    ...[`UserKnownHostsFile="${requireSshSafePath(knownHosts)}"`, 'ForwardAgent=no', 'ForwardX11=no'].flatMap(asOption),
     ...['ClearAllForwardings=yes', 'PermitLocalCommand=no', 'ControlMaster=no', 'ControlPath=none'].flatMap(asOption),
     ...['ConnectTimeout=20', 'ServerAliveInterval=15', 'ServerAliveCountMax=4', 'UpdateHostKeys=no'].flatMap(asOption),
   ];
   if (credentials.sshKeyFile !== undefined) {
-    options.push('-i', plainPath(credentials.sshKeyFile), '-o', 'IdentitiesOnly=yes');
+    options.push('-i', requireSshSafePath(credentials.sshKeyFile), '-o', 'IdentitiesOnly=yes');
   }
   const agent = credentials.sshKeyFile === undefined ? process.env['SSH_AUTH_SOCK'] : undefined;
   return {
-    GIT_SSH_COMMAND: ['ssh', ...options.map(quoted)].join(' '),
+    GIT_SSH_COMMAND: ['ssh', ...options.map(quoteForShell)].join(' '),
     GIT_SSH_VARIANT: 'ssh',
     ...(agent === undefined ? {} : { SSH_AUTH_SOCK: agent }),
   };
@@ -159,19 +161,22 @@ function asOption(setting: string): readonly string[] {
   return ['-o', setting];
 }
 
-function plainPath(path: string): string {
+function requireSshSafePath(path: string): string {
   if (/["'%\\$`\x00-\x1f]/.test(path)) {
-    throw new Fault('USAGE', `${JSON.stringify(path)} cannot be handed to ssh: choose a path without quotes and signs`);
+    throw new Fault(
+      'USAGE',
+      `cannot pass ${JSON.stringify(path)} to ssh; use a path without quotes, backslashes, % or $`,
+    );
   }
   return path;
 }
 
-/** git splits this variable as a shell would; single quotes end all meaning but their own. */
-function quoted(word: string): string {
-  return `'${word.replaceAll("'", "'\\''")}'`;
+/** Git parses GIT_SSH_COMMAND with shell rules, so each argument is single-quoted. */
+function quoteForShell(argument: string): string {
+  return `'${argument.replaceAll("'", "'\\''")}'`;
 }
 
-/** Options before the verb that hold for every call on the mirror. */
+/** Builds the global options of every git command on the mirror. */
 export function mirrorArguments(mirrorDir: string): readonly string[] {
   const settings = [
     'core.hooksPath=/dev/null',
@@ -179,7 +184,7 @@ export function mirrorArguments(mirrorDir: string): readonly string[] {
     'core.askPass=true',
     'credential.helper=',
     'gc.auto=0',
-    // Above a commit whose date is the last that there can be git never comes to an end with it.
+    // Writing the commit graph never finishes if an ancestor has the maximum possible date.
     'gc.writeCommitGraph=false',
     'maintenance.auto=false',
     'pack.threads=1',
@@ -191,10 +196,10 @@ export function mirrorArguments(mirrorDir: string): readonly string[] {
 }
 
 export interface FetchExtras {
-  /** Refspecs. */
-  readonly more?: readonly string[];
-  /** A file with the ids of objects that are not looked at by fsck. */
-  readonly passedOver?: string | null;
+  /** Additional refspecs to fetch. */
+  readonly refspecs?: readonly string[];
+  /** A file that lists the IDs of objects that fsck skips. */
+  readonly fsckSkipList?: string | null;
   readonly allowShallow?: boolean;
 }
 
@@ -202,16 +207,16 @@ export function fetchArguments(
   mirrorDir: string,
   address: SourceAddress,
   ref: string,
-  into: string,
-  { more = [], passedOver = null, allowShallow = false }: FetchExtras = {},
+  localRef: string,
+  { refspecs = [], fsckSkipList = null, allowShallow = false }: FetchExtras = {},
 ): readonly string[] {
   return [
-    ...networkArguments(mirrorDir, address),
+    ...buildNetworkArguments(mirrorDir, address),
     '-c',
     'transfer.fsckObjects=true',
-    ...(passedOver === null ? [] : ['-c', `fetch.fsck.skipList=${passedOver}`]),
-    ...[...HARMLESS, ...OF_CHECKOUTS].flatMap((id) => ['-c', `fetch.fsck.${id}=ignore`]),
-    // Always one pack: its size can be watched while it comes in.
+    ...(fsckSkipList === null ? [] : ['-c', `fetch.fsck.skipList=${fsckSkipList}`]),
+    ...[...HARMLESS_FSCK_ERRORS, ...CHECKOUT_FSCK_ERRORS].flatMap((id) => ['-c', `fetch.fsck.${id}=ignore`]),
+    // Always keep the download as one pack, so that its size can be monitored as it arrives.
     '-c',
     'fetch.unpackLimit=1',
     '-c',
@@ -227,8 +232,8 @@ export function fetchArguments(
     ...(allowShallow ? ['--update-shallow'] : []),
     '--end-of-options',
     addressArgument(address),
-    `+${ref}:${into}`,
-    ...more,
+    `+${ref}:${localRef}`,
+    ...refspecs,
   ];
 }
 
@@ -239,7 +244,7 @@ export function listRefsArguments(
   patterns: readonly string[],
 ): readonly string[] {
   return [
-    ...networkArguments(mirrorDir, address),
+    ...buildNetworkArguments(mirrorDir, address),
     'ls-remote',
     '--symref',
     '--end-of-options',
@@ -248,7 +253,7 @@ export function listRefsArguments(
   ];
 }
 
-function networkArguments(mirrorDir: string, address: SourceAddress): readonly string[] {
+function buildNetworkArguments(mirrorDir: string, address: SourceAddress): readonly string[] {
   const protocol = address.kind === 'local' ? 'file' : address.kind === 'http' ? address.scheme : address.kind;
   return [
     ...mirrorArguments(mirrorDir),
@@ -278,15 +283,16 @@ function globalConfigPath(mirrorDir: string): string {
 }
 
 /**
- * The only "user" configuration our git reads: it says that the source's folder may belong to somebody else. Naming
- * it as the source is the operator's consent; git lets no other place than this file say so for a local source.
+ * Writes the only global configuration that git reads here. It marks a local source as a `safe.directory`, which git
+ * does not accept from the command line for a local fetch. Configuring the source is the operator's consent.
  */
 export async function writeGlobalConfig(mirrorDir: string, address: SourceAddress): Promise<void> {
   let text = '[safe]\n';
   if (address.kind === 'local') {
     const real = await realpath(address.path).catch(() => address.path);
     for (const path of new Set([address.path, real])) {
-      for (const folder of [path, join(path, '.git'), `${path}.git`]) text += `\tdirectory = ${configValue(folder)}\n`;
+      for (const folder of [path, join(path, '.git'), `${path}.git`])
+        text += `\tdirectory = ${quoteConfigValue(folder)}\n`;
     }
   }
   const path = globalConfigPath(mirrorDir);
@@ -296,6 +302,6 @@ export async function writeGlobalConfig(mirrorDir: string, address: SourceAddres
   await rename(temporary, path);
 }
 
-function configValue(text: string): string {
+function quoteConfigValue(text: string): string {
   return `"${text.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\t', '\\t')}"`;
 }

@@ -1,5 +1,4 @@
-// Fetches over http(s) with isomorphic-git, for machines without a git client. Packs are unfolded in our own memory, so
-// the cap is low; nothing else than http(s) can be spoken this way.
+// Fetches over HTTP(S) with isomorphic-git on hosts that have no git client.
 
 import fs from 'node:fs';
 import http from 'node:http';
@@ -10,7 +9,7 @@ import { redactor } from '../process/redact.ts';
 import { authorization, type Credentials } from './git-command.ts';
 import type { RemoteRefs } from './tracked-ref.ts';
 
-/** A pack may unfold to a thousand times its size in memory: without a git client only small ones are taken. */
+/** The limit is low because the pack is decompressed in memory, where it can grow a thousandfold. */
 const MAX_BYTES = 64 * 1024 * 1024;
 const MAX_REDIRECTS = 3;
 
@@ -19,14 +18,14 @@ export interface InProcessFetchInput {
   readonly mirrorDir: string;
   readonly url: string;
   readonly ref: string;
-  /** What is known of the ref already; for "nothing new" and for what need not be sent again. */
+  /** The result of the previous fetch, used to detect that nothing changed and to download only new objects. */
   readonly known: { readonly ref: string; readonly oid: string | null };
   readonly credentials: Credentials;
   readonly maxBytes: number;
   readonly signal: AbortSignal;
 }
 
-/** The id of the source's ref, its objects being in the mirror. The mirror's refs are left to the caller. */
+/** Downloads the ref's objects into the mirror and returns its ID. The caller updates the mirror's refs. */
 export async function fetchInProcess(input: InProcessFetchInput): Promise<string> {
   const { source, url, ref } = input;
   const client = new BoundedClient(input);
@@ -54,13 +53,13 @@ export async function fetchInProcess(input: InProcessFetchInput): Promise<string
       remoteRef: ref,
       singleBranch: true,
       tags: false,
-      // A copy each time: isomorphic-git writes its own into what it is given.
+      // Pass a copy, because isomorphic-git modifies the headers object.
       headers: { ...client.headers },
     });
     if (fetchHead === null) throw new Fault('GIT_REF_MISSING', `${source}: the source is empty`, { data: { source } });
     return fetchHead;
   } catch (error) {
-    throw faultOf(source, client.refusal ?? error, input.signal);
+    throw toFault(source, client.limitFault ?? error, input.signal);
   }
 }
 
@@ -76,22 +75,22 @@ export async function listRefsInProcess(input: InProcessFetchInput): Promise<Rem
     });
     return { names: refs.map(({ ref }) => ref), defaultBranch: refs.find(({ ref }) => ref === 'HEAD')?.target ?? null };
   } catch (error) {
-    throw faultOf(input.source, client.refusal ?? error, input.signal);
+    throw toFault(input.source, client.limitFault ?? error, input.signal);
   }
 }
 
-function faultOf(source: string, error: unknown, signal: AbortSignal): Fault {
+function toFault(source: string, error: unknown, signal: AbortSignal): Fault {
   if (error instanceof Fault) return error;
   if (signal.aborted) {
     if (signal.reason instanceof Fault) return signal.reason;
-    return new Fault('CANCELLED', `${source}: the fetch was called off`, { cause: signal.reason });
+    return new Fault('CANCELLED', `${source}: the fetch was cancelled`, { cause: signal.reason });
   }
   const message = redactor.redact(error instanceof Error ? error.message : String(error));
   const code = error instanceof Error && 'code' in error ? error.code : '';
   if (code === 'HttpError' && /\b40[13]\b/.test(message)) {
-    return new Fault('GIT_AUTH', `${source}: the source does not let us in (${message})`, { data: { source } });
+    return new Fault('GIT_AUTH', `${source}: authentication failed (${message})`, { data: { source } });
   }
-  return new Fault('GIT_UNREACHABLE', `${source}: the source cannot be fetched (${message})`, { data: { source } });
+  return new Fault('GIT_UNREACHABLE', `${source}: cannot fetch the source (${message})`, { data: { source } });
 }
 
 interface ClientRequest {
@@ -101,11 +100,11 @@ interface ClientRequest {
   readonly body?: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | undefined;
 }
 
-/** The http client that isomorphic-git is given: counts bytes, stops when called off, follows no redirect elsewhere. */
+/** An HTTP client for isomorphic-git that limits the download, supports aborting and rejects unsafe redirects. */
 class BoundedClient {
   readonly headers: Record<string, string>;
-  /** The cap was passed; isomorphic-git may report it as something else. */
-  refusal: Fault | null = null;
+  /** Set when the size limit is exceeded, because isomorphic-git may report a different error. */
+  limitFault: Fault | null = null;
   readonly #input: InProcessFetchInput;
   readonly #maxBytes: number;
   #sizeBytes = 0;
@@ -125,19 +124,22 @@ class BoundedClient {
       const response = await this.#send(url, request, Buffer.concat(parts));
       const location = response.headers.location;
       const status = response.statusCode ?? 0;
-      if (status < 300 || status >= 400 || location === undefined) return this.#answer(url, request, response);
+      if (status < 300 || status >= 400 || location === undefined) return this.#toResponse(url, request, response);
       response.destroy();
-      url = this.#redirect(url, location, hops);
+      url = this.#resolveRedirect(url, location, hops);
     }
   };
 
-  #redirect(from: string, location: string, hops: number): string {
+  #resolveRedirect(from: string, location: string, hops: number): string {
     const to = URL.parse(location, from);
     const isSafe =
       to !== null && to.username === '' && (to.protocol === 'https:' || to.origin === new URL(from).origin);
     const keepsSecret = Object.keys(this.headers).length === 0 || to?.origin === new URL(from).origin;
     if (!isSafe || !keepsSecret || hops >= MAX_REDIRECTS) {
-      throw new Fault('GIT_REFUSED', `${this.#input.source}: the source has moved to another address; correct it`);
+      throw new Fault(
+        'GIT_REFUSED',
+        `${this.#input.source}: the source redirects to another address; update the source URL`,
+      );
     }
     return to.href;
   }
@@ -145,17 +147,17 @@ class BoundedClient {
   #send(url: string, request: ClientRequest, body: Buffer): Promise<http.IncomingMessage> {
     return new Promise((resolve, reject) => {
       const { request: start } = url.startsWith('https:') ? https : http;
-      const sent = start(
+      const outgoing = start(
         url,
         { method: request.method ?? 'GET', headers: request.headers ?? {}, signal: this.#input.signal },
         resolve,
       );
-      sent.on('error', reject);
-      sent.end(body);
+      outgoing.on('error', reject);
+      outgoing.end(body);
     });
   }
 
-  #answer(url: string, request: ClientRequest, response: http.IncomingMessage) {
+  #toResponse(url: string, request: ClientRequest, response: http.IncomingMessage) {
     const headers: Record<string, string> = {};
     for (const [name, value] of Object.entries(response.headers))
       if (value !== undefined) headers[name] = String(value);
@@ -165,21 +167,21 @@ class BoundedClient {
       statusCode: response.statusCode ?? 0,
       statusMessage: response.statusMessage ?? '',
       headers,
-      body: this.#count(response),
+      body: this.#limitBody(response),
     };
   }
 
-  async *#count(body: Readable): AsyncGenerator<Uint8Array, void> {
+  async *#limitBody(body: Readable): AsyncGenerator<Uint8Array, void> {
     for await (const chunk of body) {
       const bytes: Uint8Array = chunk;
       this.#sizeBytes += bytes.length;
       if (this.#sizeBytes > this.#maxBytes) {
-        this.refusal = new Fault(
+        this.limitFault = new Fault(
           'GIT_TOO_LARGE',
-          `${this.#input.source}: the source sends more than ${this.#maxBytes} bytes`,
+          `${this.#input.source}: the fetch exceeds the limit of ${this.#maxBytes} bytes`,
           { data: { source: this.#input.source, maxBytes: this.#maxBytes } },
         );
-        throw this.refusal;
+        throw this.limitFault;
       }
       yield bytes;
     }

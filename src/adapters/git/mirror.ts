@@ -1,5 +1,4 @@
-// Mirror: the bare repository under the state directory that holds what was fetched. It makes it, notes who works on
-// it, and clears away what a killed process left behind. It never touches what a living process holds.
+// Creates the bare mirror repository, records which processes use it and cleans up after those that crashed.
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../ports/clock.ts';
@@ -7,15 +6,15 @@ import { identityOf, isAlive, ownIdentity, type ProcessIdentity, parseIdentity }
 import { signalGroup } from '../process/process-group.ts';
 import { replaceFile } from './ref-files.ts';
 
-/** The commit that was accepted as the tip of the last good fetch. */
+/** The commit that the last successful fetch accepted. */
 export const TIP_REF = 'refs/windlass/tip';
-/** The tip before it: kept, so that a rewritten history can be looked at. */
+/** The previous tip, kept so that it can still be read after a force push. */
 export const PREVIOUS_REF = 'refs/windlass/previous';
-/** What the source's ref held at the last fetch, before it was looked at. */
+/** The value of the source's ref at the last fetch, before validation. */
 export const FETCHED_REF = 'refs/windlass/fetched';
 export const PINS = 'refs/windlass/pins';
 
-/** The remote has no address: it only tells isomorphic-git where to note what it fetched. */
+/** The remote has no URL. It exists only because isomorphic-git needs a refspec for what it fetches. */
 const CONFIG = `[core]
 \trepositoryformatversion = 0
 \tfilemode = true
@@ -24,9 +23,9 @@ const CONFIG = `[core]
 \tfetch = +refs/*:refs/windlass/in-process/*
 `;
 
-const OWNERS = 'windlass-owners';
-const SOURCE_NOTE = 'windlass-source';
-/** Longer than any fetch may take. */
+const OWNERS_DIRECTORY = 'windlass-owners';
+const SOURCE_FILE = 'windlass-source';
+/** Temporary files of this age are abandoned, because no fetch is allowed to take that long. */
 const ABANDONED_MS = 3_600_000;
 
 export class Mirror {
@@ -37,53 +36,61 @@ export class Mirror {
   constructor(dir: string, clock: Clock) {
     this.dir = dir;
     this.#clock = clock;
-    this.#ownerPath = join(dir, OWNERS, `${clock.id()}.json`);
+    this.#ownerPath = join(dir, OWNERS_DIRECTORY, `${clock.id()}.json`);
   }
 
-  /** Makes it when there is none, and clears it. `source` says what it mirrors, or is null until the ref is chosen. */
+  /**
+   * Creates the mirror if needed and removes leftovers. `source` identifies the URL and ref, or is null until the ref
+   * is chosen.
+   */
   async open(source: string | null): Promise<void> {
-    // First: who opens at the same moment must not take what we make for leftovers, nor we what they make.
-    await mkdir(join(this.dir, OWNERS), { recursive: true, mode: 0o700 });
-    await this.#noteOwner(null);
+    // Register first, so that processes opening the mirror concurrently do not delete each other's files as leftovers.
+    await mkdir(join(this.dir, OWNERS_DIRECTORY), { recursive: true, mode: 0o700 });
+    await this.#writeOwnerFile(null);
     const { mtimeMs } = await stat(this.#ownerPath);
     await this.#create();
-    await this.#clear(mtimeMs, () => true);
+    await this.#removeLeftovers(mtimeMs, () => true);
     if (source !== null) await this.setSource(source);
   }
 
   readSource(): Promise<string | null> {
-    return readFile(join(this.dir, SOURCE_NOTE), 'utf8').catch(() => null);
+    return readFile(join(this.dir, SOURCE_FILE), 'utf8').catch(() => null);
   }
 
   async close(): Promise<void> {
-    // A note that stays is taken for that of a dead process, sooner or later.
+    // If this fails, a later cleanup removes the owner file once this process has exited.
     await rm(this.#ownerPath, { force: true }).catch(() => {});
   }
 
-  /** Says that `pid` works on the mirror for us, so that who comes after us can end it. */
+  /** Records a git child process, so that the next Windlass process can kill it if this one crashes. */
   async noteChild(pid: number | null): Promise<void> {
-    await this.#noteOwner(pid === null ? null : identityOf(pid));
+    await this.#writeOwnerFile(pid === null ? null : identityOf(pid));
   }
 
-  /** Removes what a fetch that ended badly left: half-written packs, and the locks that a fetch takes. Others are held by writers of our own. */
+  /**
+   * Removes the partial packs and locks of a failed fetch. Other ref locks stay, because this process may hold them.
+   */
   async clearFetch(): Promise<void> {
-    // What came after this moment is of somebody who has opened the mirror since. What was left in the very tick of the disk is ours.
-    await this.#noteOwner(null);
+    // Newer files belong to a process that has opened the mirror since. Files with the same timestamp are from this
+    // fetch.
+    await this.#writeOwnerFile(null);
     const { mtimeMs } = await stat(this.#ownerPath);
-    await this.#clear(mtimeMs + 1, (ref) => ref === FETCHED_REF);
+    await this.#removeLeftovers(mtimeMs + 1, (ref) => ref === FETCHED_REF);
   }
 
-  /** Removes locks and half-written packs: all from before `since` (by the clock of the disk) when nobody else is alive, else only very old
-   * ones. */
-  async #clear(since: number, isOurs: (ref: string) => boolean): Promise<void> {
-    const alone = await this.#clearOwners();
-    const before = alone ? since : this.#clock.nowMs() - ABANDONED_MS;
-    for (const path of await this.#leftovers(isOurs)) {
-      const found = await stat(path).catch(() => null);
-      if (found !== null && found.mtimeMs < before) await rm(path, { force: true, recursive: true });
+  /**
+   * Removes locks and partial packs older than `since`, a file system timestamp. If another process is using the
+   * mirror, only abandoned ones are removed.
+   */
+  async #removeLeftovers(since: number, mayUnlock: (ref: string) => boolean): Promise<void> {
+    const isOnlyUser = await this.#removeCrashedOwners();
+    const cutoffMs = isOnlyUser ? since : this.#clock.nowMs() - ABANDONED_MS;
+    for (const path of await this.#listLeftovers(mayUnlock)) {
+      const stats = await stat(path).catch(() => null);
+      if (stats !== null && stats.mtimeMs < cutoffMs) await rm(path, { force: true, recursive: true });
     }
-    if (!alone) return;
-    // Power loss may leave an empty ref, at which git would stop.
+    if (!isOnlyUser) return;
+    // A power loss can leave an empty ref file, which makes git fail.
     for (const ref of [TIP_REF, PREVIOUS_REF, FETCHED_REF]) {
       const path = join(this.dir, ref);
       const text = await readFile(path, 'latin1').catch(() => null);
@@ -98,82 +105,82 @@ export class Mirror {
       await mkdir(join(this.dir, folder), { recursive: true });
     }
     await replaceFile(join(this.dir, 'config'), CONFIG);
-    // Last: its presence says that the rest is complete. The branch is never born.
+    // HEAD is written last because it marks the mirror as complete. The branch that it names is never created.
     await replaceFile(join(this.dir, 'HEAD'), 'ref: refs/heads/windlass\n');
   }
 
-  /** A mirror may be given another source by a new configuration: its tip is then not that source's tip. */
+  /** Records the mirror's source. If it changed, the refs of the previous source are deleted. */
   async setSource(source: string): Promise<void> {
-    const path = join(this.dir, SOURCE_NOTE);
+    const path = join(this.dir, SOURCE_FILE);
     const known = await this.readSource();
     if (known === source) return;
     if (known !== null) {
       for (const ref of [TIP_REF, PREVIOUS_REF, FETCHED_REF]) await rm(join(this.dir, ref), { force: true });
-      await this.#dropPacked();
+      await this.#dropPackedRefs();
     }
     await replaceFile(path, source);
   }
 
-  async #dropPacked(): Promise<void> {
+  async #dropPackedRefs(): Promise<void> {
     const path = join(this.dir, 'packed-refs');
     const text = await readFile(path, 'latin1').catch(() => null);
     if (text === null) return;
-    const gone = new Set([TIP_REF, PREVIOUS_REF, FETCHED_REF].map((ref) => ` ${ref}`));
-    const lines = text.split('\n').filter((line) => !gone.has(line.slice(40)));
+    const droppedRefs = new Set([TIP_REF, PREVIOUS_REF, FETCHED_REF].map((ref) => ` ${ref}`));
+    const lines = text.split('\n').filter((line) => !droppedRefs.has(line.slice(40)));
     await writeFile(path, lines.join('\n'), 'latin1');
   }
 
-  async #noteOwner(child: ProcessIdentity | null): Promise<void> {
+  async #writeOwnerFile(child: ProcessIdentity | null): Promise<void> {
     await writeFile(this.#ownerPath, JSON.stringify({ self: ownIdentity, child }), { mode: 0o600 });
   }
 
-  /** True when no other living process works here; ends the orphaned work of dead ones. */
-  async #clearOwners(): Promise<boolean> {
-    const folder = join(this.dir, OWNERS);
-    let alone = true;
+  /** Kills the orphaned fetches of crashed processes. Returns true if no other running process uses the mirror. */
+  async #removeCrashedOwners(): Promise<boolean> {
+    const folder = join(this.dir, OWNERS_DIRECTORY);
+    let isOnlyUser = true;
     for (const name of await readdir(folder).catch(() => [])) {
       const path = join(folder, name);
       if (path === this.#ownerPath) continue;
-      const note = await readNote(path);
-      if (note.self !== null && isAlive(note.self)) {
-        alone = false;
+      const owner = await readOwnerFile(path);
+      if (owner.self !== null && isAlive(owner.self)) {
+        isOnlyUser = false;
         continue;
       }
-      // A fetch whose controller was killed goes on by itself and would hold the locks of the next one.
-      if (note.child !== null && isAlive(note.child)) signalGroup(note.child.pid, 'SIGKILL');
+      // A fetch keeps running after its controller is killed, and its locks would block the next fetch.
+      if (owner.child !== null && isAlive(owner.child)) signalGroup(owner.child.pid, 'SIGKILL');
       await rm(path, { force: true });
     }
-    return alone;
+    return isOnlyUser;
   }
 
-  /** `isOurs`: of which refs the locks are. */
-  async #leftovers(isOurs: (ref: string) => boolean): Promise<readonly string[]> {
-    const found: string[] = [];
-    const look = async (folder: string, isLeft: (name: string) => boolean): Promise<readonly string[]> => {
+  /** Lists temporary files and locks. `mayUnlock` selects the refs whose locks are included. */
+  async #listLeftovers(mayUnlock: (ref: string) => boolean): Promise<readonly string[]> {
+    const leftovers: string[] = [];
+    const scan = async (folder: string, isLeftover: (name: string) => boolean): Promise<readonly string[]> => {
       const names = await readdir(join(this.dir, folder)).catch(() => []);
-      for (const name of names) if (isLeft(name)) found.push(join(this.dir, folder, name));
+      for (const name of names) if (isLeftover(name)) leftovers.push(join(this.dir, folder, name));
       return names;
     };
-    await look('.', (name) => name.endsWith('.lock') || name.endsWith('.new') || name === 'gc.pid');
-    await look('objects/pack', (name) => /^(tmp_|\.tmp-)|\.(temp|keep|lock)$/.test(name));
-    const objects = await look('objects', (name) => /^(tmp_|incoming-)/.test(name));
+    await scan('.', (name) => name.endsWith('.lock') || name.endsWith('.new') || name === 'gc.pid');
+    await scan('objects/pack', (name) => /^(tmp_|\.tmp-)|\.(temp|keep|lock)$/.test(name));
+    const objects = await scan('objects', (name) => /^(tmp_|incoming-)/.test(name));
     for (const name of objects)
-      if (/^[0-9a-f]{2}$/.test(name)) await look(`objects/${name}`, (file) => /^tmp_/.test(file));
+      if (/^[0-9a-f]{2}$/.test(name)) await scan(`objects/${name}`, (file) => /^tmp_/.test(file));
     const refs = await readdir(join(this.dir, 'refs'), { recursive: true }).catch(() => []);
     for (const name of refs)
-      if (name.endsWith('.lock') && isOurs(`refs/${name.slice(0, -'.lock'.length)}`))
-        found.push(join(this.dir, 'refs', name));
-    return found;
+      if (name.endsWith('.lock') && mayUnlock(`refs/${name.slice(0, -'.lock'.length)}`))
+        leftovers.push(join(this.dir, 'refs', name));
+    return leftovers;
   }
 }
 
-async function readNote(path: string): Promise<{ self: ProcessIdentity | null; child: ProcessIdentity | null }> {
+async function readOwnerFile(path: string): Promise<{ self: ProcessIdentity | null; child: ProcessIdentity | null }> {
   try {
-    const note: unknown = JSON.parse(await readFile(path, 'utf8'));
-    if (typeof note !== 'object' || note === null) return { self: null, child: null };
+    const owner: unknown = JSON.parse(await readFile(path, 'utf8'));
+    if (typeof owner !== 'object' || owner === null) return { self: null, child: null };
     return {
-      self: 'self' in note ? parseIdentity(note.self) : null,
-      child: 'child' in note ? parseIdentity(note.child) : null,
+      self: 'self' in owner ? parseIdentity(owner.self) : null,
+      child: 'child' in owner ? parseIdentity(owner.child) : null,
     };
   } catch {
     return { self: null, child: null };

@@ -1,5 +1,4 @@
-// ObjectReader: reads one object of the mirror by its full id. Every object is checked against its id, so that a
-// damaged or tampered mirror is noticed and two ways of reading cannot give different answers.
+// The interface for reading git objects. Every reader verifies the hash, which detects corruption and tampering.
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 
@@ -9,7 +8,7 @@ export interface GitObject {
 }
 
 export interface ObjectReader {
-  /** Throws GIT_OBJECT_MISSING, GIT_TOO_LARGE above `maxBytes`, or GIT_UNREACHABLE for what could not be read now. */
+  /** Throws GIT_OBJECT_MISSING, GIT_TOO_LARGE above `maxBytes`, or GIT_UNREACHABLE for a transient read failure. */
   read(oid: string, maxBytes: number): Promise<GitObject>;
   close(): Promise<void>;
 }
@@ -20,7 +19,7 @@ export function isOid(text: string): boolean {
   return OID.test(text);
 }
 
-/** Throws for what is not a full id: a shorter one could be ambiguous, another word could be a ref. */
+/** Accepts only a full object ID, because a prefix could be ambiguous and other text could name a ref. */
 export function requireOid(text: string): string {
   if (!isOid(text)) throw new Fault('GIT_OBJECT_MISSING', `${JSON.stringify(text.slice(0, 80))} is not an object id`);
   return text;
@@ -30,7 +29,7 @@ export function missingObject(oid: string, cause?: unknown): Fault {
   return new Fault('GIT_OBJECT_MISSING', `the mirror has no object ${oid}`, { data: { oid }, cause });
 }
 
-/** There, and not readable: that is not missing, so it bears no `oid`. */
+/** The data has no `oid` field, which is how callers tell a damaged object from an absent one. */
 export function damagedObject(oid: string, cause?: unknown): Fault {
   return new Fault('GIT_OBJECT_MISSING', `object ${oid} is damaged in the mirror`, { data: { damaged: oid }, cause });
 }
@@ -41,10 +40,10 @@ export function tooLargeObject(oid: string, sizeBytes: number, maxBytes: number)
   });
 }
 
-/** The object, or GIT_OBJECT_MISSING when the bytes are not those of the id. */
+/** Throws GIT_OBJECT_MISSING if the content does not hash to `oid`. */
 export function checkedObject(oid: string, type: string, bytes: Uint8Array): GitObject {
   if (type !== 'commit' && type !== 'tree' && type !== 'blob' && type !== 'tag') {
-    throw new Fault('GIT_OBJECT_MISSING', `object ${oid} is of an unknown kind`, { data: { damaged: oid } });
+    throw new Fault('GIT_OBJECT_MISSING', `object ${oid} has an unknown type`, { data: { damaged: oid } });
   }
   const actual = createHash('sha1').update(`${type} ${bytes.length}\0`).update(bytes).digest('hex');
   if (actual !== oid) throw damagedObject(oid);

@@ -1,28 +1,28 @@
-// Watches how much a fetch brings in, while it does: git itself has no limit for it.
+// Monitors the size of a running fetch, because git has no download limit of its own.
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 
 export interface PackWatch {
-  /** Bytes that came in since the start. */
+  /** Returns the number of bytes received since the watch started. */
   sizeBytes(): Promise<number>;
-  /** Takes away the packs that came in since the start. */
+  /** Deletes the packs received since the watch started. */
   discard(): Promise<void>;
-  /** How many packs there are now. */
+  /** Returns the total number of packs in the mirror. */
   count(): Promise<number>;
   stop(): void;
 }
 
-/** Calls `onTooMuch` once when more than `maxBytes` have come in. */
-export async function watchPacks(mirrorDir: string, maxBytes: number, onTooMuch: () => void): Promise<PackWatch> {
+/** Calls `onLimitExceeded` once when more than `maxBytes` have been received. */
+export async function watchPacks(mirrorDir: string, maxBytes: number, onLimitExceeded: () => void): Promise<PackWatch> {
   const folder = join(mirrorDir, 'objects', 'pack');
   const before = new Set(await readdir(folder).catch(() => []));
-  const added = async (): Promise<readonly string[]> =>
+  const listNewFiles = async (): Promise<readonly string[]> =>
     (await readdir(folder).catch(() => [])).filter((name) => !before.has(name));
   const sizeBytes = async (): Promise<number> => {
     let sum = 0;
-    for (const name of await added()) {
+    for (const name of await listNewFiles()) {
       if (!/^tmp_pack|\.pack$|\.temp$/.test(name)) continue;
       sum += (await stat(join(folder, name)).catch(() => null))?.size ?? 0;
     }
@@ -32,13 +32,13 @@ export async function watchPacks(mirrorDir: string, maxBytes: number, onTooMuch:
     void sizeBytes().then((size) => {
       if (size <= maxBytes) return;
       clearInterval(timer);
-      onTooMuch();
+      onLimitExceeded();
     });
-  }, LOOK_MS).unref();
+  }, POLL_MS).unref();
   return {
     sizeBytes,
     discard: async () => {
-      for (const name of await added()) await rm(join(folder, name), { force: true });
+      for (const name of await listNewFiles()) await rm(join(folder, name), { force: true });
     },
     count: async () => (await readdir(folder).catch(() => [])).filter((name) => name.endsWith('.pack')).length,
     stop: () => clearInterval(timer),

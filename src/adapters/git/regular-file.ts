@@ -1,21 +1,21 @@
-// Regular files of a repository that nobody vouches for: a pipe in the place of one would wait for ever, and a device never ends.
+// Reads files of an untrusted repository. Only regular files are accepted: a pipe could block and a device may not end.
 import fs from 'node:fs';
 
-/** A descriptor. Throws for everything but a regular file. */
+/** Returns a file descriptor, or throws if the path is not a regular file. */
 export function openRegular(file: string): number {
-  // Without O_NONBLOCK the opening of a pipe waits for its writer.
+  // Without O_NONBLOCK, opening a named pipe would wait for a writer.
   const fd = fs.openSync(file, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
   if (fs.fstatSync(fd).isFile()) return fd;
   fs.closeSync(fd);
-  throw new Error(`${file} is no regular file`);
+  throw new Error(`${file} is not a regular file`);
 }
 
-/** Throws for everything but a regular file of at most `mostBytes`. */
-export function readRegular(file: string, mostBytes: number): Buffer {
+/** Throws unless the path is a regular file of at most `maxBytes`. */
+export function readRegular(file: string, maxBytes: number): Buffer {
   const fd = openRegular(file);
   try {
     const { size } = fs.fstatSync(fd);
-    if (size > mostBytes) throw new Error(`${file} is larger than ${mostBytes} bytes`);
+    if (size > maxBytes) throw new Error(`${file} is larger than ${maxBytes} bytes`);
     const bytes = Buffer.alloc(size);
     let length = 0;
     while (length < size) {

@@ -1,6 +1,4 @@
-// The git side of the port Source: one bare mirror of one ref. The git client fetches, because it streams packs to disk
-// and checks them; isomorphic-git stands in for http(s) where there is no client. Whatever a fetch brings becomes the
-// tip only after it was looked at; a fetch that fails changes nothing.
+// The Source port on a bare git mirror of one ref. A fetched commit becomes the tip only after it is validated.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
@@ -43,10 +41,10 @@ import { listUncommitted, snapshotWorktree } from './worktree.ts';
 export type { Credentials } from './git-command.ts';
 
 export interface SourceLimits {
-  /** What one fetch may bring in. */
+  /** The maximum download size of one fetch. */
   readonly fetchBytes: number;
   readonly fetchMs: number;
-  /** The largest blob that is ever read. */
+  /** The maximum size of a blob that can be read. */
   readonly blobBytes: number;
 }
 
@@ -58,43 +56,43 @@ export const DEFAULT_SOURCE_LIMITS: SourceLimits = {
 
 export interface SourceOptions extends RefHints {
   readonly spec: SourceSpec;
-  /** A folder of this source alone, absolute. Made when it is not there. */
+  /** The absolute path of a directory used only by this source. It is created if needed. */
   readonly mirrorDir: string;
   readonly clock: Clock;
   readonly limits?: SourceLimits;
-  /** Asked at each fetch, so that a changed credential needs no restart. */
+  /** Called for each fetch, so that rotating a credential needs no restart. */
   readonly credentials?: () => Promise<Credentials>;
   readonly programs?: Programs;
-  /** Also bring the tags below `refs/tags/windlass/`, which may carry statements. Default: no. */
+  /** Also fetches the tags under `refs/tags/windlass/`, which may contain signed statements. */
   readonly tags?: boolean;
-  /** Proxy and certificate variables for http(s). Default: those of this process. */
+  /** Proxy and certificate variables for HTTP(S). They default to those of this process. */
   readonly network?: Readonly<Record<string, string>>;
-  /** `none` does as if there were no git client. Default: look. */
-  readonly client?: 'look' | 'none';
+  /** `none` behaves as if git were not installed. The default is `detect`. */
+  readonly client?: 'detect' | 'none';
   /** Reads one commit, which may be shallow or detached, or the working tree. History is incomplete, so the mirror must be temporary. */
   readonly snapshot?: 'commit' | 'worktree';
 }
 
 const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
-const MAX_TAG_LINKS = 5;
+const MAX_TAG_DEPTH = 5;
 const TAG_REFS = 'refs/windlass/tags/';
 const TAG_REFSPEC = `+refs/tags/windlass/*:${TAG_REFS}*`;
-const MOST_TAGS = 10_000;
-const MOST_OUTPUT_BYTES = 64 * 1024 * 1024;
+const MAX_TAGS = 10_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const LOCK_TRIES = 6;
-/** Ancestors looked at in process before git is asked: a push is rarely more than a handful of commits ahead. */
-const NEAR_COMMITS = 300;
-const ALL_COMMITS = 500_000;
-const REMEMBERED_LISTINGS = 4;
-/** Each is one more fetch from the start. */
-const MOST_PASSED_OVER = 20;
-const PASSED_OVER_FILE = 'passed-over';
-/** Every fetch leaves a pack. */
-const MANY_PACKS = 50;
-const UPKEEP_MS = 15 * 60_000;
+/** The number of ancestors to walk in process before asking git. A push rarely adds more than a few commits. */
+const MAX_WALK_WITH_CLIENT = 300;
+const MAX_WALK_WITHOUT_CLIENT = 500_000;
+const MAX_CACHED_LISTINGS = 4;
+/** Each skipped object restarts the fetch, so their number is limited. */
+const MAX_FSCK_SKIPS = 20;
+const FSCK_SKIP_FILE = 'passed-over';
+/** Every fetch adds a pack, and `git gc` runs when there are more than this. */
+const GC_PACK_THRESHOLD = 50;
+const GC_DEADLINE_MS = 15 * 60_000;
 const PIN_NAME = /^(?!.*\.\.)(?!.*\.lock$)[A-Za-z0-9_][A-Za-z0-9._-]{0,199}(?<!\.)$/;
 
-/** Throws USAGE at once for an address or ref that may not be used; touches the disk at the first call only. */
+/** Throws USAGE for an invalid URL or ref. The mirror is not opened until the first call. */
 export function openSource(options: SourceOptions): Source {
   const address = parseAddress(options.spec.url);
   const url = address.kind === 'http' && address.login ? address.url : options.spec.url;
@@ -114,13 +112,13 @@ class GitSource implements Source {
   readonly #listings = new Map<string, Listing>();
   readonly #commits = new Map<string, CommitFacts>();
   readonly #closing = new AbortController();
-  #ready: Promise<Opened> | null = null;
-  /** A ref may name a tag: what it held, and the commit that came of it. */
+  #ready: Promise<OpenedMirror> | null = null;
+  /** The ref's last value and the commit that it resolved to. They differ for an annotated tag. */
   #accepted: { readonly raw: string; readonly tip: string } | null = null;
-  #listing: Promise<unknown> = Promise.resolve();
-  #upkeep: Promise<unknown> = Promise.resolve();
-  #isTidying = false;
-  readonly #passedOver = new Set<string>();
+  #listingQueue: Promise<unknown> = Promise.resolve();
+  #gc: Promise<unknown> = Promise.resolve();
+  #isGcRunning = false;
+  readonly #fsckSkips = new Set<string>();
 
   constructor(options: SourceOptions, address: SourceAddress) {
     this.#options = options;
@@ -156,7 +154,7 @@ class GitSource implements Source {
       return await this.#fetches.call(signal);
     } catch (error) {
       if (signal?.aborted && !(error instanceof Fault)) {
-        throw new Fault('CANCELLED', `${this.spec.name}: the fetch was called off`, { cause: error });
+        throw new Fault('CANCELLED', `${this.spec.name}: the fetch was cancelled`, { cause: error });
       }
       throw error;
     }
@@ -165,12 +163,12 @@ class GitSource implements Source {
   async tip(): Promise<string | null> {
     await this.#open();
     if (this.#chosenRef === null && (await this.#mirror.readSource()) !== this.#describeSource(this.#ref)) return null;
-    return this.#ownRef(TIP_REF);
+    return this.#readMirrorRef(TIP_REF);
   }
 
   async commit(id: string): Promise<CommitFacts> {
-    const known = this.#commits.get(id);
-    if (known !== undefined) return known;
+    const cached = this.#commits.get(id);
+    if (cached !== undefined) return cached;
     const facts = await this.#readCommit(requireOid(id));
     if (this.#commits.size > 1_000) this.#commits.clear();
     this.#commits.set(id, facts);
@@ -180,22 +178,27 @@ class GitSource implements Source {
   async descends(descendant: string, ancestor: string): Promise<boolean> {
     if (requireOid(descendant) === requireOid(ancestor)) return true;
     const { hasClient } = await this.#open();
-    const near = await this.#walkTo(descendant, ancestor, hasClient ? NEAR_COMMITS : ALL_COMMITS);
-    if (near !== 'unknown') return near;
-    if (!hasClient) throw new Fault('GIT_TOO_LARGE', `the history of ${descendant} is too long to be walked`);
-    return this.#askDescends(descendant, ancestor);
+    const isAncestor = await this.#searchAncestors(
+      descendant,
+      ancestor,
+      hasClient ? MAX_WALK_WITH_CLIENT : MAX_WALK_WITHOUT_CLIENT,
+    );
+    if (isAncestor !== 'unknown') return isAncestor;
+    if (!hasClient)
+      throw new Fault('GIT_TOO_LARGE', `the history of ${descendant} is too long to search without the git client`);
+    return this.#checkAncestryWithGit(descendant, ancestor);
   }
 
   async list(commit: string): Promise<Listing> {
-    const known = this.#listings.get(commit);
-    if (known !== undefined) return known;
-    // One after the other: two at once would load the same trees twice, and the first one's trim would take them away.
-    const turn = this.#listing.then(
+    const cached = this.#listings.get(commit);
+    if (cached !== undefined) return cached;
+    // Listings run one at a time. Concurrent ones would load the same trees twice and evict each other's cache entries.
+    const queued = this.#listingQueue.then(
       () => this.#list(commit),
       () => this.#list(commit),
     );
-    this.#listing = turn.catch(() => {});
-    return turn;
+    this.#listingQueue = queued.catch(() => {});
+    return queued;
   }
 
   async blob(oid: string, maxBytes: number): Promise<Uint8Array> {
@@ -213,54 +216,53 @@ class GitSource implements Source {
     return { oid, type, bytes };
   }
 
-  async commitsSince(tip: string, without: string | null, most: number): Promise<readonly string[]> {
+  async commitsSince(tip: string, since: string | null, maxCommits: number): Promise<readonly string[]> {
     const { hasClient } = await this.#open();
     const tooMany = () =>
-      new Fault('GIT_TOO_LARGE', `${this.spec.name}: more than ${most} commits came at once`, { data: { tip } });
+      new Fault('GIT_TOO_LARGE', `${this.spec.name}: more than ${maxCommits} new commits arrived in one fetch`, {
+        data: { tip },
+      });
     if (!hasClient) {
       const seen = new Set([requireOid(tip)]);
       for (const id of seen) {
-        if (seen.size > most) throw tooMany();
-        if (id !== without) for (const parent of await this.#parents(id)) seen.add(parent);
+        if (seen.size > maxCommits) throw tooMany();
+        if (id !== since) for (const parent of await this.#readParents(id)) seen.add(parent);
       }
-      if (without !== null) seen.delete(without);
+      if (since !== null) seen.delete(since);
       return [...seen];
     }
-    const range = [requireOid(tip), ...(without === null ? [] : [`^${requireOid(without)}`])];
-    const listed = await this.#ask(['rev-list', `--max-count=${most + 1}`, ...range, '--']);
-    if (listed.length > most) throw tooMany();
+    const range = [requireOid(tip), ...(since === null ? [] : [`^${requireOid(since)}`])];
+    const listed = await this.#queryGit(['rev-list', `--max-count=${maxCommits + 1}`, ...range, '--']);
+    if (listed.length > maxCommits) throw tooMany();
     return listed.filter(isOid);
   }
 
   async tags(): Promise<readonly string[]> {
     const { hasClient } = await this.#open();
     if (this.#options.tags !== true) return [];
-    // A rejection may stand in any of them: some of them are as good as none.
+    // Any tag may contain a rejection, so fail instead of returning an incomplete list.
     if (!hasClient)
-      throw new Fault(
-        'GIT_UNREACHABLE',
-        `${this.spec.name}: install git (2.29 or newer) to fetch the tags of statements`,
-      );
+      throw new Fault('GIT_UNREACHABLE', `${this.spec.name}: install git (2.29 or newer) to fetch statement tags`);
     const format = '--format=%(objecttype) %(objectname)';
-    const listed = await this.#ask(['for-each-ref', `--count=${MOST_TAGS + 1}`, format, '--', TAG_REFS]);
-    if (listed.length > MOST_TAGS)
+    const listed = await this.#queryGit(['for-each-ref', `--count=${MAX_TAGS + 1}`, format, '--', TAG_REFS]);
+    if (listed.length > MAX_TAGS)
       throw new Fault(
         'GIT_TOO_LARGE',
-        `${this.spec.name}: there are more than ${MOST_TAGS} tags below refs/tags/windlass/; remove those that are done`,
+        `${this.spec.name}: there are more than ${MAX_TAGS} tags under refs/tags/windlass/; delete those of finished requests`,
       );
     return listed.flatMap((line) => /^tag ([0-9a-f]{40})$/.exec(line)?.[1] ?? []);
   }
 
-  async pin(keep: string, commit: string): Promise<void> {
-    if (!PIN_NAME.test(keep)) throw new Error(`${JSON.stringify(keep)} is not a name for a pin`);
+  async pin(name: string, commit: string): Promise<void> {
+    if (!PIN_NAME.test(name)) throw new Error(`invalid pin name ${JSON.stringify(name)}`);
     await this.commit(commit);
-    await writeRef(this.#mirror.dir, `${PINS}/${keep}`, commit);
+    await writeRef(this.#mirror.dir, `${PINS}/${name}`, commit);
   }
 
   async close(): Promise<void> {
     this.#closing.abort(new Error('the source is closed'));
     await this.#fetches.stop(this.#closing.signal.reason);
-    await this.#upkeep;
+    await this.#gc;
     const opened = await this.#ready?.catch(() => null);
     await opened?.reader.close();
     await this.#mirror.close();
@@ -268,18 +270,18 @@ class GitSource implements Source {
 
   // --- opening
 
-  #open(): Promise<Opened> {
+  #open(): Promise<OpenedMirror> {
     if (this.#closing.signal.aborted) return Promise.reject(new Error(`the source ${this.spec.name} is closed`));
     this.#ready ??= this.#openOnce().catch((error: unknown) => {
       this.#ready = null;
       if (error instanceof Fault) throw error;
       const message = error instanceof Error ? error.message : String(error);
-      throw new Fault('FILES_FAILED', `the mirror of ${this.spec.name} cannot be opened: ${message}`, { cause: error });
+      throw new Fault('FILES_FAILED', `cannot open the mirror of ${this.spec.name}: ${message}`, { cause: error });
     });
     return this.#ready;
   }
 
-  async #openOnce(): Promise<Opened> {
+  async #openOnce(): Promise<OpenedMirror> {
     const { dir } = this.#mirror;
     await this.#mirror.open(this.#chosenRef === null ? null : this.#describeSource(this.#chosenRef));
     const hasClient = this.#options.client !== 'none' && (await this.#findClient());
@@ -298,7 +300,7 @@ class GitSource implements Source {
         deadlineMs: 20_000,
       });
       const [, major = '0', minor = '0'] = /(\d+)\.(\d+)/.exec(stdout) ?? [];
-      // Older ones do not know all the options that keep a fetch harmless.
+      // Versions before 2.29 lack some of the options that make a fetch safe.
       return Number(major) * 1_000 + Number(minor) >= 2_029;
     } catch (error) {
       if (error instanceof ProcessError && (error.kind === 'missing' || error.kind === 'refused')) return false;
@@ -313,10 +315,10 @@ class GitSource implements Source {
     const stop = AbortSignal.any([signal, this.#closing.signal]);
     if (this.#options.snapshot === 'worktree') return this.#snapshotWorktree(stop);
     this.#chosenRef ??= await this.#chooseRef(stop);
-    const tip = await this.#ownRef(TIP_REF);
-    // A tag may come without a commit.
-    const isQuick = this.#address.kind === 'local' && this.#options.tags !== true;
-    if (tip !== null && isQuick && this.#isAccepted(await this.#sourceRef(), tip)) return tip;
+    const tip = await this.#readMirrorRef(TIP_REF);
+    // A tag can be pushed without a new commit, so an unchanged ref does not allow skipping a fetch of tags.
+    const canSkipFetch = this.#address.kind === 'local' && this.#options.tags !== true;
+    if (tip !== null && canSkipFetch && this.#isAccepted(await this.#readLocalSourceRef(), tip)) return tip;
     const fetched = opened.hasClient ? await this.#fetchByClient(stop) : await this.#fetchInProcess(stop);
     if (tip !== null && this.#isAccepted(fetched, tip)) return tip;
     const accepted = await this.#accept(fetched, tip);
@@ -340,9 +342,9 @@ class GitSource implements Source {
 
   async #chooseRef(signal: AbortSignal): Promise<string> {
     const candidates = listCandidates(this.#options.spec.ref);
-    const hasLocalBranch = (await this.#sourceRef()) !== null;
+    const hasLocalBranch = (await this.#readLocalSourceRef()) !== null;
     const ref = hasLocalBranch ? candidates[0] : chooseRef(candidates, await this.#listRefs(candidates, signal));
-    if (ref === null || (ref === 'HEAD' && !this.#options.snapshot)) throw await this.#refMissing(signal);
+    if (ref === null || (ref === 'HEAD' && !this.#options.snapshot)) throw await this.#createRefMissingFault(signal);
     await this.#mirror.setSource(this.#describeSource(ref));
     return ref;
   }
@@ -365,15 +367,17 @@ class GitSource implements Source {
   }
 
   /**
-   * Is `raw`, what the source's ref holds, what became `tip`? It is judged by the tip and not by what was fetched last:
-   * a crash may come between the two.
+   * Checks whether the ref value `raw` was accepted as `tip`. It does not use the last fetched value, because a crash
+   * can occur between fetching and accepting.
    */
   #isAccepted(raw: string | null, tip: string): boolean {
     return raw === tip || (raw !== null && raw === this.#accepted?.raw && tip === this.#accepted.tip);
   }
 
-  /** For a repository on this machine the ref is read in process: a poll costs nothing. Null when git must be asked. */
-  async #sourceRef(): Promise<string | null> {
+  /**
+   * Reads the ref of a local source without a subprocess, which keeps polling cheap. Returns null if git must be asked.
+   */
+  async #readLocalSourceRef(): Promise<string | null> {
     if (this.#address.kind !== 'local' || this.#ref === 'HEAD') return null;
     const repository = await findRepository(this.#address.path);
     const oid = repository === null ? null : await readRef(repository, this.#ref);
@@ -381,28 +385,28 @@ class GitSource implements Source {
   }
 
   async #fetchByClient(signal: AbortSignal): Promise<string> {
-    const known = await this.#ownRef(FETCHED_REF);
+    const previous = await this.#readMirrorRef(FETCHED_REF);
     const tooLarge = new AbortController();
     const { fetchBytes } = this.#limits;
-    // The packs of who tidies up beside us came in since the start too, and hold everything.
-    const isAlone = !this.#isTidying;
-    const watch = await watchPacks(this.#mirror.dir, fetchBytes, () => tooLarge.abort(this.#tooLarge()));
+    // A concurrent `git gc` also writes new packs. They contain the whole repository and must not be discarded.
+    const mayCleanUp = !this.#isGcRunning;
+    const watch = await watchPacks(this.#mirror.dir, fetchBytes, () => tooLarge.abort(this.#createTooLargeFault()));
     try {
       await this.#runFetch(AbortSignal.any([signal, tooLarge.signal]));
-      if ((await watch.sizeBytes()) > fetchBytes) tooLarge.abort(this.#tooLarge());
+      if ((await watch.sizeBytes()) > fetchBytes) tooLarge.abort(this.#createTooLargeFault());
       tooLarge.signal.throwIfAborted();
-      const fetched = await this.#ownRef(FETCHED_REF);
+      const fetched = await this.#readMirrorRef(FETCHED_REF);
       if (fetched === null) throw new Fault('GIT_REF_MISSING', `${this.spec.name}: nothing was fetched`);
-      await this.#mindPacks(watch);
+      await this.#startGcIfNeeded(watch);
       return fetched;
     } catch (error) {
-      // What tidies up beside us has half-written files too.
-      if (isAlone) await this.#mirror.clearFetch();
+      // The cleanup would also delete the temporary files of a concurrent `git gc`.
+      if (mayCleanUp) await this.#mirror.clearFetch();
       if (tooLarge.signal.aborted) {
-        // git may have been through with the pack, and with the ref, when it was told to end.
-        await this.#undoFetch(known);
-        if (isAlone) await watch.discard();
-        if (!signal.aborted) throw this.#tooLarge();
+        // Git may have finished the pack and updated the ref before it was stopped.
+        await this.#undoFetch(previous);
+        if (mayCleanUp) await watch.discard();
+        if (!signal.aborted) throw this.#createTooLargeFault();
       }
       throw faultOfProcess(this.spec.name, error);
     } finally {
@@ -416,8 +420,8 @@ class GitSource implements Source {
     const until = performance.now() + this.#limits.fetchMs;
     for (let tries = 1; ; tries += 1) {
       const extras = {
-        more: this.#options.tags ? [TAG_REFSPEC] : [],
-        passedOver: this.#passedOver.size > 0 ? this.#passedOverPath : null,
+        refspecs: this.#options.tags ? [TAG_REFSPEC] : [],
+        fsckSkipList: this.#fsckSkips.size > 0 ? this.#fsckSkipPath : null,
         allowShallow: this.#options.snapshot !== undefined,
       };
       const { exitCode, stderr } = await this.#remote.run(
@@ -428,45 +432,45 @@ class GitSource implements Source {
           onStart: (pid) => void this.#mirror.noteChild(pid).catch(() => {}),
         },
       );
-      // From a shallow repository git takes nothing, and says so with exit code 0.
+      // Git exits with 0 when it refuses to update the ref from a shallow repository.
       if (exitCode === 0 && !isNothingTaken(stderr)) return;
       if (isLockTrouble(stderr) && tries < LOCK_TRIES) {
         await this.#options.clock.sleep(tries * 50, signal);
         continue;
       }
-      if (await this.#passOver(oddHeader(stderr))) continue;
+      if (await this.#skipInFsck(oddHeader(stderr))) continue;
       const fault = faultOfFetch(name, stderr);
-      throw fault.code === 'GIT_REF_MISSING' ? await this.#refMissing(signal) : fault;
+      throw fault.code === 'GIT_REF_MISSING' ? await this.#createRefMissingFault(signal) : fault;
     }
   }
 
-  /** Lets one object in by its id where git lets no such mistake in by its kind. False when that changes nothing. */
-  async #passOver(oid: string | null): Promise<boolean> {
-    if (oid === null || this.#passedOver.has(oid) || this.#passedOver.size >= MOST_PASSED_OVER) return false;
-    this.#passedOver.add(oid);
-    // Of every process that reads this mirror.
-    const others = await readFile(this.#passedOverPath, 'utf8').catch(() => '');
-    const all = new Set([...this.#passedOver, ...others.split('\n').filter(isOid)]);
-    await replaceFile(this.#passedOverPath, [...all, ''].join('\n'));
+  /** Adds an object to the fsck skip list. Returns false if nothing was added, so that a retry would not help. */
+  async #skipInFsck(oid: string | null): Promise<boolean> {
+    if (oid === null || this.#fsckSkips.has(oid) || this.#fsckSkips.size >= MAX_FSCK_SKIPS) return false;
+    this.#fsckSkips.add(oid);
+    // Keep the entries of other processes that use this mirror.
+    const others = await readFile(this.#fsckSkipPath, 'utf8').catch(() => '');
+    const all = new Set([...this.#fsckSkips, ...others.split('\n').filter(isOid)]);
+    await replaceFile(this.#fsckSkipPath, [...all, ''].join('\n'));
     return true;
   }
 
-  get #passedOverPath(): string {
-    return join(this.#mirror.dir, PASSED_OVER_FILE);
+  get #fsckSkipPath(): string {
+    return join(this.#mirror.dir, FSCK_SKIP_FILE);
   }
 
-  async #refMissing(signal: AbortSignal): Promise<Fault> {
+  async #createRefMissingFault(signal: AbortSignal): Promise<Fault> {
     const listed = await this.#listRefs(['refs/heads/*'], signal).catch(() => null);
     const branches = (listed?.names ?? [])
       .flatMap((name) => /^refs\/heads\/([\x21-\x7e]{1,100})$/.exec(name)?.[1] ?? [])
       .slice(0, 10);
-    const there = branches.length > 0 ? `it has ${branches.join(', ')}` : listed ? 'it has no branches' : '';
-    const summary = `${this.spec.name}: the source has no ${this.#ref}${there === '' ? '' : `; ${there}`}`;
+    const hint = branches.length > 0 ? `it has ${branches.join(', ')}` : listed ? 'it has no branches' : '';
+    const summary = `${this.spec.name}: the source has no ${this.#ref}${hint === '' ? '' : `; ${hint}`}`;
     return new Fault('GIT_REF_MISSING', summary, { data: { source: this.spec.name, ref: this.#ref, branches } });
   }
 
   async #prepareInProcess(signal: AbortSignal): Promise<InProcessFetchInput> {
-    const known = await this.#ownRef(FETCHED_REF);
+    const previous = await this.#readMirrorRef(FETCHED_REF);
     if (this.#address.kind !== 'http') {
       throw new Fault(
         'GIT_UNREACHABLE',
@@ -478,10 +482,10 @@ class GitSource implements Source {
       mirrorDir: this.#mirror.dir,
       url: this.#address.url.replace(/\/+$/, ''),
       ref: this.#ref,
-      known: { ref: FETCHED_REF, oid: known },
+      known: { ref: FETCHED_REF, oid: previous },
       credentials: await this.#remote.readCredentials(),
       maxBytes: this.#limits.fetchBytes,
-      signal: AbortSignal.any([signal, deadline(this.spec.name, this.#limits.fetchMs)]),
+      signal: AbortSignal.any([signal, createDeadlineSignal(this.spec.name, this.#limits.fetchMs)]),
     };
   }
 
@@ -494,65 +498,65 @@ class GitSource implements Source {
     return fetched;
   }
 
-  /** Looks at what was fetched; only then it is the tip. */
-  async #accept(fetched: string, before: string | null): Promise<string> {
+  /** Peels tags, validates the commit's tree and then makes the commit the tip. */
+  async #accept(fetched: string, previousTip: string | null): Promise<string> {
     const { reader } = await this.#open();
     let oid = fetched;
-    for (let links = 0; ; links += 1) {
+    for (let depth = 0; ; depth += 1) {
       const read = await reader.read(oid, MAX_COMMIT_BYTES).catch(async (error: unknown) => {
-        // Of a commit that is too large the header is enough; anything else refuses.
-        if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') await this.#largeCommit(oid, error);
+        // An oversized commit is accepted on its headers alone. Any other oversized object is an error.
+        if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') await this.#readOversizedCommit(oid, error);
         else throw error;
       });
       if (!read || read.type === 'commit') break;
       const { type, bytes } = read;
       const target = /^object ([0-9a-f]{40})\n/.exec(Buffer.from(bytes).toString('latin1', 0, 60))?.[1];
-      if (type !== 'tag' || target === undefined || links >= MAX_TAG_LINKS) {
-        throw new Fault('GIT_REFUSED', `${this.spec.name}: ${this.#ref} names a ${type}, not a commit`);
+      if (type !== 'tag' || target === undefined || depth >= MAX_TAG_DEPTH) {
+        throw new Fault('GIT_REFUSED', `${this.spec.name}: ${this.#ref} points to a ${type}, not a commit`);
       }
       oid = target;
     }
-    if (oid === before) return oid;
+    if (oid === previousTip) return oid;
     await this.list(oid).catch((error: unknown) => {
       if (!(error instanceof Fault && error.code === 'GIT_REFUSED')) throw error;
-      const summary = `${this.spec.name}: commit ${oid.slice(0, 12)} is not well formed: ${error.message}`;
-      throw new Fault('GIT_REFUSED', summary, { data: { cure: 'push a commit on top that mends it' }, cause: error });
+      const summary = `${this.spec.name}: commit ${oid.slice(0, 12)} is malformed: ${error.message}`;
+      throw new Fault('GIT_REFUSED', summary, { data: { cure: 'push a new commit that fixes it' }, cause: error });
     });
-    if (before !== null) await writeRef(this.#mirror.dir, PREVIOUS_REF, before);
+    if (previousTip !== null) await writeRef(this.#mirror.dir, PREVIOUS_REF, previousTip);
     await writeRef(this.#mirror.dir, TIP_REF, oid);
     return oid;
   }
 
-  async #undoFetch(known: string | null): Promise<void> {
-    if (known !== null) await writeRef(this.#mirror.dir, FETCHED_REF, known);
+  async #undoFetch(previous: string | null): Promise<void> {
+    if (previous !== null) await writeRef(this.#mirror.dir, FETCHED_REF, previous);
     else await removeLooseRef(this.#mirror.dir, FETCHED_REF);
   }
 
-  #tooLarge(): Fault {
+  #createTooLargeFault(): Fault {
     const { fetchBytes } = this.#limits;
-    return new Fault('GIT_TOO_LARGE', `${this.spec.name}: one fetch would bring in more than ${fetchBytes} bytes`, {
+    return new Fault('GIT_TOO_LARGE', `${this.spec.name}: the fetch exceeds the limit of ${fetchBytes} bytes`, {
       data: { source: this.spec.name, fetchBytes },
     });
   }
 
-  /** Folds the many small packs together, beside the work; it may fail, and is tried again after the next fetch. */
-  async #mindPacks(watch: PackWatch): Promise<void> {
-    if ((await watch.count()) <= MANY_PACKS) return;
+  /** Runs `git gc` in the background when there are many packs. If it fails, the next fetch tries again. */
+  async #startGcIfNeeded(watch: PackWatch): Promise<void> {
+    if ((await watch.count()) <= GC_PACK_THRESHOLD) return;
     const { dir } = this.#mirror;
-    if (this.#isTidying) return;
-    this.#isTidying = true;
-    this.#upkeep = this.#programs
+    if (this.#isGcRunning) return;
+    this.#isGcRunning = true;
+    this.#gc = this.#programs
       .run({
         program: 'git',
         args: [...mirrorArguments(dir), 'gc', '--quiet', '--prune=2.weeks.ago'],
         cwd: dir,
         env: gitEnvironment(dir),
-        deadlineMs: UPKEEP_MS,
+        deadlineMs: GC_DEADLINE_MS,
         signal: this.#closing.signal,
       })
       .catch(() => {})
       .finally(() => {
-        this.#isTidying = false;
+        this.#isGcRunning = false;
       });
   }
 
@@ -565,24 +569,26 @@ class GitSource implements Source {
       if (type !== 'commit') throw new Fault('GIT_REFUSED', `${id} is a ${type}, not a commit`, { data: { oid: id } });
       return parseCommitFacts(id, bytes);
     } catch (error) {
-      if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return this.#largeCommit(id, error);
+      if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return this.#readOversizedCommit(id, error);
       throw error;
     }
   }
 
-  /** Whoever may push may write a commit as long as a book: it carries no statement, but history goes on through it. Only its words are
-   * not read. */
-  async #largeCommit(id: string, tooLarge: Fault): Promise<CommitFacts> {
+  /**
+   * Reads only the tree, parents and date of an oversized commit. Anyone with push access can create one. It cannot
+   * contain a statement, but history must stay readable through it.
+   */
+  async #readOversizedCommit(id: string, tooLarge: Fault): Promise<CommitFacts> {
     const { hasClient, reader } = await this.#open();
     if (!hasClient) {
-      // Unfolded before its size was known: to read it whole costs nothing more.
+      // Without the git client, the only way to get the headers is to read the whole commit.
       const { type, bytes } = await reader.read(id, Number.MAX_SAFE_INTEGER);
       if (type !== 'commit') throw tooLarge;
       return parseCommitFacts(id, bytes);
     }
-    const [type] = await this.#ask(['cat-file', '-t', id]);
+    const [type] = await this.#queryGit(['cat-file', '-t', id]);
     if (type !== 'commit') throw tooLarge;
-    const lines = await this.#ask(['rev-list', '--max-count=1', '--format=%T %P%n%ct', id, '--']);
+    const lines = await this.#queryGit(['rev-list', '--max-count=1', '--format=%T %P%n%ct', id, '--']);
     const [tree = '', ...parents] = (lines[1] ?? '').trim().split(' ');
     if (![tree, ...parents].every(isOid)) throw tooLarge;
     const seconds = /^\d{1,12}$/.test(lines[2] ?? '') ? Number(lines[2]) : 0;
@@ -595,20 +601,20 @@ class GitSource implements Source {
     trees.trim();
     const listing = await trees.list(commit, tree);
     for (const oldest of this.#listings.keys()) {
-      if (this.#listings.size < REMEMBERED_LISTINGS) break;
+      if (this.#listings.size < MAX_CACHED_LISTINGS) break;
       this.#listings.delete(oldest);
     }
     this.#listings.set(commit, listing);
     return listing;
   }
 
-  /** Breadth first: finds a near ancestor without looking at the rest of the history. */
-  async #walkTo(descendant: string, ancestor: string, maxCommits: number): Promise<boolean | 'unknown'> {
+  /** Searches breadth first, so that a recent ancestor is found without reading the rest of the history. */
+  async #searchAncestors(descendant: string, ancestor: string, maxCommits: number): Promise<boolean | 'unknown'> {
     const seen = new Set([descendant]);
     let level = [descendant];
     while (level.length > 0) {
       if (seen.size > maxCommits) return 'unknown';
-      const parents = await Promise.all(level.map((id) => this.#parents(id)));
+      const parents = await Promise.all(level.map((id) => this.#readParents(id)));
       level = [];
       for (const parent of parents.flat()) {
         if (parent === ancestor) return true;
@@ -620,8 +626,8 @@ class GitSource implements Source {
     return false;
   }
 
-  /** A malformed commit must not stop the question. */
-  async #parents(id: string): Promise<readonly string[]> {
+  /** Falls back to lenient parsing, because a malformed commit must not stop a history walk. */
+  async #readParents(id: string): Promise<readonly string[]> {
     try {
       return (await this.commit(id)).parents;
     } catch (error) {
@@ -632,9 +638,9 @@ class GitSource implements Source {
     return type === 'commit' ? walkedParents(bytes) : [];
   }
 
-  async #askDescends(descendant: string, ancestor: string): Promise<boolean> {
+  async #checkAncestryWithGit(descendant: string, ancestor: string): Promise<boolean> {
     const { dir } = this.#mirror;
-    const done = await this.#programs
+    const result = await this.#programs
       .run({
         program: 'git',
         args: [...mirrorArguments(dir), 'merge-base', '--is-ancestor', ancestor, descendant],
@@ -646,64 +652,66 @@ class GitSource implements Source {
       .catch((error: unknown) => {
         throw faultOfProcess(this.spec.name, error);
       });
-    if (done.exitCode === 0) return true;
-    if (done.exitCode === 1) return false;
-    // An ancestor that the mirror does not have at all is none; git says the same of one that it cannot read.
-    if (!/Not a valid (commit|object) name/i.test(done.stderr)) throw this.#refused(done);
+    if (result.exitCode === 0) return true;
+    if (result.exitCode === 1) return false;
+    // A commit that the mirror lacks is not an ancestor. Git reports a damaged commit in the same way, so check which
+    // it is.
+    if (!/Not a valid (commit|object) name/i.test(result.stderr)) throw this.#toQueryFault(result);
     try {
       await this.commit(ancestor);
     } catch (error) {
       if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING' && error.data['oid'] === ancestor) return false;
       throw error;
     }
-    throw this.#refused(done);
+    throw this.#toQueryFault(result);
   }
 
-  /** Lines of a reading call of git. */
-  async #ask(args: readonly string[]): Promise<readonly string[]> {
+  /** Runs a read-only git command and returns its output lines. */
+  async #queryGit(args: readonly string[]): Promise<readonly string[]> {
     const { dir } = this.#mirror;
-    const done = await this.#programs
+    const result = await this.#programs
       .run({
         program: 'git',
         args: [...mirrorArguments(dir), ...args],
         cwd: dir,
         env: gitEnvironment(dir),
         deadlineMs: this.#limits.fetchMs,
-        maxOutputBytes: MOST_OUTPUT_BYTES,
+        maxOutputBytes: MAX_OUTPUT_BYTES,
         signal: this.#closing.signal,
       })
       .catch((error: unknown) => {
         throw faultOfProcess(this.spec.name, error);
       });
-    if (done.exitCode !== 0) throw this.#refused(done);
-    return done.stdout.split('\n').filter((line) => line !== '');
+    if (result.exitCode !== 0) throw this.#toQueryFault(result);
+    return result.stdout.split('\n').filter((line) => line !== '');
   }
 
-  /** That git was ended from outside says nothing of what it was asked. */
-  #refused({ signal, stderr }: Pick<RunOutput, 'signal' | 'stderr'>): Fault {
+  /** A git process that was killed is a transient failure and does not mean that an object is missing. */
+  #toQueryFault({ signal, stderr }: Pick<RunOutput, 'signal' | 'stderr'>): Fault {
     const { name } = this.spec;
-    if (signal !== null) return new Fault('GIT_UNREACHABLE', `${name}: git was ended by ${signal} while it read`);
+    if (signal !== null)
+      return new Fault('GIT_UNREACHABLE', `${name}: git was killed by ${signal} while reading the mirror`);
     return new Fault('GIT_OBJECT_MISSING', `${name}: ${stderr.split('\n')[0] ?? ''}`);
   }
 
-  async #ownRef(ref: string): Promise<string | null> {
+  async #readMirrorRef(ref: string): Promise<string | null> {
     const { dir } = this.#mirror;
     const oid = await readRef({ gitDir: dir, commonDir: dir }, ref);
     return oid === 'unknown' ? null : oid;
   }
 }
 
-interface Opened {
+interface OpenedMirror {
   readonly hasClient: boolean;
   readonly reader: ObjectReader;
   readonly trees: TreeReader;
 }
 
-function deadline(source: string, ms: number): AbortSignal {
+function createDeadlineSignal(source: string, ms: number): AbortSignal {
   const controller = new AbortController();
   setTimeout(() => {
     controller.abort(
-      new Fault('GIT_UNREACHABLE', `${source}: the source did not answer within ${Math.round(ms / 1000)} s`),
+      new Fault('GIT_UNREACHABLE', `${source}: the source did not respond within ${Math.round(ms / 1000)} s`),
     );
   }, ms).unref();
   return controller.signal;

@@ -1,6 +1,5 @@
-// SharedCall: many callers at once, one run. Who calls while a run goes on shares the next run, because the one that
-// goes on may have looked before the caller's reason arose. A run is called off when nobody waits for it any more.
-interface Turn<Result> {
+// Coalesces concurrent calls into one run, which is cancelled when no caller waits for it any more.
+interface SharedRun<Result> {
   readonly promise: Promise<Result>;
   readonly controller: AbortController;
   waiting: number;
@@ -8,64 +7,68 @@ interface Turn<Result> {
 
 export class SharedCall<Result> {
   readonly #work: (signal: AbortSignal) => Promise<Result>;
-  #running: Turn<Result> | null = null;
-  #next: Turn<Result> | null = null;
+  #running: SharedRun<Result> | null = null;
+  #next: SharedRun<Result> | null = null;
 
   constructor(work: (signal: AbortSignal) => Promise<Result>) {
     this.#work = work;
   }
 
+  /**
+   * A call during a run joins the next run, because the current one may have started too early to see the caller's
+   * change.
+   */
   async call(signal?: AbortSignal): Promise<Result> {
     signal?.throwIfAborted();
-    const turn = this.#join();
-    turn.waiting += 1;
-    const leave = Promise.withResolvers<never>();
-    const onAbort = (): void => leave.reject(signal?.reason);
+    const run = this.#join();
+    run.waiting += 1;
+    const aborted = Promise.withResolvers<never>();
+    const onAbort = (): void => aborted.reject(signal?.reason);
     signal?.addEventListener('abort', onAbort, { once: true });
     try {
-      return await Promise.race([turn.promise, leave.promise]);
+      return await Promise.race([run.promise, aborted.promise]);
     } finally {
       signal?.removeEventListener('abort', onAbort);
-      turn.waiting -= 1;
-      if (turn.waiting === 0) turn.controller.abort(signal?.reason);
+      run.waiting -= 1;
+      if (run.waiting === 0) run.controller.abort(signal?.reason);
     }
   }
 
-  /** Calls off what runs and resolves when it has ended. */
+  /** Cancels the current and the queued run, and waits for them to finish. */
   async stop(reason: unknown): Promise<void> {
-    for (const turn of [this.#next, this.#running]) {
-      turn?.controller.abort(reason);
-      await turn?.promise.catch(() => {});
+    for (const run of [this.#next, this.#running]) {
+      run?.controller.abort(reason);
+      await run?.promise.catch(() => {});
     }
   }
 
-  #join(): Turn<Result> {
+  #join(): SharedRun<Result> {
     if (this.#next !== null && !this.#next.controller.signal.aborted) return this.#next;
-    const after = (this.#next ?? this.#running)?.promise;
+    const previous = (this.#next ?? this.#running)?.promise;
     const controller = new AbortController();
-    const turn: Turn<Result> = { promise: this.#run(after, controller, () => turn), controller, waiting: 0 };
-    // Whoever left does not hear of the failure; somebody must, or the process would end of it.
-    turn.promise.catch(() => {});
-    this.#next = turn;
-    return turn;
+    const run: SharedRun<Result> = { promise: this.#run(previous, controller, () => run), controller, waiting: 0 };
+    // If every caller has aborted, a failure would be an unhandled rejection and crash the process.
+    run.promise.catch(() => {});
+    this.#next = run;
+    return run;
   }
 
   async #run(
-    after: Promise<Result> | undefined,
+    previous: Promise<Result> | undefined,
     controller: AbortController,
-    self: () => Turn<Result>,
+    getRun: () => SharedRun<Result>,
   ): Promise<Result> {
-    // Also when nothing runs: those who call in the same moment share one run.
+    // Yield even when idle, so that calls in the same tick share one run.
     await Promise.resolve();
-    await after?.catch(() => {});
-    const turn = self();
-    if (this.#next === turn) this.#next = null;
-    this.#running = turn;
+    await previous?.catch(() => {});
+    const run = getRun();
+    if (this.#next === run) this.#next = null;
+    this.#running = run;
     try {
       controller.signal.throwIfAborted();
       return await this.#work(controller.signal);
     } finally {
-      if (this.#running === turn) this.#running = null;
+      if (this.#running === run) this.#running = null;
     }
   }
 }

@@ -22,39 +22,41 @@ const MIN_TOKEN_LENGTH = 16;
 const SCP_LIKE = /^(\w[\w.+@-]*@)?(\w[\w.-]*|\[(\w[\w.-]*@)?[\w:][\w:.-]*\]):(?![-:])[^\s\\]+$/;
 const HOST = /^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\])$/;
 
-/** Throws USAGE with the cure in its summary. */
+/** Throws USAGE with a message that lists the supported URL forms. */
 export function parseAddress(text: string): SourceAddress {
-  if (text === '') throw refuse('the address of the source is empty');
-  if (text.length > MAX_LENGTH) throw refuse('the address of the source is too long');
-  if (/[\s\x00-\x1f\x7f]/.test(text) && !text.startsWith('/')) throw refuse('the address of the source holds a space');
-  if (/[\x00-\x1f\x7f]/.test(text)) throw refuse('the address of the source holds a control character');
+  if (text === '') throw createUrlFault('the source URL is empty');
+  if (text.length > MAX_LENGTH) throw createUrlFault('the source URL is too long');
+  if (/[\s\x00-\x1f\x7f]/.test(text) && !text.startsWith('/'))
+    throw createUrlFault('the source URL contains whitespace');
+  if (/[\x00-\x1f\x7f]/.test(text)) throw createUrlFault('the source URL contains a control character');
   if (text.startsWith('/')) return { kind: 'local', path: text };
   const normalized = text.replace(/^(git\+ssh|ssh\+git):\/\//i, 'ssh://');
   const scheme = /^([A-Za-z][A-Za-z0-9+.-]*):\/\//.exec(normalized)?.[1]?.toLowerCase();
   if (scheme === undefined) {
-    if (/^[^/@[]*:[^/]*@/.test(text)) throw refuse('a source URL with a password must start with https://');
+    if (/^[^/@[]*:[^/]*@/.test(text)) throw createUrlFault('a source URL with a password must start with https://');
     if (SCP_LIKE.test(text)) return { kind: 'ssh', url: text };
-    throw refuse(`"${printable(text)}" is not an address that Windlass reads`);
+    throw createUrlFault(`"${sanitizeText(text)}" is not a supported source URL`);
   }
   const url = URL.parse(normalized);
-  if (url === null) throw refuse('the address of the source is not a URL');
+  if (url === null) throw createUrlFault('the source URL is not valid');
   const login = { username: safeDecode(url.username), password: safeDecode(url.password) };
   redactor.add(login.password);
-  if (url.search !== '' || url.hash !== '') throw refuse('the address of the source ends in a query or a fragment');
+  if (url.search !== '' || url.hash !== '') throw createUrlFault('the source URL must not have a query or a fragment');
   if (scheme === 'file') {
-    if (url.host !== '') throw refuse('a file:// address has three slashes: file:///path');
+    if (url.host !== '') throw createUrlFault('a file:// URL needs three slashes: file:///path');
     return { kind: 'local', path: fileURLToPath(url) };
   }
   if (scheme !== 'http' && scheme !== 'https' && scheme !== 'ssh' && scheme !== 'git') {
-    throw refuse(`"${scheme}" is not a scheme that Windlass reads`);
+    throw createUrlFault(`the source URL scheme "${scheme}" is not supported`);
   }
-  if (!HOST.test(url.hostname)) throw refuse('the host in the address of the source is not a host name');
+  if (!HOST.test(url.hostname)) throw createUrlFault('the source URL has an invalid host name');
   if (scheme === 'ssh' || scheme === 'git') {
-    if (url.password !== '') throw refuse(`${scheme}:// URLs cannot contain a password (for ssh, set \`sshKeyFile\`)`);
+    if (url.password !== '')
+      throw createUrlFault(`${scheme}:// URLs cannot contain a password (for ssh, set \`sshKeyFile\`)`);
     if (url.username !== '' && !/^\w[\w.+@-]*$/.test(login.username)) {
-      throw refuse('the user in the address of the source is not a user name');
+      throw createUrlFault('the source URL has an invalid user name');
     }
-    if (url.pathname.startsWith('/-')) throw refuse('the path in the address of the source starts with "-"');
+    if (url.pathname.startsWith('/-')) throw createUrlFault('the path of the source URL must not start with "-"');
     return { kind: scheme, url: url.href };
   }
   if (url.username === '' && url.password === '') return { kind: 'http', scheme, url: url.href };
@@ -71,17 +73,17 @@ function safeDecode(text: string): string {
   }
 }
 
-function refuse(problem: string): Fault {
+function createUrlFault(problem: string): Fault {
   return new Fault(
     'USAGE',
     `${problem}; use https://host/path, http://…, ssh://user@host/path, [user@]host:path, git://host/path, file:///path or a path`,
   );
 }
 
-/** The full name of a branch or ref. Throws USAGE for what git would not accept as one. */
+/** Expands a branch name to a full ref. Throws USAGE for a name that git would reject. */
 export function parseRef(text: string): string {
   const full = text.startsWith('refs/') ? text : `refs/heads/${text}`;
-  const wrong =
+  const isInvalid =
     text === '' ||
     text.length > 255 ||
     text.startsWith('-') ||
@@ -94,10 +96,11 @@ export function parseRef(text: string): string {
     /[\x00-\x20\x7f~^:?*[\\]/.test(full) ||
     full.split('/').some((part) => part === '' || part.startsWith('.') || part.endsWith('.lock')) ||
     full.split('/').length < 3;
-  if (wrong) throw new Fault('USAGE', `"${printable(text)}" is not the name of a branch or tag; give one like "main"`);
+  if (isInvalid)
+    throw new Fault('USAGE', `"${sanitizeText(text)}" is not a valid branch or tag name; use a name such as "main"`);
   return full;
 }
 
-function printable(text: string): string {
+function sanitizeText(text: string): string {
   return text.slice(0, 200).replace(/[^\x20-\x7e]/g, '?');
 }

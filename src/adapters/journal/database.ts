@@ -1,5 +1,4 @@
-// Database: one SQLite file that several processes use at once. Opens it safely (owner only, checked after a crash, migrated with a copy
-// kept), runs transactions, and turns what SQLite refuses into Faults. It never deletes or repairs a file, and knows no table.
+// Opens, checks and migrates a SQLite file that several processes share. It never deletes or repairs a damaged file.
 import {
   accessSync,
   chmodSync,
@@ -22,7 +21,7 @@ export interface Migration {
   readonly sql: string;
 }
 
-/** `disk`: fsynced when the call returns. `soon`: survives a killed process; a power loss may take the last moments. */
+/** A `disk` write is fsynced before it returns. A `soon` write survives a process crash, but maybe not a power loss. */
 export type Durability = 'disk' | 'soon';
 
 export type Row = Record<string, SQLOutputValue>;
@@ -30,23 +29,25 @@ export type Row = Record<string, SQLOutputValue>;
 export interface Query {
   get(...values: SQLInputValue[]): Row | undefined;
   all(...values: SQLInputValue[]): Row[];
-  /** Number of rows changed. */
+  /** Returns the number of rows changed. */
   run(...values: SQLInputValue[]): number;
 }
 
 export interface Database {
   readonly path: string;
   prepare(sql: string): Query;
-  /** All or nothing, and alone: no other process writes between a read and a write in `work`. */
+  /**
+   * Runs `work` in a transaction that holds the write lock from the start, so no other process can write in between.
+   */
   write<T>(durability: Durability, work: () => T): T;
-  /** Grows when another process (or another connection) has written since the last call. */
+  /** Returns a counter that increases when another connection has written since the last call. */
   changes(): number;
   close(): void;
 }
 
 export interface OpenInput {
   readonly directory: string;
-  /** File name in `directory`. */
+  /** The name of the database file in `directory`. */
   readonly name: string;
   readonly schema: readonly Migration[];
   /** How long a call waits for another process that is writing. */
@@ -54,8 +55,8 @@ export interface OpenInput {
 }
 
 const BUSY_TIMEOUT_MS = 5_000;
-/** A page of the database and one of its log do not fit in less. */
-const LEAST_FREE_BYTES = 64 * 1024;
+/** With less free space, the disk counts as full: a database page and its log entry may not fit. */
+const MIN_FREE_BYTES = 64 * 1024;
 
 /** Primary result codes of SQLite. */
 const SQLITE = {
@@ -74,9 +75,9 @@ const SQLITE = {
 export function openDatabase(input: OpenInput): Database {
   const path = join(input.directory, input.name);
   const busyTimeoutMs = input.busyTimeoutMs ?? BUSY_TIMEOUT_MS;
-  return faulty(path, () => {
+  return withSqliteFaults(path, () => {
     createFile(input.directory, path);
-    if (isLeftOpen(path)) checkAfterCrash(path);
+    if (hasWriteAheadLog(path)) checkAfterCrash(path);
     const sqlite = new DatabaseSync(path, { timeout: busyTimeoutMs });
     try {
       useWriteAheadLog(sqlite, busyTimeoutMs);
@@ -103,38 +104,38 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
   return {
     path,
     prepare(sql) {
-      const statement = faulty(path, () => sqlite.prepare(sql));
+      const statement = withSqliteFaults(path, () => sqlite.prepare(sql));
       return {
-        get: (...values) => faulty(path, () => statement.get(...values)),
-        all: (...values) => faulty(path, () => statement.all(...values)),
-        run: (...values) => faulty(path, () => Number(statement.run(...values).changes)),
+        get: (...values) => withSqliteFaults(path, () => statement.get(...values)),
+        all: (...values) => withSqliteFaults(path, () => statement.all(...values)),
+        run: (...values) => withSqliteFaults(path, () => Number(statement.run(...values).changes)),
       };
     },
     write(durability, work) {
-      return faulty(path, () => {
-        // The level counts at COMMIT; it cannot be set inside a transaction.
+      return withSqliteFaults(path, () => {
+        // The setting takes effect at COMMIT, but SQLite does not allow changing it inside a transaction.
         if ((durability === 'disk') !== durable) {
           durable = durability === 'disk';
           sqlite.exec(durable ? 'PRAGMA synchronous=FULL' : 'PRAGMA synchronous=NORMAL');
         }
         begin.run();
         try {
-          // A newer Windlass may have migrated the file under a running older one, which must not write any more.
-          if (Number(userVersion.get()?.['user_version']) > version) throw tooNew(path);
+          // A newer Windlass may have migrated the file since it was opened. This version must then stop writing.
+          if (Number(userVersion.get()?.['user_version']) > version) throw createTooNewFault(path);
           const result = work();
           commit.run();
           return result;
         } catch (error) {
-          // A full disk may have rolled back by itself.
+          // SQLite may already have rolled back, for example on a full disk.
           if (sqlite.isTransaction) sqlite.exec('ROLLBACK');
           throw error;
         }
       });
     },
     changes() {
-      const now = faulty(path, () => Number(dataVersion.get()?.['data_version']));
-      if (now !== seenVersion) {
-        seenVersion = now;
+      const currentVersion = withSqliteFaults(path, () => Number(dataVersion.get()?.['data_version']));
+      if (currentVersion !== seenVersion) {
+        seenVersion = currentVersion;
         changeCount += 1;
       }
       return changeCount;
@@ -145,7 +146,9 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
   };
 }
 
-/** Makes directory and file readable by their owner only, and durable as names. SQLite gives its side files the mode of the main one. */
+/**
+ * Creates the directory and file durably, with owner-only access. SQLite gives its -wal and -shm files the same mode.
+ */
 function createFile(directory: string, path: string): void {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   try {
@@ -155,58 +158,66 @@ function createFile(directory: string, path: string): void {
     fsyncDirectory(directory);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    // By path, never by opening it: closing any descriptor of the file would drop the locks this process holds on it.
+    // Do not open the file: closing any descriptor would release the POSIX locks that this process holds on it.
     if ((statSync(path).mode & 0o077) !== 0) chmodSync(path, 0o600);
   }
 }
 
-/** The last one to close removes the log. So a log means: somebody has it open now, or ended without closing. */
-function isLeftOpen(path: string): boolean {
+/**
+ * The last connection to close removes the write-ahead log, so a log means that the file is in use or a process
+ * crashed.
+ */
+function hasWriteAheadLog(path: string): boolean {
   return (statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
-/** Reads the whole file once, alone. Who cannot get it alone knows that another process lives with it, so that it needs no check. */
+/**
+ * Checks integrity under an exclusive lock. If the lock is busy, another process is using the file and no check is
+ * needed.
+ */
 function checkAfterCrash(path: string): void {
   const probe = new DatabaseSync(path, { timeout: 0 });
   try {
     probe.exec('PRAGMA locking_mode=EXCLUSIVE');
-    const found = probe.prepare('PRAGMA quick_check(1)').get()?.['quick_check'];
-    if (found !== 'ok') throw corrupt(path, String(found));
+    const result = probe.prepare('PRAGMA quick_check(1)').get()?.['quick_check'];
+    if (result !== 'ok') throw createCorruptFault(path, String(result));
   } catch (error) {
-    if (codeOf(error) !== SQLITE.busy) throw error;
+    if (getSqliteCode(error) !== SQLITE.busy) throw error;
   } finally {
     probe.close();
   }
 }
 
-/** The switch to WAL fails at once, without waiting, when two processes make a new file together. */
+/** Retries, because the switch to WAL ignores the busy timeout when two processes create the file at the same time. */
 function useWriteAheadLog(sqlite: DatabaseSync, busyTimeoutMs: number): void {
   const pauseMs = 10;
   for (let waitedMs = 0; ; waitedMs += pauseMs) {
     try {
       const mode = sqlite.prepare('PRAGMA journal_mode=WAL').get()?.['journal_mode'];
       if (mode !== 'wal')
-        throw new Error(`the file system of the state directory cannot hold a write-ahead log (${mode})`);
+        throw new Error(
+          `the file system of the state directory does not support a write-ahead log (journal mode: ${mode})`,
+        );
       return;
     } catch (error) {
-      if (codeOf(error) !== SQLITE.busy || waitedMs >= busyTimeoutMs) throw error;
+      if (getSqliteCode(error) !== SQLITE.busy || waitedMs >= busyTimeoutMs) throw error;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMs);
     }
   }
 }
 
 function migrate(sqlite: DatabaseSync, input: OpenInput, path: string): void {
-  const read = () => Number(sqlite.prepare('PRAGMA user_version').get()?.['user_version']);
+  const readVersion = () => Number(sqlite.prepare('PRAGMA user_version').get()?.['user_version']);
   const newest = input.schema.length;
-  for (let version = read(); version !== newest; version = read()) {
-    if (version > newest) throw tooNew(path);
-    if (version > 0) keepCopy(sqlite, input.directory, `${input.name}.v${version}.bak`);
-    // A new file comes to the newest version at once, so that nobody keeps a copy of an empty one.
+  for (let version = readVersion(); version !== newest; version = readVersion()) {
+    if (version > newest) throw createTooNewFault(path);
+    if (version > 0) backUpDatabase(sqlite, input.directory, `${input.name}.v${version}.bak`);
+    // A new file gets all migrations in one transaction, so that no process backs up an empty database.
     const next = version === 0 ? newest : version + 1;
     sqlite.exec('BEGIN EXCLUSIVE');
     try {
-      // Another process may have done it since.
-      if (read() === version) {
+      // Another process may have migrated the file before this one got the lock.
+      if (readVersion() === version) {
         for (const { sql } of input.schema.slice(version, next)) sqlite.exec(sql);
         sqlite.exec(`PRAGMA user_version=${next}`);
       }
@@ -218,12 +229,12 @@ function migrate(sqlite: DatabaseSync, input: OpenInput, path: string): void {
   }
 }
 
-/** A whole copy under its final name or none. */
-function keepCopy(sqlite: DatabaseSync, directory: string, name: string): void {
+/** Writes the backup under a temporary name first, so that it is never seen incomplete. */
+function backUpDatabase(sqlite: DatabaseSync, directory: string, name: string): void {
   const target = join(directory, name);
   const partial = `${target}.${process.pid}.partial`;
   rmSync(partial, { force: true });
-  // VACUUM INTO accepts an empty file, and so keeps the mode of the one made here.
+  // VACUUM INTO accepts an existing empty file and keeps its owner-only mode.
   closeSync(openSync(partial, 'wx', 0o600));
   sqlite.prepare('VACUUM INTO ?').run(partial);
   const file = openSync(partial, 'r+');
@@ -242,58 +253,62 @@ export function fsyncDirectory(directory: string): void {
   }
 }
 
-function codeOf(error: unknown): number | null {
+function getSqliteCode(error: unknown): number | null {
   const code = (error as { errcode?: unknown } | null)?.errcode;
   // Extended codes carry the primary one in their lowest byte.
   return typeof code === 'number' ? code & 0xff : null;
 }
 
-function tooNew(path: string): Fault {
+function createTooNewFault(path: string): Fault {
   return new Fault('STATE_TOO_NEW', `${path} was written by a newer Windlass`, { data: { path } });
 }
 
-function corrupt(path: string, detail: string): Fault {
-  return new Fault('STATE_CORRUPT', `${path} is damaged: ${detail}; it was left as it is`, { data: { path, detail } });
+function createCorruptFault(path: string, detail: string): Fault {
+  return new Fault('STATE_CORRUPT', `${path} is damaged: ${detail}; the file was not modified`, {
+    data: { path, detail },
+  });
 }
 
-/** SQLite says "disk I/O error" and "unable to open database file" of a full and of a read-only disk: who must mend it is told which. */
-function unusable(path: string, message: string, cause: unknown): Fault {
+/** Adds the actual cause, because SQLite reports both a full and a read-only disk with generic I/O errors. */
+function createIoFault(path: string, message: string, cause: unknown): Fault {
   const folder = dirname(path);
-  let why = message;
+  let reason = message;
   try {
     const { bavail, bsize } = statfsSync(folder);
-    if (bavail * bsize < LEAST_FREE_BYTES) why = `the disk is full (${message})`;
+    if (bavail * bsize < MIN_FREE_BYTES) reason = `the disk is full (${message})`;
     accessSync(folder, constants.W_OK);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    // Whatever else keeps us from looking, SQLite's own words stand.
-    if (code === 'EROFS') why = `the file system is read-only (${message})`;
-    if (code === 'EACCES') why = `this user may not write in ${folder} (${message})`;
+    // For any other error, SQLite's message is used as it is.
+    if (code === 'EROFS') reason = `the file system is read-only (${message})`;
+    if (code === 'EACCES') reason = `this user has no write permission in ${folder} (${message})`;
   }
-  return new Fault('FILES_FAILED', `${path} could not be used: ${why}`, { data: { path }, cause });
+  return new Fault('FILES_FAILED', `cannot use the database ${path}: ${reason}`, { data: { path }, cause });
 }
 
-/** Runs `work`; what SQLite or the file system refuses becomes a Fault, our own mistakes (wrong SQL, closed store) stay plain errors. */
-function faulty<T>(path: string, work: () => T): T {
+/**
+ * Converts SQLite and file system errors to Faults. Programming errors, such as invalid SQL, are rethrown unchanged.
+ */
+function withSqliteFaults<T>(path: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
     if (error instanceof Fault) throw error;
     const message = error instanceof Error ? error.message : String(error);
-    switch (codeOf(error)) {
+    switch (getSqliteCode(error)) {
       case SQLITE.corrupt:
       case SQLITE.notadb:
-        throw corrupt(path, message);
+        throw createCorruptFault(path, message);
       case SQLITE.busy:
       case SQLITE.locked:
-      // Openings and closings of several processes met too often.
+      // SQLITE_PROTOCOL means that too many locking races were lost to processes opening or closing the file.
       case SQLITE.protocol:
         throw new Fault('LOCK_HELD', `another process kept ${path} locked for too long`, {
           data: { path },
           cause: error,
         });
       case SQLITE.full:
-        throw new Fault('FILES_FAILED', `${path} could not be written: the disk is full`, {
+        throw new Fault('FILES_FAILED', `cannot write ${path}: the disk is full`, {
           data: { path },
           cause: error,
         });
@@ -301,9 +316,9 @@ function faulty<T>(path: string, work: () => T): T {
       case SQLITE.readonly:
       case SQLITE.ioerr:
       case SQLITE.cantopen:
-        throw unusable(path, message, error);
+        throw createIoFault(path, message, error);
     }
-    if (typeof (error as NodeJS.ErrnoException).syscall === 'string') throw unusable(path, message, error);
+    if (typeof (error as NodeJS.ErrnoException).syscall === 'string') throw createIoFault(path, message, error);
     throw error;
   }
 }

@@ -1,52 +1,53 @@
-// Documents: one JSON document per stack in one table. What was read is remembered until another process writes; a put that changes
-// nothing writes nothing. What is handed out is shared: it must not be changed.
+// A table with one JSON document per stack. Reads are cached until another process writes; unchanged writes are
+// skipped.
 import type { Database, Durability } from './database.ts';
 import type { DocumentTable } from './schema.ts';
 
-interface Entry<T> {
-  /** Row id: a new one with each change of the body. */
+interface CacheEntry<T> {
+  /** The row ID changes whenever the body does. */
   readonly id: number;
   readonly value: T;
 }
 
+/** Returned values are shared with the cache and must not be mutated. */
 export interface Documents<T> {
   get(stack: string): T | null;
-  /** Sorted by stack. */
+  /** Returns all documents, sorted by stack name. */
   all(): ReadonlyMap<string, T>;
   put(stack: string, value: T): void;
-  /** Reads, changes and writes in one transaction; `null` from `change` deletes. */
+  /** Reads, changes and writes in one transaction. The document is deleted if `change` returns null. */
   update(stack: string, change: (before: T | null) => T | null): void;
   delete(stack: string): void;
-  /** Drops what is remembered of a stack whose row the caller deleted. */
+  /** Evicts a stack from the cache after the caller has deleted its row. */
   drop(stack: string): void;
 }
 
 export function documents<T>(
   database: Database,
   table: DocumentTable,
-  options: { readonly durability: Durability; readonly remember: boolean },
+  options: { readonly durability: Durability; readonly cached: boolean },
 ): Documents<T> {
   const select = database.prepare(`SELECT id, body FROM ${table} WHERE stack = ?`);
   const selectId = database.prepare(`SELECT id FROM ${table} WHERE stack = ?`);
   const selectIds = database.prepare(`SELECT id, stack FROM ${table} ORDER BY stack`);
-  const same = database.prepare(`SELECT 1 FROM ${table} WHERE stack = ? AND body = ?`);
-  // Deletes and inserts, which gives a new id; with AUTOINCREMENT one that was never used before.
+  const selectIdentical = database.prepare(`SELECT 1 FROM ${table} WHERE stack = ? AND body = ?`);
+  // REPLACE deletes and inserts, so AUTOINCREMENT gives the row an ID that was never used before.
   const replace = database.prepare(`INSERT OR REPLACE INTO ${table} (stack, body) VALUES (?, ?) RETURNING id`);
   const remove = database.prepare(`DELETE FROM ${table} WHERE stack = ?`);
 
-  const entries = new Map<string, Entry<T>>();
-  /** Stacks whose entry (or absence) was compared with the file since the change counter last moved. */
-  const current = new Set<string>();
-  let view: ReadonlyMap<string, T> | null = null;
+  const entries = new Map<string, CacheEntry<T>>();
+  /** The stacks whose cache state was validated since the change counter last increased. */
+  const validated = new Set<string>();
+  let cachedAll: ReadonlyMap<string, T> | null = null;
   let counter = -1;
 
-  const look = () => {
-    // Read before the rows: a row that is newer than the counter is only read once more, the other way round it would stay old.
-    const now = database.changes();
-    if (now === counter) return;
-    counter = now;
-    current.clear();
-    view = null;
+  const invalidateIfChanged = () => {
+    // Read the counter before the rows. A concurrent write then causes an extra read instead of a stale cache entry.
+    const latest = database.changes();
+    if (latest === counter) return;
+    counter = latest;
+    validated.clear();
+    cachedAll = null;
   };
 
   const read = (stack: string): T | null => {
@@ -56,14 +57,16 @@ export function documents<T>(
       return null;
     }
     const value = JSON.parse(String(row['body'])) as T;
-    if (options.remember) entries.set(stack, { id: Number(row['id']), value });
+    if (options.cached) entries.set(stack, { id: Number(row['id']), value });
     return value;
   };
 
-  /** What a write did, after its commit. The value is parsed again: readers get what the file holds, whatever the caller does to its own. */
-  const learn = (stack: string, written: { id: number; body: string } | null) => {
-    view = null;
-    if (written === null || !options.remember) entries.delete(stack);
+  /**
+   * Updates the cache after a commit. The JSON is parsed again, so later changes to the caller's object have no effect.
+   */
+  const updateCache = (stack: string, written: { id: number; body: string } | null) => {
+    cachedAll = null;
+    if (written === null || !options.cached) entries.delete(stack);
     else entries.set(stack, { id: written.id, value: JSON.parse(written.body) as T });
   };
 
@@ -71,37 +74,37 @@ export function documents<T>(
 
   return {
     get(stack) {
-      if (!options.remember) return read(stack);
-      look();
-      if (current.has(stack)) return entries.get(stack)?.value ?? null;
+      if (!options.cached) return read(stack);
+      invalidateIfChanged();
+      if (validated.has(stack)) return entries.get(stack)?.value ?? null;
       const entry = entries.get(stack);
       const id = entry === undefined ? undefined : Number(selectId.get(stack)?.['id']);
       const value = entry !== undefined && entry.id === id ? entry.value : read(stack);
-      current.add(stack);
+      validated.add(stack);
       return value;
     },
 
     all() {
-      look();
-      if (view !== null && options.remember) return view;
+      invalidateIfChanged();
+      if (cachedAll !== null && options.cached) return cachedAll;
       const found = new Map<string, T>();
       for (const row of selectIds.all()) {
         const stack = String(row['stack']);
         const entry = entries.get(stack);
         const value = entry !== undefined && entry.id === Number(row['id']) ? entry.value : read(stack);
-        // Null: removed by another process since the list was read.
+        // Another process may have deleted the row since it was listed.
         if (value !== null) found.set(stack, value);
       }
       for (const stack of entries.keys()) if (!found.has(stack)) entries.delete(stack);
-      for (const stack of found.keys()) current.add(stack);
-      view = found;
+      for (const stack of found.keys()) validated.add(stack);
+      cachedAll = found;
       return found;
     },
 
     put(stack, value) {
       const body = JSON.stringify(value);
-      if (same.get(stack, body) !== undefined) return;
-      learn(
+      if (selectIdentical.get(stack, body) !== undefined) return;
+      updateCache(
         stack,
         database.write(options.durability, () => replaceRow(stack, body)),
       );
@@ -119,17 +122,17 @@ export function documents<T>(
         const body = JSON.stringify(after);
         return body === before ? { id: Number(row?.['id']), body } : replaceRow(stack, body);
       });
-      learn(stack, outcome);
+      updateCache(stack, outcome);
     },
 
     delete(stack) {
       if (selectId.get(stack) === undefined) return;
       database.write(options.durability, () => remove.run(stack));
-      learn(stack, null);
+      updateCache(stack, null);
     },
 
     drop(stack) {
-      learn(stack, null);
+      updateCache(stack, null);
     },
   };
 }

@@ -1,5 +1,4 @@
-// Ledger: the durable memory of trust in `ledger.db`, a file of its own so that no restore of other state takes it along. Every write is
-// on disk when it returns, and alone: no other process writes between a look and a write.
+// The Ledger port on SQLite. It has its own file, so restoring other state cannot roll back replay protection.
 import { isReachable, isTerminal, type LifeState, type RequestSnapshot } from '../../core/request/life.ts';
 import type { PolicyMemory } from '../../core/state/trust/policy-chain.ts';
 import type { Beginning, Claim, ClaimAnswer, Ledger, Receipt } from '../../ports/ledger.ts';
@@ -7,20 +6,23 @@ import { type Migration, openDatabase, type Row } from './database.ts';
 
 export interface LedgerInput {
   readonly directory: string;
-  /** The id of the fleet; several may share the file. */
+  /** The fleet ID. Several fleets may share the file. */
   readonly fleet: string;
   readonly busyTimeoutMs?: number;
 }
 
 export const LEDGER_FILE = 'ledger.db';
 
-/** How long a sight outlives its statement, also for a clock that is set back. Seen anew it would be as new: every delay starts again. */
-const KEPT_MS = 90 * 24 * 3_600_000;
+/**
+ * How long a first-seen time is kept after its statement expires, which allows for a clock that is set back. Without
+ * the record, the statement would count as new and its delays would restart.
+ */
+const FIRST_SEEN_RETENTION_MS = 90 * 24 * 3_600_000;
 
-/** Forward only: an entry is never edited or removed, a change is a new entry at the end. */
+/** Never edit or remove a migration. Append a new one for each change. */
 export const LEDGER_SCHEMA: readonly Migration[] = [
   {
-    what: 'the first layout',
+    what: 'create the initial schema',
     sql: `
       CREATE TABLE claims (
         seq INTEGER PRIMARY KEY AUTOINCREMENT, fleet TEXT NOT NULL, id TEXT NOT NULL, subject TEXT NOT NULL, body TEXT NOT NULL,
@@ -46,21 +48,21 @@ export const LEDGER_SCHEMA: readonly Migration[] = [
     `,
   },
   {
-    what: 'since when every claim is known; what accepted a tip before knows all of its own',
+    what: 'record when the ledger started; an existing ledger counts as complete',
     sql: `
       CREATE TABLE beginnings (fleet TEXT PRIMARY KEY, at_ms INTEGER NOT NULL) STRICT, WITHOUT ROWID;
       INSERT INTO beginnings SELECT fleet, 0 FROM tips;
     `,
   },
   {
-    what: 'until when a sight is kept; those from before are kept for good',
+    what: 'add an expiry to first-seen times; existing rows never expire',
     sql: `
       ALTER TABLE seen ADD COLUMN until_ms INTEGER;
       CREATE INDEX seen_until ON seen (until_ms);
     `,
   },
   {
-    what: 'rejections and withdrawals, whatever becomes of them in the repository',
+    what: 'keep rejections and withdrawals even if they are removed from the repository',
     sql: `
       CREATE TABLE stops (
         fleet TEXT NOT NULL, statement TEXT NOT NULL, oid TEXT NOT NULL, type TEXT NOT NULL, bytes BLOB NOT NULL,
@@ -69,18 +71,24 @@ export const LEDGER_SCHEMA: readonly Migration[] = [
     `,
   },
   {
-    what: 'with which tip the memory began; those from before do not know',
+    what: 'record the first accepted tip; it is unknown for an existing ledger',
     sql: 'ALTER TABLE beginnings ADD COLUMN tip TEXT',
   },
 ];
 
-/** States that only a claim leads to. */
-const CLAIMED: ReadonlySet<LifeState> = new Set(['claimed', 'executing', 'succeeded', 'failed', 'indeterminate']);
+/** A request can reach these states only after it was claimed. */
+const CLAIMED_STATES: ReadonlySet<LifeState> = new Set([
+  'claimed',
+  'executing',
+  'succeeded',
+  'failed',
+  'indeterminate',
+]);
 
-const bodyOf = <T>(row: Row | undefined): T | null =>
+const parseBody = <T>(row: Row | undefined): T | null =>
   row === undefined ? null : (JSON.parse(String(row['body'])) as T);
 
-/** Throws Faults of the state directory. */
+/** Every write is an fsynced transaction. Throws STATE_TOO_NEW, STATE_CORRUPT, FILES_FAILED or LOCK_HELD. */
 export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Ledger {
   const database = openDatabase({
     directory,
@@ -98,7 +106,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
   const insertSeen = database.prepare(
     'INSERT OR IGNORE INTO seen (fleet, statement, at_ms, until_ms) VALUES (?, ?, ?, ?)',
   );
-  const forgetSeen = database.prepare('DELETE FROM seen WHERE until_ms < ?');
+  const deleteExpiredSeen = database.prepare('DELETE FROM seen WHERE until_ms < ?');
   const selectSeen = database.prepare('SELECT at_ms FROM seen WHERE fleet = ? AND statement = ?');
   const insertStop = database.prepare(
     'INSERT OR IGNORE INTO stops (fleet, statement, oid, type, bytes) VALUES (?, ?, ?, ?, ?)',
@@ -125,21 +133,21 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
   const selectReceipt = database.prepare('SELECT body FROM receipts WHERE fleet = ? AND id = ?');
   const selectReceipts = database.prepare('SELECT body FROM receipts WHERE fleet = ? ORDER BY seq');
   const insertReceipt = database.prepare('INSERT INTO receipts (fleet, id, outcome, body) VALUES (?, ?, NULL, ?)');
-  const endReceipt = database.prepare('UPDATE receipts SET outcome = ?, body = ? WHERE fleet = ? AND id = ?');
+  const completeReceipt = database.prepare('UPDATE receipts SET outcome = ?, body = ? WHERE fleet = ? AND id = ?');
 
-  /** Inside a transaction. */
-  const follow = (snapshot: RequestSnapshot): void => {
+  /** Stores a state transition and completes the receipt on a terminal state. It must run inside a transaction. */
+  const recordTransition = (snapshot: RequestSnapshot): void => {
     const before = selectRequest.get(fleet, snapshot.id)?.['state'];
     if (before !== undefined && !isReachable(String(before) as LifeState, snapshot.state))
       throw new Error(`the request ${snapshot.id} is ${before} and cannot become ${snapshot.state}`);
     upsertRequest.run(fleet, snapshot.id, snapshot.state, JSON.stringify(snapshot));
     const { id, state, detail, sinceMs } = snapshot;
-    const receipt = isTerminal(state) ? bodyOf<Receipt>(selectReceipt.get(fleet, id)) : null;
+    const receipt = isTerminal(state) ? parseBody<Receipt>(selectReceipt.get(fleet, id)) : null;
     if (receipt?.outcome === null)
-      endReceipt.run(state, JSON.stringify({ ...receipt, outcome: state, detail, endedAtMs: sinceMs }), fleet, id);
+      completeReceipt.run(state, JSON.stringify({ ...receipt, outcome: state, detail, endedAtMs: sinceMs }), fleet, id);
   };
 
-  const policy = (): PolicyMemory | null => {
+  const readPolicy = (): PolicyMemory | null => {
     const row = selectPolicy.get(fleet);
     if (row === undefined) return null;
     return {
@@ -150,7 +158,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
     };
   };
 
-  const beginning = (): Beginning | null => {
+  const readStart = (): Beginning | null => {
     const row = selectBeginning.get(fleet);
     if (row === undefined) return null;
     return { atMs: Number(row['at_ms']), tip: row['tip'] === null ? null : String(row['tip']) };
@@ -158,9 +166,11 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
 
   return {
     claim(claim, snapshot, receipt) {
-      const isOwn = snapshot.id === claim.id && receipt.id === claim.id;
-      if (!isOwn || snapshot.state !== 'claimed' || receipt.outcome !== null || claim.nonces.length === 0)
-        throw new Error(`a claim of ${claim.id} comes with its nonces, its own snapshot and its own open receipt`);
+      const idsMatch = snapshot.id === claim.id && receipt.id === claim.id;
+      if (!idsMatch || snapshot.state !== 'claimed' || receipt.outcome !== null || claim.nonces.length === 0)
+        throw new Error(
+          `the claim of ${claim.id} needs nonces, a matching claimed snapshot and a matching open receipt`,
+        );
       return database.write<ClaimAnswer>('disk', () => {
         if (selectClaim.get(fleet, claim.id)) return { kind: 'refused', reason: 'request-claimed' };
         if (selectSubject.get(fleet, claim.subject)) return { kind: 'refused', reason: 'request-replayed' };
@@ -169,19 +179,19 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
           return { kind: 'refused', reason: 'nonce-replayed' };
         insertClaim.run(fleet, claim.id, claim.subject, JSON.stringify(claim));
         for (const nonce of claim.nonces) insertNonce.run(fleet, nonce, claim.id);
-        follow(snapshot);
+        recordTransition(snapshot);
         insertReceipt.run(fleet, claim.id, JSON.stringify(receipt));
         return { kind: 'claimed' };
       });
     },
-    claimOf: (id) => bodyOf<Claim>(selectClaim.get(fleet, id)),
-    claims: () => selectClaims.all(fleet).map((row) => bodyOf<Claim>(row)!),
+    claimOf: (id) => parseBody<Claim>(selectClaim.get(fleet, id)),
+    claims: () => selectClaims.all(fleet).map((row) => parseBody<Claim>(row)!),
     spent(except) {
-      const claims = selectClaims.all(fleet).map((row) => bodyOf<Claim>(row)!);
+      const claims = selectClaims.all(fleet).map((row) => parseBody<Claim>(row)!);
       const others = claims.filter(({ id }) => id !== except);
       const nonces = selectNonces.all(fleet).filter((row) => row['id'] !== except);
       return {
-        sinceMs: beginning()?.atMs ?? null,
+        sinceMs: readStart()?.atMs ?? null,
         ids: new Set(others.map(({ id }) => id)),
         subjects: new Set(others.map(({ subject }) => subject)),
         nonces: new Set(nonces.map((row) => String(row['nonce']))),
@@ -192,8 +202,13 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
       const known = selectSeen.get(fleet, statementId);
       if (known !== undefined) return Number(known['at_ms']);
       return database.write('disk', () => {
-        forgetSeen.run(Math.floor(nowMs));
-        insertSeen.run(fleet, statementId, Math.floor(nowMs), Math.ceil(Math.max(nowMs, expiresMs)) + KEPT_MS);
+        deleteExpiredSeen.run(Math.floor(nowMs));
+        insertSeen.run(
+          fleet,
+          statementId,
+          Math.floor(nowMs),
+          Math.ceil(Math.max(nowMs, expiresMs)) + FIRST_SEEN_RETENTION_MS,
+        );
         return Number(selectSeen.get(fleet, statementId)!['at_ms']);
       });
     },
@@ -219,39 +234,41 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
       const row = selectTip.get(fleet);
       return row === undefined ? null : String(row['tip']);
     },
-    beginning,
+    beginning: readStart,
     acceptTip(tip, previous, nowMs) {
       return database.write('disk', () => {
         const row = selectTip.get(fleet);
         if ((row === undefined ? null : String(row['tip'])) !== previous) return false;
-        // To the second, as statements are dated.
+        // Round down to whole seconds, which is the precision of statement dates.
         if (previous === null) insertBeginning.run(fleet, Math.floor(nowMs / 1000) * 1000, tip);
         upsertTip.run(fleet, tip);
         return true;
       });
     },
 
-    effectivePolicy: policy,
+    effectivePolicy: readPolicy,
     putEffectivePolicy({ anchor, version, sha256, bytes }) {
       database.write('disk', () => {
-        const before = policy();
-        const isBack =
+        const before = readPolicy();
+        const isDowngrade =
           before !== null &&
           before.anchor === anchor &&
           (version < before.version || (version === before.version && sha256 !== before.sha256));
-        if (isBack)
-          throw new Error(`policy version ${before.version} is in effect; it cannot become ${version} ${sha256}`);
+        if (isDowngrade)
+          throw new Error(
+            `policy version ${before.version} is in effect and cannot be replaced by version ${version} (${sha256})`,
+          );
         upsertPolicy.run(fleet, anchor, version, sha256, bytes);
       });
     },
 
-    snapshot: (id) => bodyOf<RequestSnapshot>(selectRequest.get(fleet, id)),
-    snapshots: () => selectRequests.all(fleet).map((row) => bodyOf<RequestSnapshot>(row)!),
+    snapshot: (id) => parseBody<RequestSnapshot>(selectRequest.get(fleet, id)),
+    snapshots: () => selectRequests.all(fleet).map((row) => parseBody<RequestSnapshot>(row)!),
     putSnapshot(snapshot) {
       database.write('disk', () => {
-        if (CLAIMED.has(snapshot.state) && !selectClaim.get(fleet, snapshot.id))
+        if (CLAIMED_STATES.has(snapshot.state) && !selectClaim.get(fleet, snapshot.id))
           throw new Error(`the request ${snapshot.id} was never claimed`);
-        follow(snapshot);
+        recordTransition(snapshot);
       });
     },
 
@@ -259,8 +276,8 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
       database.write('disk', () => void deleteRequest.run(fleet, id));
     },
 
-    receipt: (id) => bodyOf<Receipt>(selectReceipt.get(fleet, id)),
-    receipts: () => selectReceipts.all(fleet).map((row) => bodyOf<Receipt>(row)!),
+    receipt: (id) => parseBody<Receipt>(selectReceipt.get(fleet, id)),
+    receipts: () => selectReceipts.all(fleet).map((row) => parseBody<Receipt>(row)!),
 
     close: () => database.close(),
   };

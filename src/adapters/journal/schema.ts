@@ -1,8 +1,7 @@
-// Schema: the numbered list of what ever changed in the layout of `windlass.db`. Forward only: an entry is never edited or removed,
-// a change is a new entry at the end. The number of an entry is its place, from 1.
+// The migrations of `windlass.db`. The schema version is a position in this list, so only ever append to it.
 import type { Migration } from './database.ts';
 
-/** Per-stack JSON documents. `id` is never used twice, so an equal id means an equal body: that is what caches compare. */
+/** Holds one JSON document per stack. IDs are never reused, so caches can compare IDs instead of bodies. */
 const documentTable = (name: string) =>
   `CREATE TABLE ${name} (id INTEGER PRIMARY KEY AUTOINCREMENT, stack TEXT NOT NULL UNIQUE, body TEXT NOT NULL) STRICT;`;
 
@@ -11,7 +10,7 @@ export type DocumentTable = (typeof DOCUMENT_TABLES)[number];
 
 export const STORE_SCHEMA: readonly Migration[] = [
   {
-    what: 'the first layout',
+    what: 'create the initial schema',
     sql: `
       ${['applied', 'attempts', 'written', 'resolved', 'holds', 'conditions'].map(documentTable).join('\n')}
       CREATE TABLE events (
@@ -37,8 +36,8 @@ export const STORE_SCHEMA: readonly Migration[] = [
     `,
   },
   {
-    what: 'what a hold is for, which only its words told',
-    // Put in anew, so that they get ids of their own.
+    what: 'derive the cause of each hold from its reason text',
+    // Rows are replaced instead of updated, so that they get new IDs and caches notice the change.
     sql: `
       INSERT OR REPLACE INTO holds (stack, body)
       SELECT stack, told FROM (

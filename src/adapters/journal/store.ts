@@ -1,5 +1,4 @@
-// Store on SQLite: the durable memory of a controller in one file, `windlass.db`, shared with command lines that run beside it.
-// It keeps and finds; it never decides. What must survive a power loss is on disk when the call returns.
+// The Store port on SQLite. The controller and concurrent CLI commands share one file, `windlass.db`.
 import type { Applied, Attempt, Hold } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
@@ -13,29 +12,29 @@ import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
 export interface StoreLimits {
   readonly events: number;
   readonly runsPerStack: number;
-  /** Finished runs of a stack whose journal is kept to read; runs that did not finish keep theirs. */
+  /** How many recent runs of a stack keep their journal. Running and interrupted runs keep theirs regardless. */
   readonly journalsPerStack: number;
-  /** Journal entries of runs that history does not know. */
+  /** How many journal entries are kept for runs that are not in the run history. */
   readonly strayEntries: number;
 }
 
 const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200, journalsPerStack: 5, strayEntries: 10_000 };
 
-/** Between two looks for old events and stray journal entries. */
-/** Named values of one stack: `<about>/<stack>/…`. */
-const ABOUT_STACK = ['hook-run', 'hook-once', 'hook-log', 'writable'];
-const WRITES_PER_SWEEP = 1_024;
+/** Keys of the form `<prefix>/<stack>/…` are deleted with their stack. */
+const STACK_KEY_PREFIXES = ['hook-run', 'hook-once', 'hook-log', 'writable'];
+/** Old events and orphaned journal entries are trimmed once in this many writes. */
+const WRITES_PER_TRIM = 1_024;
 
 const DEFAULT_PAGE = 200;
 
 export interface StoreInput {
-  /** Made with mode 0700 when it is missing. */
+  /** The directory is created with mode 0700 if it is missing. */
   readonly directory: string;
   readonly limits?: Partial<StoreLimits>;
   readonly busyTimeoutMs?: number;
 }
 
-/** Throws STATE_TOO_NEW, STATE_CORRUPT, FILES_FAILED or LOCK_HELD; the file is then as it was. */
+/** Throws STATE_TOO_NEW, STATE_CORRUPT, FILES_FAILED or LOCK_HELD, leaving the file unchanged. */
 export function openStore(input: StoreInput): Store {
   const limits = { ...LIMITS, ...input.limits };
   const database = openDatabase({
@@ -45,15 +44,15 @@ export function openStore(input: StoreInput): Store {
     ...(input.busyTimeoutMs === undefined ? {} : { busyTimeoutMs: input.busyTimeoutMs }),
   });
 
-  // `resolved` and `written` are read once after a start, so they are not worth their memory.
-  const applied = documents<Applied>(database, 'applied', { durability: 'disk', remember: true });
-  const attempts = documents<Attempt>(database, 'attempts', { durability: 'disk', remember: true });
-  const written = documents<Written>(database, 'written', { durability: 'disk', remember: false });
-  const resolved = documents<Desired>(database, 'resolved', { durability: 'soon', remember: false });
-  const holds = documents<readonly Hold[]>(database, 'holds', { durability: 'disk', remember: true });
-  const conditions = documents<readonly Condition[]>(database, 'conditions', { durability: 'soon', remember: true });
-  const forgettable = [applied, attempts, written, resolved, holds, conditions];
-  const deleteOf = DOCUMENT_TABLES.map((table) => database.prepare(`DELETE FROM ${table} WHERE stack = ?`));
+  // `resolved` and `written` are read only once after startup, so caching them would waste memory.
+  const applied = documents<Applied>(database, 'applied', { durability: 'disk', cached: true });
+  const attempts = documents<Attempt>(database, 'attempts', { durability: 'disk', cached: true });
+  const written = documents<Written>(database, 'written', { durability: 'disk', cached: false });
+  const resolved = documents<Desired>(database, 'resolved', { durability: 'soon', cached: false });
+  const holds = documents<readonly Hold[]>(database, 'holds', { durability: 'disk', cached: true });
+  const conditions = documents<readonly Condition[]>(database, 'conditions', { durability: 'soon', cached: true });
+  const documentTables = [applied, attempts, written, resolved, holds, conditions];
+  const deleteDocuments = DOCUMENT_TABLES.map((table) => database.prepare(`DELETE FROM ${table} WHERE stack = ?`));
 
   const insertEvent = database.prepare(
     'INSERT INTO events (at_ms, stack, level, reason, message, revision) VALUES (?, ?, ?, ?, ?, ?) RETURNING seq',
@@ -70,7 +69,7 @@ export function openStore(input: StoreInput): Store {
     `INSERT INTO runs (id, stack, outcome, body) VALUES (?, ?, ?, ?)
      ON CONFLICT (id) DO UPDATE SET stack = excluded.stack, outcome = excluded.outcome, body = excluded.body`,
   );
-  const runsOf = {
+  const selectRuns = {
     all: database.prepare('SELECT body FROM runs ORDER BY seq DESC LIMIT ?'),
     stack: database.prepare('SELECT body FROM runs WHERE stack = ? ORDER BY seq DESC LIMIT ?'),
     outcome: database.prepare('SELECT body FROM runs WHERE outcome = ? ORDER BY seq DESC LIMIT ?'),
@@ -99,7 +98,7 @@ export function openStore(input: StoreInput): Store {
   const selectLeases = database.prepare('SELECT * FROM leases ORDER BY name');
   const upsertLease = database.prepare('INSERT OR REPLACE INTO leases VALUES (?, ?, ?, ?)');
   const extendLease = database.prepare('UPDATE leases SET expires_at_ms = ? WHERE name = ? AND owner = ?');
-  const deleteLeaseOf = database.prepare('DELETE FROM leases WHERE name = ? AND owner = ?');
+  const deleteOwnedLease = database.prepare('DELETE FROM leases WHERE name = ? AND owner = ?');
   const deleteLease = database.prepare('DELETE FROM leases WHERE name = ?');
 
   const selectValue = database.prepare('SELECT body FROM named_values WHERE key = ?');
@@ -108,12 +107,12 @@ export function openStore(input: StoreInput): Store {
   const deleteValuesFrom = database.prepare('DELETE FROM named_values WHERE key >= ? AND key < ?');
   const deleteValue = database.prepare('DELETE FROM named_values WHERE key = ?');
 
-  let writesUntilSweep = WRITES_PER_SWEEP;
-  /** Inside a transaction that writes anyway. */
-  const sweep = () => {
-    writesUntilSweep -= 1;
-    if (writesUntilSweep > 0) return;
-    writesUntilSweep = WRITES_PER_SWEEP;
+  let writesUntilTrim = WRITES_PER_TRIM;
+  /** Must be called inside a write transaction. */
+  const trimIfDue = () => {
+    writesUntilTrim -= 1;
+    if (writesUntilTrim > 0) return;
+    writesUntilTrim = WRITES_PER_TRIM;
     trimEvents.run(limits.events);
     trimStrayJournal.run(limits.strayEntries);
   };
@@ -134,12 +133,12 @@ export function openStore(input: StoreInput): Store {
     holds: (stack) => holds.get(stack) ?? [],
     allHolds: () => holds.all(),
     putHold(stack, hold) {
-      holds.update(stack, (before) => [...without(before, hold.kind, hold.service), hold]);
+      holds.update(stack, (before) => [...omitHold(before, hold.kind, hold.service), hold]);
     },
     deleteHold(stack, kind, service) {
       if (holds.get(stack) === null) return;
       holds.update(stack, (before) => {
-        const rest = without(before, kind, service);
+        const rest = omitHold(before, kind, service);
         return rest.length === 0 ? null : rest;
       });
     },
@@ -150,14 +149,14 @@ export function openStore(input: StoreInput): Store {
 
     appendEvent(event) {
       const seq = database.write('soon', () => {
-        sweep();
+        trimIfDue();
         return insertEvent.get(event.atMs, event.stack, event.level, event.reason, event.message, event.revision)?.[
           'seq'
         ];
       });
       return { ...event, seq: Number(seq) };
     },
-    /** Oldest first: those after `afterSeq`, or the newest `limit` when it is not given. */
+    /** Returns the events after `afterSeq`, or else the latest `limit` events, oldest first. */
     events({ stack, afterSeq, limit = DEFAULT_PAGE }) {
       if (afterSeq !== undefined) {
         const rows =
@@ -178,29 +177,29 @@ export function openStore(input: StoreInput): Store {
         trimRuns.run(run.stack, limits.runsPerStack);
       });
     },
-    /** Newest first. */
+    /** Returns the newest run first. */
     runs({ stack, outcome, limit = DEFAULT_PAGE }) {
       const rows =
         stack !== undefined && outcome !== undefined
-          ? runsOf.both.all(stack, outcome, limit)
+          ? selectRuns.both.all(stack, outcome, limit)
           : stack !== undefined
-            ? runsOf.stack.all(stack, limit)
+            ? selectRuns.stack.all(stack, limit)
             : outcome !== undefined
-              ? runsOf.outcome.all(outcome, limit)
-              : runsOf.all.all(limit);
+              ? selectRuns.outcome.all(outcome, limit)
+              : selectRuns.all.all(limit);
       return rows.map((row) => JSON.parse(String(row['body'])) as RunRecord);
     },
     forget(stack) {
       database.write('disk', () => {
-        for (const statement of deleteOf) statement.run(stack);
-        for (const about of ABOUT_STACK) deleteValuesFrom.run(`${about}/${stack}/`, `${about}/${stack}0`);
+        for (const statement of deleteDocuments) statement.run(stack);
+        for (const prefix of STACK_KEY_PREFIXES) deleteValuesFrom.run(`${prefix}/${stack}/`, `${prefix}/${stack}0`);
       });
-      for (const table of forgettable) table.drop(stack);
+      for (const table of documentTables) table.drop(stack);
     },
 
     journal(entry) {
       database.write('disk', () => {
-        sweep();
+        trimIfDue();
         const { run, phase, target, step, event, outcome, atMs } = entry;
         insertJournal.run(run, phase, target, step, event, outcome, atMs);
       });
@@ -210,28 +209,28 @@ export function openStore(input: StoreInput): Store {
     acquire(name, owner, ttlMs, nowMs) {
       return database.write('disk', () => {
         const row = selectLease.get(name);
-        const held = row === undefined ? null : toLease(row);
-        const isLive = held !== null && held.expiresAtMs > nowMs;
-        if (isLive && held.owner !== owner) return null;
-        const lease = { name, owner, acquiredAtMs: isLive ? held.acquiredAtMs : nowMs, expiresAtMs: nowMs + ttlMs };
+        const existing = row === undefined ? null : toLease(row);
+        const isLive = existing !== null && existing.expiresAtMs > nowMs;
+        if (isLive && existing.owner !== owner) return null;
+        const lease = { name, owner, acquiredAtMs: isLive ? existing.acquiredAtMs : nowMs, expiresAtMs: nowMs + ttlMs };
         upsertLease.run(name, owner, lease.acquiredAtMs, lease.expiresAtMs);
         return lease;
       });
     },
-    // An expired lease that nobody took is still its owner's: in between nobody else can have acted under it.
+    // The owner can renew an expired lease that no other process acquired, because exclusion was never broken.
     renew: (name, owner, ttlMs, nowMs) =>
       database.write('disk', () => extendLease.run(nowMs + ttlMs, name, owner) === 1),
-    release: (name, owner) => void database.write('disk', () => deleteLeaseOf.run(name, owner)),
+    release: (name, owner) => void database.write('disk', () => deleteOwnedLease.run(name, owner)),
     leases: () => selectLeases.all().map(toLease),
     breakLease: (name) => void database.write('disk', () => deleteLease.run(name)),
 
-    /** Undefined when there is none. */
+    /** Returns undefined if the key does not exist. */
     value(key) {
       const row = selectValue.get(key);
       return row === undefined ? undefined : JSON.parse(String(row['body']));
     },
     putValue(key, value) {
-      if (value === undefined) throw new TypeError(`the value ${key} is undefined, which is not JSON`);
+      if (value === undefined) throw new TypeError(`cannot store ${key}: undefined is not JSON`);
       const body = JSON.stringify(value);
       if (selectValue.get(key)?.['body'] === body) return;
       database.write('disk', () => upsertValue.run(key, body));
@@ -251,7 +250,7 @@ export function openStore(input: StoreInput): Store {
   };
 }
 
-function without(holds: readonly Hold[] | null, kind: Hold['kind'], service: string): readonly Hold[] {
+function omitHold(holds: readonly Hold[] | null, kind: Hold['kind'], service: string): readonly Hold[] {
   return (holds ?? []).filter((hold) => hold.kind !== kind || hold.service !== service);
 }
 

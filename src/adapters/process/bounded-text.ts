@@ -1,11 +1,10 @@
-// Keeps the first and the last lines of a stream within a byte budget, and hands out whole lines, redacted.
-// A line that is too long is cut after redaction, so that no cut ever halves a secret.
+// Splits process output into redacted lines and keeps its head and tail within a size limit.
 import { StringDecoder } from 'node:string_decoder';
 import type { Redactor } from './redact.ts';
 
 const MAX_LINE_LENGTH = 16 * 1024;
 
-/** Splits chunks into lines; each is redacted before anyone sees it. */
+/** Redacts each line before truncating it, so that truncation cannot expose part of a secret. */
 export class LineSplitter {
   readonly #decoder = new StringDecoder('utf8');
   readonly #redactor: Redactor;
@@ -20,9 +19,9 @@ export class LineSplitter {
 
   write(chunk: Uint8Array): void {
     const lines = this.#decoder.write(chunk).split('\n');
-    for (let at = 0; at < lines.length; at += 1) {
-      this.#append(lines[at]!);
-      if (at < lines.length - 1) this.#flush();
+    for (let index = 0; index < lines.length; index += 1) {
+      this.#append(lines[index]!);
+      if (index < lines.length - 1) this.#flush();
     }
   }
 
@@ -32,22 +31,22 @@ export class LineSplitter {
   }
 
   #append(text: string): void {
-    // Enough beyond the visible part to recognise a secret that starts inside it.
-    const room = MAX_LINE_LENGTH + this.#redactor.longest - this.#pending.length;
-    if (text.length > room) this.#overlong = true;
-    if (room > 0) this.#pending += text.slice(0, room);
+    // Buffer enough beyond the limit to recognise a secret that starts just before it.
+    const capacity = MAX_LINE_LENGTH + this.#redactor.longest - this.#pending.length;
+    if (text.length > capacity) this.#overlong = true;
+    if (capacity > 0) this.#pending += text.slice(0, capacity);
   }
 
   #flush(): void {
     const text = this.#redactor.redact(this.#pending.endsWith('\r') ? this.#pending.slice(0, -1) : this.#pending);
-    const cut = this.#overlong || text.length > MAX_LINE_LENGTH;
+    const isTruncated = this.#overlong || text.length > MAX_LINE_LENGTH;
     this.#pending = '';
     this.#overlong = false;
-    this.#onLine(cut ? `${text.slice(0, MAX_LINE_LENGTH)} … [line cut]` : text);
+    this.#onLine(isTruncated ? `${text.slice(0, MAX_LINE_LENGTH)} … [line truncated]` : text);
   }
 }
 
-/** The head and the tail of a text that may be endless. */
+/** Keeps the first and last lines of an output of any length. */
 export class EndsKeeper {
   readonly #maxHalf: number;
   readonly #head: string[] = [];
@@ -74,7 +73,7 @@ export class EndsKeeper {
 
   text(): string {
     this.#compact();
-    const middle = this.#dropped > 0 ? [`… [${this.#dropped} lines left out]`] : [];
+    const middle = this.#dropped > 0 ? [`… [${this.#dropped} lines omitted]`] : [];
     return [...this.#head, ...middle, ...this.#tail].join('\n');
   }
 

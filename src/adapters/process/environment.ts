@@ -1,11 +1,11 @@
-// The environment a child gets: never ours as a whole, because ours may hold credentials.
+// Builds a minimal environment for child processes, because this process's environment may contain credentials.
 
-const KEPT = ['PATH', 'HOME', 'LANG'] as const;
+const INHERITED_VARIABLES = ['PATH', 'HOME', 'LANG'] as const;
 
-/** PATH, HOME and LANG of this process, and `extra` over them. */
+/** Returns this process's PATH, HOME and LANG, merged with `extra`. */
 export function cleanEnvironment(extra: Readonly<Record<string, string>> = {}): Record<string, string> {
   const environment: Record<string, string> = {};
-  for (const name of KEPT) {
+  for (const name of INHERITED_VARIABLES) {
     const value = process.env[name];
     if (value !== undefined) environment[name] = value;
   }

@@ -1,15 +1,15 @@
-// Says whether the process that wrote a note is still the same one: a pid alone is used again after it dies.
+// Identifies a process by its PID and start time, because PIDs are reused.
 import { readFileSync } from 'node:fs';
 
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Boot and start time of the process; '' where the system does not tell. */
+  /** The boot ID and process start time, or an empty string on systems without /proc. */
   readonly born: string;
 }
 
-/** Null when there is no such process. */
+/** Returns null if the process does not exist. */
 export function identityOf(pid: number): ProcessIdentity | null {
-  const born = bornOf(pid);
+  const born = readStartTime(pid);
   if (born !== null) return { pid, born };
   try {
     process.kill(pid, 0);
@@ -25,19 +25,19 @@ export function isAlive(identity: ProcessIdentity): boolean {
   return identityOf(identity.pid)?.born === identity.born;
 }
 
-/** A well-formed identity out of untrusted JSON, or null. */
+/** Validates an identity from untrusted JSON. Returns null if it is malformed. */
 export function parseIdentity(value: unknown): ProcessIdentity | null {
   if (typeof value !== 'object' || value === null || !('pid' in value) || !('born' in value)) return null;
   const { pid, born } = value;
-  // A pid of 1 or less would mean "everybody" or the init process to `kill`.
+  // kill(2) treats zero and negative PIDs as groups of processes.
   if (typeof pid !== 'number' || !Number.isInteger(pid) || pid < 1 || typeof born !== 'string') return null;
   return { pid, born };
 }
 
-function bornOf(pid: number): string | null {
+function readStartTime(pid: number): string | null {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // The name in parentheses may hold anything, so fields are counted from the last one.
+    // The command name in parentheses can contain any character, so count fields from the last parenthesis.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     if (fields[0] === 'Z') return null;
     return `${readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()}:${fields[19]}`;

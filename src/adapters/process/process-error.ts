@@ -1,9 +1,9 @@
-// ProcessError: a program that could not be started, or that was ended by us. A non-zero exit code is not an error here.
+// The error for a program that could not start or that Windlass killed. A non-zero exit code is not a ProcessError.
 
 /**
- * `missing`: no such program; `refused`: it may not be executed, or the system has no room for it; `directory`: the
- * working directory is not there; `deadline`, `cancelled`, `output`: it was ended because it took too long, was called
- * off, or printed more than it may.
+ * A program cannot start if it is not installed (`missing`), permissions or resources are lacking (`refused`), or its
+ * working directory does not exist (`directory`). It is killed on a timeout (`deadline`), on an abort (`cancelled`), or
+ * when it exceeds its output limit (`output`).
  */
 export type ProcessErrorKind = 'missing' | 'refused' | 'directory' | 'deadline' | 'cancelled' | 'output';
 
@@ -11,9 +11,9 @@ export class ProcessError extends Error {
   override readonly name = 'ProcessError';
   readonly kind: ProcessErrorKind;
   readonly program: string;
-  /** Redacted. */
+  /** The arguments, with secrets redacted. */
   readonly args: readonly string[];
-  /** What it printed on standard error until then: redacted, head and tail. */
+  /** The head and tail of standard error, with secrets redacted. */
   readonly stderr: string;
   readonly durationMs: number;
 

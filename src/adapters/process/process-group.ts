@@ -1,24 +1,23 @@
-// A started program and all that it starts in turn, as one group that can be ended together. Nothing that we started
-// outlives us when we exit in an orderly way.
+// Terminates a child together with its descendants, and kills all remaining children when Windlass exits normally.
 
-const living = new Set<number>();
-let watching = false;
+const activeGroups = new Set<number>();
+let hasExitHandler = false;
 
-/** Remembers a group, so that it is ended when this process exits. */
+/** Registers a process group to be killed when this process exits. */
 export function adoptGroup(pid: number): void {
-  living.add(pid);
-  if (watching) return;
-  watching = true;
+  activeGroups.add(pid);
+  if (hasExitHandler) return;
+  hasExitHandler = true;
   process.on('exit', () => {
-    for (const group of living) signalGroup(group, 'SIGKILL');
+    for (const group of activeGroups) signalGroup(group, 'SIGKILL');
   });
 }
 
 export function releaseGroup(pid: number): void {
-  living.delete(pid);
+  activeGroups.delete(pid);
 }
 
-/** False when there is nobody left in the group. */
+/** Returns false if the group has no processes left. */
 export function signalGroup(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     process.kill(-pid, signal);
@@ -30,13 +29,13 @@ export function signalGroup(pid: number, signal: NodeJS.Signals | 0): boolean {
 
 const POLL_MS = 20;
 
-/** TERM, then KILL to whoever is left after `graceMs`. Resolves when the group is empty or was killed. */
+/** Sends SIGTERM, then SIGKILL after `graceMs`. Resolves when the group is empty or was killed. */
 export async function endGroup(pid: number, graceMs: number): Promise<void> {
   if (!signalGroup(pid, 'SIGTERM')) return;
-  // A stopped process does not act on TERM before it continues.
+  // A stopped process does not handle SIGTERM until it is continued.
   signalGroup(pid, 'SIGCONT');
-  const until = Date.now() + graceMs;
-  while (Date.now() < until) {
+  const deadlineMs = Date.now() + graceMs;
+  while (Date.now() < deadlineMs) {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     if (!signalGroup(pid, 0)) return;
   }

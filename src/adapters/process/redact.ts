@@ -1,82 +1,83 @@
-// Redacts secrets by value from everything that leaves the process: the value itself and the forms in which programs
-// print it again (base64 in any alignment, URL-encoded, JSON-escaped, Compose's doubled `$`), also where it goes on in the next line.
-// It never finds secrets by shape.
+// Redacts known secret values from output. It does not detect secrets by pattern.
 import { spelledByGo } from '../../core/render/token.ts';
 
-/** What stands in place of a secret. */
 export const REDACTED = '[redacted]';
 
-/** Shorter values would blacken ordinary words and digits; a secret this short protects nothing. */
+/** Redacting shorter values would hide ordinary words and numbers, and such a short secret protects nothing. */
 const MIN_LENGTH = 4;
-/** A single line of a secret with several lines is a secret too, when it is not just a bracket or a brace. */
+/** Each line of a multi-line secret is also redacted separately, unless it is as short as a lone bracket. */
 const MIN_LINE_LENGTH = 8;
 const TABLE_SIZE = 1 << 16;
 
 export class Redactor {
   readonly #values = new Set<string>();
-  /** Forms by their first four characters, longest first. */
+  /** The encoded forms of all secrets, indexed by their first four characters, longest first. */
   readonly #byStart = new Map<string, string[]>();
-  /** 1 where some form starts with characters of this hash: skips nearly every position without making a string. */
+  /** Marks the hashes of those prefixes, so the scan can skip most positions without allocating a string. */
   readonly #mayStart = new Uint8Array(TABLE_SIZE);
   #longest = 0;
 
-  /** Makes `value` unprintable from now on. Values under four characters are ignored. */
+  /**
+   * Registers a secret, along with its base64, URL-encoded, JSON-escaped and Compose-escaped forms. Values under four
+   * characters are ignored.
+   */
   add(value: string): void {
     if (value.length < MIN_LENGTH || this.#values.has(value)) return;
     this.#values.add(value);
-    for (const form of formsOf(value)) this.#addForm(form);
+    for (const form of listEncodedForms(value)) this.#addForm(form);
     const lines = value.split(/\r?\n/);
     if (lines.length === 1) return;
     for (const line of lines) {
       const text = line.trim();
-      // The frame of a PEM block is not secret, and blackening it would hide what kind of thing was printed.
+      // PEM delimiters are not secret, and they show the reader what kind of value was redacted.
       if (text.length >= MIN_LINE_LENGTH && !text.startsWith('-----')) this.add(text);
     }
   }
 
-  /** Length of the longest form: text cut at a boundary needs this much overlap to be redacted safely. */
+  /** The length of the longest form. Text that is split into chunks needs this much overlap to be redacted safely. */
   get longest(): number {
     return this.#longest;
   }
 
-  /** Line ends stay where they are, also those inside of a secret. */
+  /** Also finds a secret that is wrapped across lines. All line breaks are preserved. */
   redact(text: string): string {
     if (this.#longest === 0 || text.length < MIN_LENGTH) return text;
-    const { flat, breaks } = unwrapped(text);
+    const { flat, breaks } = stripLineBreaks(text);
     let out = '';
     let copied = 0;
-    let broken = 0;
-    let at = 0;
-    const show = (to: number): void => {
-      for (; broken < breaks.length && breaks[broken]!.at <= to; broken += 1) {
-        out += flat.slice(copied, breaks[broken]!.at) + breaks[broken]!.text;
-        copied = breaks[broken]!.at;
+    let nextBreak = 0;
+    let offset = 0;
+    const copyUpTo = (to: number): void => {
+      for (; nextBreak < breaks.length && breaks[nextBreak]!.at <= to; nextBreak += 1) {
+        out += flat.slice(copied, breaks[nextBreak]!.at) + breaks[nextBreak]!.text;
+        copied = breaks[nextBreak]!.at;
       }
       out += flat.slice(copied, to);
     };
-    while (at <= flat.length - MIN_LENGTH) {
-      const form = this.#mayStart[hashAt(flat, at)] === 1 ? this.#match(flat, at) : undefined;
+    while (offset <= flat.length - MIN_LENGTH) {
+      const form = this.#mayStart[hashAt(flat, offset)] === 1 ? this.#match(flat, offset) : undefined;
       if (form === undefined) {
-        at += 1;
+        offset += 1;
         continue;
       }
-      show(at);
+      copyUpTo(offset);
       out += REDACTED;
-      at += form.length;
-      for (; broken < breaks.length && breaks[broken]!.at < at; broken += 1) out += breaks[broken]!.text;
-      copied = at;
+      offset += form.length;
+      for (; nextBreak < breaks.length && breaks[nextBreak]!.at < offset; nextBreak += 1)
+        out += breaks[nextBreak]!.text;
+      copied = offset;
     }
     if (out === '') return text;
-    show(flat.length);
+    copyUpTo(flat.length);
     return out;
   }
 
-  #match(text: string, at: number): string | undefined {
-    return this.#byStart.get(text.slice(at, at + MIN_LENGTH))?.find((form) => text.startsWith(form, at));
+  #match(text: string, offset: number): string | undefined {
+    return this.#byStart.get(text.slice(offset, offset + MIN_LENGTH))?.find((form) => text.startsWith(form, offset));
   }
 
   #addForm(wrapped: string): void {
-    const form = unwrapped(wrapped).flat;
+    const form = stripLineBreaks(wrapped).flat;
     if (form.length < MIN_LENGTH) return;
     const start = form.slice(0, MIN_LENGTH);
     const forms = this.#byStart.get(start) ?? [];
@@ -89,11 +90,11 @@ export class Redactor {
   }
 }
 
-/** The one redactor of the process: the vault and the credential readers add to it, every way out asks it. */
+/** The process-wide redactor. The vault and credential readers register secrets, and all output passes through it. */
 export const redactor = new Redactor();
 
-/** A text without its line ends, and where they were. */
-function unwrapped(text: string): {
+/** Removes the line breaks from a text and returns their positions. */
+function stripLineBreaks(text: string): {
   readonly flat: string;
   readonly breaks: readonly { readonly at: number; readonly text: string }[];
 } {
@@ -113,27 +114,27 @@ function unwrapped(text: string): {
   return { flat: lines.join(''), breaks };
 }
 
-function hashAt(text: string, at: number): number {
-  const a = text.charCodeAt(at);
-  const b = text.charCodeAt(at + 1);
-  const c = text.charCodeAt(at + 2);
-  const d = text.charCodeAt(at + 3);
+function hashAt(text: string, offset: number): number {
+  const a = text.charCodeAt(offset);
+  const b = text.charCodeAt(offset + 1);
+  const c = text.charCodeAt(offset + 2);
+  const d = text.charCodeAt(offset + 3);
   return (a ^ (b << 4) ^ (c << 8) ^ (d << 11)) & (TABLE_SIZE - 1);
 }
 
-function formsOf(value: string): ReadonlySet<string> {
+function listEncodedForms(value: string): ReadonlySet<string> {
   const doubled = value.replaceAll('$', '$$$$');
   const forms = new Set([value, value.trim(), JSON.stringify(value).slice(1, -1), doubled]);
-  for (const one of [value, doubled]) forms.add(spelledByGo(one));
-  for (const encoded of urlForms(value)) forms.add(encoded);
+  for (const variant of [value, doubled]) forms.add(spelledByGo(variant));
+  for (const encoded of listUrlForms(value)) forms.add(encoded);
   const bytes = Buffer.from(value, 'utf8');
-  for (const encoded of base64Forms(bytes)) forms.add(encoded);
-  // Programs like `echo value | base64` encode the newline too; that only adds characters after the stable part.
+  for (const encoded of listBase64Forms(bytes)) forms.add(encoded);
+  // `echo value | base64` also encodes a newline, but that only changes characters after the part that is matched.
   return forms;
 }
 
-function urlForms(value: string): readonly string[] {
-  // A lone surrogate cannot be URL-encoded; then there is no such form to hide.
+function listUrlForms(value: string): readonly string[] {
+  // A value with a lone surrogate cannot be URL-encoded, so it has no such form.
   if (!value.isWellFormed()) return [];
   const component = encodeURIComponent(value);
   const strict = component.replace(/[!'()*]/g, (found) => `%${found.charCodeAt(0).toString(16).toUpperCase()}`);
@@ -146,14 +147,14 @@ function urlForms(value: string): readonly string[] {
 }
 
 /**
- * The characters of a base64 text that depend on these bytes alone, for each place (modulo 3) at which they may
- * start inside longer encoded data; and the whole padded text.
+ * Returns the padded base64 encoding, plus the characters that depend only on these bytes for each of the three
+ * alignments that they can have inside longer encoded data.
  */
-function base64Forms(bytes: Buffer): readonly string[] {
+function listBase64Forms(bytes: Buffer): readonly string[] {
   const forms = [bytes.toString('base64')];
-  for (const before of [0, 1, 2]) {
-    const encoded = Buffer.concat([Buffer.alloc(before), bytes]).toString('base64');
-    forms.push(encoded.slice(Math.ceil((before * 8) / 6), Math.floor(((before + bytes.length) * 8) / 6)));
+  for (const alignment of [0, 1, 2]) {
+    const encoded = Buffer.concat([Buffer.alloc(alignment), bytes]).toString('base64');
+    forms.push(encoded.slice(Math.ceil((alignment * 8) / 6), Math.floor(((alignment + bytes.length) * 8) / 6)));
   }
   return forms.flatMap((form) => [form, form.replaceAll('+', '-').replaceAll('/', '_')]);
 }

@@ -1,5 +1,4 @@
-// Starts programs: an argument list, a complete environment, a deadline, bounded output, redacted words. The only place
-// that does. Never a shell. A non-zero exit code is an answer; what we ended ourselves is a ProcessError.
+// Starts all child processes: without a shell, with an explicit environment, a deadline and bounded output.
 import { statSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { execa } from 'execa';
@@ -14,7 +13,7 @@ export { ProcessError, type ProcessErrorKind } from './process-error.ts';
 const DEFAULT_MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_STDERR_LENGTH = 128 * 1024;
 const DEFAULT_GRACE_MS = 2_000;
-/** How long somebody in the group may go on holding our pipes after the program itself has ended. */
+/** How long a descendant may keep the output pipes open after the program has exited. */
 const DRAIN_MS = 1_000;
 
 export type OutputStream = 'stdout' | 'stderr';
@@ -23,78 +22,80 @@ export interface ProgramInput {
   readonly program: string;
   readonly args: readonly string[];
   readonly cwd: string;
-  /** Complete: nothing is inherited. See `cleanEnvironment`. */
+  /** The complete environment, because nothing is inherited. See `cleanEnvironment`. */
   readonly env: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
-  /** Between TERM and KILL when we end it. Default 2 s. */
+  /** The time between SIGTERM and SIGKILL. The default is 2 s. */
   readonly graceMs?: number;
-  /** The process id, which is also the id of its group, as soon as it runs. */
+  /** Called on start with the PID, which is also the process group ID. */
   readonly onStart?: (pid: number) => void;
 }
 
 export interface RunInput extends ProgramInput {
-  /** What it reads; without it standard input is empty. */
+  /** The data for standard input, which is empty by default. */
   readonly input?: string | Uint8Array;
   readonly deadlineMs: number;
-  /** Standard output beyond this ends the program with kind `output`. Default 16 MiB. */
+  /** The program is killed if its standard output exceeds this size. The default is 16 MiB. */
   readonly maxOutputBytes?: number;
-  /** `all` (default), or `ends`: lines, redacted, head and tail only, never too much. */
+  /**
+   * `ends` keeps only the redacted head and tail, so the output limit never kills the program. The default is `all`.
+   */
   readonly keepStdout?: 'all' | 'ends';
-  /** Each line of either stream, redacted, without its newline. */
+  /** Called with each redacted line of either stream, without its newline. */
   readonly onLine?: ((stream: OutputStream, line: string) => void) | undefined;
 }
 
 export interface RunOutput<Text extends string | Uint8Array = string> {
-  /** -1 when it was ended by a signal. */
+  /** The exit code is -1 if a signal killed the program. */
   readonly exitCode: number;
-  /** As printed: NOT redacted (except with `keepStdout: 'ends'`). */
+  /** Standard output is NOT redacted, except with `keepStdout: 'ends'`. */
   readonly stdout: Text;
-  /** Redacted; head and tail when long. */
+  /** Standard error is redacted, and reduced to its head and tail if it is long. */
   readonly stderr: string;
   readonly signal: string | null;
   readonly durationMs: number;
 }
 
 export interface Run {
-  /** Standard output as bytes. */
+  /** Returns standard output as bytes. */
   (input: RunInput & { readonly encoding: 'buffer' }): Promise<RunOutput<Uint8Array>>;
-  /** Standard output as UTF-8 text. */
+  /** Returns standard output as UTF-8 text. */
   (input: RunInput): Promise<RunOutput>;
 }
 
 type AnyRunInput = RunInput & { readonly encoding?: 'buffer' };
 
-/** Runs one program to its end. Throws ProcessError, or what `onLine` threw. */
+/** Runs a program and returns its result for any exit code. Throws ProcessError, or an error from `onLine`. */
 export const run: Run = async (input: AnyRunInput): Promise<never> => {
   const startedAt = performance.now();
   const stderr = new EndsKeeper(MAX_STDERR_LENGTH);
-  const fail = failureOf(input, startedAt, () => stderr.text());
+  const fail = createErrorFactory(input, startedAt, () => stderr.text());
   if (input.signal?.aborted) throw fail('cancelled', input.signal.reason);
 
-  const child = start(input, input.input === undefined ? 'ignore' : 'pipe');
-  let ended: Promise<void> | undefined;
-  let endedFor: ProcessErrorKind | undefined;
-  const end = (kind: ProcessErrorKind): void => {
-    if (endedFor !== undefined || child.pid === undefined) return;
-    endedFor = kind;
-    ended = endGroup(child.pid, input.graceMs ?? DEFAULT_GRACE_MS);
+  const child = startProcess(input, input.input === undefined ? 'ignore' : 'pipe');
+  let termination: Promise<void> | undefined;
+  let killReason: ProcessErrorKind | undefined;
+  const terminate = (kind: ProcessErrorKind): void => {
+    if (killReason !== undefined || child.pid === undefined) return;
+    killReason = kind;
+    termination = endGroup(child.pid, input.graceMs ?? DEFAULT_GRACE_MS);
   };
-  const onAbort = (): void => end('cancelled');
-  // A mistake in a listener belongs to who called, not to the stream that it was called from: there it would end us all.
-  let mistake: { readonly error: unknown } | undefined;
+  const onAbort = (): void => terminate('cancelled');
+  // Pass a listener's error to the caller. Thrown inside the stream's event handler, it would crash the process.
+  let listenerFailure: { readonly error: unknown } | undefined;
   const onLine = (stream: OutputStream, line: string): void => {
     try {
       input.onLine?.(stream, line);
     } catch (error) {
-      mistake ??= { error };
-      end('cancelled');
+      listenerFailure ??= { error };
+      terminate('cancelled');
     }
   };
-  const deadline = setTimeout(() => end('deadline'), input.deadlineMs);
+  const deadline = setTimeout(() => terminate('deadline'), input.deadlineMs);
   input.signal?.addEventListener('abort', onAbort, { once: true });
 
   try {
-    const stdout = collectStdout(child.stdout, input, onLine, () => end('output'));
+    const stdout = collectStdout(child.stdout, input, onLine, () => terminate('output'));
     const stderrLines = new LineSplitter(redactor, (line) => {
       stderr.add(line);
       onLine('stderr', line);
@@ -103,13 +104,13 @@ export const run: Run = async (input: AnyRunInput): Promise<never> => {
     if (input.input !== undefined) child.stdin?.end(input.input);
 
     const exit = await child.exited;
-    if (exit.error !== undefined) throw fail(startFailureKind(exit.error, input.cwd), exit.error);
-    await drain(child);
-    await ended;
+    if (exit.error !== undefined) throw fail(classifyStartFailure(exit.error, input.cwd), exit.error);
+    await drainPipes(child);
+    await termination;
     stderrLines.end();
     stdout.end();
-    if (mistake !== undefined) throw mistake.error;
-    if (endedFor !== undefined) throw fail(endedFor, endedFor === 'cancelled' ? input.signal?.reason : undefined);
+    if (listenerFailure !== undefined) throw listenerFailure.error;
+    if (killReason !== undefined) throw fail(killReason, killReason === 'cancelled' ? input.signal?.reason : undefined);
     return {
       exitCode: exit.exitCode,
       stdout: stdout.value(),
@@ -128,36 +129,36 @@ export interface StreamedChild {
   readonly pid: number;
   readonly stdin: Writable;
   /**
-   * Paused: read it by `for await`, `pipe` or `readable` events, or call `resume()` after adding a `data` listener.
-   * Back-pressure is the bound: what nobody reads stays in the pipe. NOT redacted.
+   * The stream starts paused and is NOT redacted. Read it with `for await` or `pipe`, or call `resume()` after adding a
+   * `data` listener. Backpressure limits memory use, because unread output stays in the pipe.
    */
   readonly stdout: Readable;
-  /** Head and tail of what it has said so far, redacted. */
+  /** Returns the redacted head and tail of standard error so far. */
   stderr(): string;
-  /** Never rejects. */
+  /** This promise never rejects. */
   readonly exited: Promise<{ readonly exitCode: number; readonly signal: string | null }>;
-  /** Ends it and all that it started; resolves when they are gone. */
+  /** Terminates the process group and waits for the program to exit. */
   kill(): Promise<void>;
 }
 
-/** Starts a program that lives on, with open streams. Throws ProcessError when it cannot be started. */
+/** Starts a long-running program with open streams. Throws ProcessError if it cannot be started. */
 export async function spawnStream(input: ProgramInput): Promise<StreamedChild> {
   const startedAt = performance.now();
   const stderr = new EndsKeeper(MAX_STDERR_LENGTH);
-  const fail = failureOf(input, startedAt, () => stderr.text());
+  const fail = createErrorFactory(input, startedAt, () => stderr.text());
   if (input.signal?.aborted) throw fail('cancelled', input.signal.reason);
-  const child = start(input, 'pipe');
+  const child = startProcess(input, 'pipe');
   const { pid } = child;
   if (pid === undefined) {
     const { error } = await child.exited;
-    throw fail(startFailureKind(error, input.cwd), error);
+    throw fail(classifyStartFailure(error, input.cwd), error);
   }
   const lines = new LineSplitter(redactor, (line) => stderr.add(line));
   child.stderr.on('data', (chunk: Uint8Array) => lines.write(chunk));
-  // Whoever writes learns of a dead child from `exited`; an unheard EPIPE would end our own process.
+  // Callers detect an exit through `exited`. An unhandled EPIPE would crash this process.
   child.stdin?.on('error', () => {});
   child.stdout.on('error', () => {});
-  // Otherwise execa would start to throw the output away when nobody reads it in the first moment.
+  // Without the pause, execa discards output that is not read immediately.
   child.stdout.pause();
   const kill = async (): Promise<void> => {
     await endGroup(pid, input.graceMs ?? DEFAULT_GRACE_MS);
@@ -174,13 +175,13 @@ export async function spawnStream(input: ProgramInput): Promise<StreamedChild> {
   return { pid, stdin: child.stdin!, stdout: child.stdout, stderr: () => stderr.text(), exited, kill };
 }
 
-/** The two ways of starting a program, to be handed to adapters so that tests may put something else in their place. */
+/** Adapters receive these functions as a dependency, so that tests can replace them. */
 export interface Programs {
   readonly run: Run;
   readonly spawnStream: typeof spawnStream;
 }
 
-interface Started {
+interface StartedProcess {
   readonly pid: number | undefined;
   readonly stdin: Writable | null;
   readonly stdout: Readable;
@@ -190,7 +191,7 @@ interface Started {
   release(): void;
 }
 
-function start(input: ProgramInput, stdin: 'ignore' | 'pipe'): Started {
+function startProcess(input: ProgramInput, stdin: 'ignore' | 'pipe'): StartedProcess {
   const child = execa(input.program, [...input.args], {
     cwd: input.cwd,
     env: { ...input.env },
@@ -202,7 +203,7 @@ function start(input: ProgramInput, stdin: 'ignore' | 'pipe'): Started {
     buffer: false,
     encoding: 'buffer',
     reject: false,
-    // Its own group, so that what it starts can be ended with it; ending is ours then, also when we exit.
+    // A separate process group lets descendants be killed too. `adoptGroup` replaces execa's cleanup on exit.
     detached: true,
     cleanup: false,
   });
@@ -222,7 +223,7 @@ function start(input: ProgramInput, stdin: 'ignore' | 'pipe'): Started {
       resolve({ exitCode: code ?? -1, signal }),
     );
     if (pid === undefined) {
-      void child.then((result) => resolve({ exitCode: -1, signal: null, error: startError(result) }));
+      void child.then((result) => resolve({ exitCode: -1, signal: null, error: getStartError(result) }));
     }
   });
   return {
@@ -238,13 +239,13 @@ function start(input: ProgramInput, stdin: 'ignore' | 'pipe'): Started {
   };
 }
 
-function startError(result: object): NodeJS.ErrnoException {
+function getStartError(result: object): NodeJS.ErrnoException {
   const cause = 'cause' in result ? result.cause : undefined;
-  return cause instanceof Error ? cause : new Error('it could not be started');
+  return cause instanceof Error ? cause : new Error('unknown spawn error');
 }
 
-/** Waits until the pipes are closed; ends leftovers of the group that still hold them. */
-async function drain(child: Started): Promise<void> {
+/** Waits for the pipes to close, and kills the remaining processes of the group. */
+async function drainPipes(child: StartedProcess): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<'late'>((resolve) => {
     timer = setTimeout(() => resolve('late'), DRAIN_MS);
@@ -254,7 +255,7 @@ async function drain(child: Started): Promise<void> {
   if (child.pid === undefined) return;
   signalGroup(child.pid, 'SIGKILL');
   if (first !== 'late') return;
-  // Somebody who left the group may still hold the pipes: we do not read on for them.
+  // A process that left the group may still hold the pipes open, so stop reading.
   await Promise.race([child.closed, new Promise((resolve) => setTimeout(resolve, 100))]);
   child.stdout.destroy();
   child.stderr.destroy();
@@ -269,18 +270,18 @@ function collectStdout(
   stream: Readable,
   input: AnyRunInput,
   onLine: (stream: OutputStream, line: string) => void,
-  onTooMuch: () => void,
+  onLimitExceeded: () => void,
 ): Collector {
   const keepAll = input.keepStdout !== 'ends';
   const maxBytes = input.maxOutputBytes ?? DEFAULT_MAX_OUTPUT_BYTES;
   const chunks: Uint8Array[] = [];
-  const ends = new EndsKeeper(maxBytes);
+  const headAndTail = new EndsKeeper(maxBytes);
   let sizeBytes = 0;
   const lines =
     keepAll && input.onLine === undefined
       ? null
       : new LineSplitter(redactor, (line) => {
-          if (!keepAll) ends.add(line);
+          if (!keepAll) headAndTail.add(line);
           onLine('stdout', line);
         });
   stream.on('data', (chunk: Uint8Array) => {
@@ -289,7 +290,7 @@ function collectStdout(
     sizeBytes += chunk.length;
     if (sizeBytes > maxBytes) {
       chunks.length = 0;
-      onTooMuch();
+      onLimitExceeded();
       return;
     }
     chunks.push(chunk);
@@ -297,41 +298,42 @@ function collectStdout(
   return {
     end: () => lines?.end(),
     value: () => {
-      if (!keepAll) return input.encoding === 'buffer' ? Buffer.from(ends.text()) : ends.text();
+      if (!keepAll) return input.encoding === 'buffer' ? Buffer.from(headAndTail.text()) : headAndTail.text();
       const bytes = Buffer.concat(chunks);
       return input.encoding === 'buffer' ? bytes : bytes.toString('utf8');
     },
   };
 }
 
-const WORDS: Readonly<Record<ProcessErrorKind, (input: ProgramInput & { deadlineMs?: number }) => string>> = {
-  missing: () => 'no such program is in PATH',
-  refused: () => 'it could not be started',
-  directory: (input) => `its working directory ${input.cwd} is not there`,
-  deadline: (input) => `it did not end within ${input.deadlineMs} ms and was ended`,
-  cancelled: () => 'it was called off',
-  output: () => 'it printed more than it may and was ended',
-};
+const FAILURE_MESSAGES: Readonly<Record<ProcessErrorKind, (input: ProgramInput & { deadlineMs?: number }) => string>> =
+  {
+    missing: () => 'program not found in PATH',
+    refused: () => 'failed to start',
+    directory: (input) => `working directory ${input.cwd} does not exist`,
+    deadline: (input) => `timed out after ${input.deadlineMs} ms and was killed`,
+    cancelled: () => 'cancelled',
+    output: () => 'exceeded its output limit and was killed',
+  };
 
-function failureOf(input: ProgramInput, startedAt: number, stderr: () => string) {
+function createErrorFactory(input: ProgramInput, startedAt: number, stderr: () => string) {
   return (kind: ProcessErrorKind, cause?: unknown): ProcessError => {
-    const words = cause instanceof Error && kind === 'refused' ? `: ${cause.message}` : '';
+    const detail = cause instanceof Error && kind === 'refused' ? `: ${cause.message}` : '';
     return new ProcessError(
       kind,
-      redactor.redact(`${input.program}: ${WORDS[kind](input)}${words}`),
+      redactor.redact(`${input.program}: ${FAILURE_MESSAGES[kind](input)}${detail}`),
       {
         program: redactor.redact(input.program),
         args: input.args.map((arg) => redactor.redact(arg)),
         stderr: stderr(),
         durationMs: performance.now() - startedAt,
       },
-      // The error of execa holds arguments and environment in clear; only an abort reason is handed on.
+      // An execa error contains the unredacted arguments and environment, so only an abort reason is kept as the cause.
       kind === 'cancelled' ? cause : undefined,
     );
   };
 }
 
-function startFailureKind(error: NodeJS.ErrnoException | undefined, cwd: string): ProcessErrorKind {
+function classifyStartFailure(error: NodeJS.ErrnoException | undefined, cwd: string): ProcessErrorKind {
   if (error?.code !== 'ENOENT') {
     return error?.code === 'ENOTDIR' && !isDirectory(cwd) ? 'directory' : 'refused';
   }
