@@ -49,7 +49,7 @@ export const command: Command = {
         const fault = asFault(error, 'ENGINE_REFUSED');
         const own = error instanceof Unfit ? error.help : null;
         // Nobody is sent to where they are.
-        const cure = own ?? (error instanceof Fault ? fault.help.replace(/; `windlass doctor`[^;]*$/, '') : help);
+        const cure = own ?? (error instanceof Fault ? (HELP_OVERRIDES[fault.code] ?? fault.help) : help);
         checks.push({ check: name, ok: false, says: fault.message, help: cure });
       }
     };
@@ -276,4 +276,9 @@ const look = {
     if (!found) return 'does not run on this state directory';
     return `runs since ${formatAge(desk.house.clock.nowMs() - found.sinceMs)}: ${found.owner}`;
   },
+};
+
+/** Replaces the help of faults whose usual advice is to run `windlass doctor`. */
+const HELP_OVERRIDES: Partial<Record<Fault['code'], string>> = {
+  ENGINE_UNREACHABLE: 'check that the Docker engine is running and that you may open its socket',
 };
