@@ -1,4 +1,4 @@
-// Cli: words in, exit code out. Finds the command, parses its flags, opens the house only when the command asks for it.
+// Runs one command line: finds the command, parses its flags and returns the exit code.
 
 import { parseArgs } from 'node:util';
 import type { Checkout } from '../core/init/checkout.ts';
@@ -31,7 +31,7 @@ export interface CliOptions {
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   readonly stop: AbortSignal;
   readonly now: AbortSignal;
-  /** Told once the command is known, before it runs. */
+  /** Called once the command is identified, before it runs. */
   readonly onCommand?: (command: Command) => void;
 }
 
@@ -39,15 +39,15 @@ export async function runCli(options: CliOptions): Promise<number> {
   const { io } = options;
   let opened: Promise<Opened> | null = null;
   try {
-    const asked = route(options.argv);
-    if (asked.kind === 'help') {
-      if (asked.code === EXIT.done) io.data(asked.text);
-      else io.words(asked.text);
-      return asked.code;
+    const route = routeCommand(options.argv);
+    if (route.kind === 'help') {
+      if (route.code === EXIT.done) io.data(route.text);
+      else io.words(route.text);
+      return route.code;
     }
-    const { command } = asked;
+    const { command } = route;
     options.onCommand?.(command);
-    const { flags, args } = parse(command, asked.rest);
+    const { flags, args } = parse(command, route.rest);
     if (flags['help']) {
       io.data(formatCommandHelp(command));
       return EXIT.done;
@@ -57,12 +57,12 @@ export async function runCli(options: CliOptions): Promise<number> {
     if (typeof output === 'string' && !outputs.includes(output))
       throw new UsageError(
         outputs.length === 0
-          ? `windlass ${command.words.join(' ')} takes no -o`
+          ? `windlass ${command.words.join(' ')} does not support -o`
           : `-o takes ${outputs.join(' or ')}, not ${output}`,
       );
     checkArity(command, args);
-    const open: CommandContext['open'] = (needs = 'source', instead = {}) => {
-      opened ??= options.open({ ...flags, ...instead }, needs);
+    const open: CommandContext['open'] = (needs = 'source', overrides = {}) => {
+      opened ??= options.open({ ...flags, ...overrides }, needs);
       return opened;
     };
     const code = await command.run({
@@ -76,7 +76,7 @@ export async function runCli(options: CliOptions): Promise<number> {
       ...(options.clone ? { clone: options.clone } : {}),
       ...(options.checkout ? { checkout: options.checkout } : {}),
       bundled: options.bundled ?? (async () => ({})),
-      // Who only reads for a pipe has nothing left to do when the pipe is closed; who changes things finishes.
+      // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
       stop: command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]),
       now: options.now,
     });
@@ -87,87 +87,88 @@ export async function runCli(options: CliOptions): Promise<number> {
     return sayError(io, error);
   } finally {
     await (opened as Promise<Opened> | null)?.then(
-      (one) => one.close(),
+      (handle) => handle.close(),
       () => {},
     );
   }
 }
 
-type Asked =
+type Route =
   | { readonly kind: 'help'; readonly text: string; readonly code: number }
   | { readonly kind: 'run'; readonly command: Command; readonly rest: readonly string[] };
 
-/** Which command is meant. Flags of every command may stand before its words. */
-function route(argv: readonly string[]): Asked {
+/** Finds the command or help page that `argv` selects. Global flags may precede the command name. */
+function routeCommand(argv: readonly string[]): Route {
   const wantsHelp = argv.includes('--help') || argv.includes('-h');
-  const places = wordPlaces(argv);
-  const [first, second, third] = places.map((place) => argv[place] ?? '');
+  const indexes = findPositionalIndexes(argv);
+  const [first, second, third] = indexes.map((index) => argv[index] ?? '');
   if (first === undefined) {
-    const stray = argv.find((one) => one.startsWith('-') && !isGlobal(one));
-    if (stray !== undefined) throw new UsageError(unknownFlag(stray, GLOBAL_FLAGS, 'windlass --help'));
+    const unknown = argv.find((arg) => arg.startsWith('-') && !isGlobal(arg));
+    if (unknown !== undefined) throw new UsageError(describeUnknownFlag(unknown, GLOBAL_FLAGS, 'windlass --help'));
     return { kind: 'help', text: formatHelp(COMMANDS), code: wantsHelp ? EXIT.done : EXIT.usage };
   }
-  if (first === 'help') return helpOn(second, third);
-  const group = COMMANDS.filter((one) => one.words[0] === first);
-  const [only] = group;
-  if (only?.words.length === 1) return { kind: 'run', command: only, rest: without(argv, places.slice(0, 1)) };
-  if (only) {
-    const command = group.find((one) => one.words[1] === second);
-    if (command) return { kind: 'run', command, rest: without(argv, places.slice(0, 2)) };
+  if (first === 'help') return routeHelp(second, third);
+  const group = COMMANDS.filter((candidate) => candidate.words[0] === first);
+  const [firstMatch] = group;
+  if (firstMatch?.words.length === 1)
+    return { kind: 'run', command: firstMatch, rest: omitIndexes(argv, indexes.slice(0, 1)) };
+  if (firstMatch) {
+    const command = group.find((candidate) => candidate.words[1] === second);
+    if (command) return { kind: 'run', command, rest: omitIndexes(argv, indexes.slice(0, 2)) };
     if (second === undefined)
       return { kind: 'help', text: formatGroupHelp(first, group), code: wantsHelp ? EXIT.done : EXIT.usage };
-    const verbs = group.map((one) => one.words[1] ?? '');
-    const near = nearest(second, verbs);
+    const subcommands = group.map((candidate) => candidate.words[1] ?? '');
+    const suggestion = nearest(second, subcommands);
     throw new UsageError(
-      `there is no command ${first} ${second}${near ? `; did you mean ${first} ${near}?` : ''}\n  known    ${verbs.join(', ')}\n  help     windlass ${first} --help`,
+      `unknown command ${first} ${second}${suggestion ? `; did you mean ${first} ${suggestion}?` : ''}\n  known    ${subcommands.join(', ')}\n  help     windlass ${first} --help`,
     );
   }
-  throw new UsageError(`${unknownCommand(first)}\n  help     windlass --help`);
+  throw new UsageError(`${describeUnknownCommand(first)}\n  help     windlass --help`);
 }
 
-function unknownCommand(word: string): string {
-  const near = nearest(word, new Set(COMMANDS.map((one) => one.words[0] ?? '')));
-  const verb = near === null ? COMMANDS.find((one) => one.words[1] === word) : undefined;
-  const meant = near ?? verb?.words.join(' ');
-  return `there is no command ${word}${meant === undefined ? '' : `; did you mean ${meant}?`}`;
+function describeUnknownCommand(name: string): string {
+  const suggestion = nearest(name, new Set(COMMANDS.map((candidate) => candidate.words[0] ?? '')));
+  const subcommand = suggestion === null ? COMMANDS.find((candidate) => candidate.words[1] === name) : undefined;
+  const intended = suggestion ?? subcommand?.words.join(' ');
+  return `unknown command ${name}${intended === undefined ? '' : `; did you mean ${intended}?`}`;
 }
 
-function helpOn(first: string | undefined, second: string | undefined): Asked {
+function routeHelp(first: string | undefined, second: string | undefined): Route {
   if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS), code: EXIT.done };
-  const group = COMMANDS.filter((one) => one.words[0] === first);
-  const command = group.find((one) => one.words.length === 1 || one.words[1] === second);
+  const group = COMMANDS.filter((candidate) => candidate.words[0] === first);
+  const command = group.find((candidate) => candidate.words.length === 1 || candidate.words[1] === second);
   if (command) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };
   if (group.length > 0) return { kind: 'help', text: formatGroupHelp(first, group), code: EXIT.done };
-  throw new UsageError(`${unknownCommand(first)}\n  help     windlass --help`);
+  throw new UsageError(`${describeUnknownCommand(first)}\n  help     windlass --help`);
 }
 
-/** Where the words of the line stand: everything but flags and the values of flags that every command has. */
-function wordPlaces(argv: readonly string[]): number[] {
-  const places: number[] = [];
-  for (let at = 0; at < argv.length; at++) {
-    const word = argv[at] ?? '';
-    if (word === '--') break;
-    if (!word.startsWith('-') || word === '-') places.push(at);
-    else if (globalFlag(word)?.type === 'string' && !/^--.*=|^-[^-]./.test(word)) at++;
+/** Returns the indexes of the arguments that are neither flags nor the values of global flags. */
+function findPositionalIndexes(argv: readonly string[]): number[] {
+  const indexes: number[] = [];
+  for (let index = 0; index < argv.length; index++) {
+    const arg = argv[index] ?? '';
+    if (arg === '--') break;
+    if (!arg.startsWith('-') || arg === '-') indexes.push(index);
+    else if (findGlobalFlag(arg)?.type === 'string' && !/^--.*=|^-[^-]./.test(arg)) index++;
   }
-  return places;
+  return indexes;
 }
 
-const globalFlag = (word: string): Flag | undefined =>
-  word.startsWith('--')
-    ? GLOBAL_FLAGS[word.slice(2).split('=')[0] ?? '']
-    : Object.values(GLOBAL_FLAGS).find((flag) => flag.short !== undefined && flag.short === word[1]);
-const isGlobal = (word: string): boolean => globalFlag(word) !== undefined;
+const findGlobalFlag = (arg: string): Flag | undefined =>
+  arg.startsWith('--')
+    ? GLOBAL_FLAGS[arg.slice(2).split('=')[0] ?? '']
+    : Object.values(GLOBAL_FLAGS).find((flag) => flag.short !== undefined && flag.short === arg[1]);
+const isGlobal = (arg: string): boolean => findGlobalFlag(arg) !== undefined;
 
-const without = (argv: readonly string[], places: readonly number[]): string[] =>
-  argv.filter((_, at) => !places.includes(at));
+const omitIndexes = (argv: readonly string[], indexes: readonly number[]): string[] =>
+  argv.filter((_, index) => !indexes.includes(index));
 
 function checkArity(command: Command, args: readonly string[]): void {
-  const [least, most] = command.arity;
-  if (args.length >= least && args.length <= most) return;
-  const words = `windlass ${command.words.join(' ')}`;
+  const [min, max] = command.arity;
+  if (args.length >= min && args.length <= max) return;
+  const commandLine = `windlass ${command.words.join(' ')}`;
   throw new UsageError(
-    `${args.length < least ? 'an argument is missing' : `${args[most]} is one argument too many`}\n  usage    ${`${words} ${command.usage}`.trimEnd()}\n  example  ${command.example}\n  help     ${words} --help`,
+    `${args.length < min ? 'missing argument' : `unexpected argument ${args[max]}`}\n  usage    ${`${commandLine} ${command.usage}`.trimEnd()}\n  example  ${command.example}\n  help     ${commandLine} --help`,
   );
 }
 
@@ -186,13 +187,13 @@ function parse(command: Command, rest: readonly string[]): { readonly flags: Fla
     const message = error instanceof Error ? error.message : String(error);
     const help = `windlass ${command.words.join(' ')} --help`;
     const flag = /'(--?[^'\s,]+)/.exec(message)?.[1] ?? '';
-    if (/^Unknown option/.test(message)) throw new UsageError(unknownFlag(flag, known, help));
+    if (/^Unknown option/.test(message)) throw new UsageError(describeUnknownFlag(flag, known, help));
     throw new UsageError(`${message.split('\n')[0]}\n  help     ${help}`);
   }
 }
 
-function unknownFlag(said: string, known: Readonly<Record<string, Flag>>, help: string): string {
-  const name = said.replace(/^-+/, '').split('=')[0] ?? '';
-  const near = name.length > 1 ? nearest(name, Object.keys(known)) : null;
-  return `there is no flag ${said.split('=')[0]}${near ? `; did you mean --${near}?` : ''}\n  help     ${help}`;
+function describeUnknownFlag(arg: string, known: Readonly<Record<string, Flag>>, help: string): string {
+  const name = arg.replace(/^-+/, '').split('=')[0] ?? '';
+  const suggestion = name.length > 1 ? nearest(name, Object.keys(known)) : null;
+  return `unknown flag ${arg.split('=')[0]}${suggestion ? `; did you mean --${suggestion}?` : ''}\n  help     ${help}`;
 }

@@ -1,4 +1,4 @@
-// Command: one record a verb. The flags are declared once; help, completion and parsing come from them.
+// The declaration of a command, from which its parsing, help and completion are derived.
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ReadOutcome } from '../core/state/trust/verify-revs.ts';
@@ -16,19 +16,21 @@ export interface Flag {
 
 export type Flags = Readonly<Record<string, string | boolean | readonly string[] | undefined>>;
 
-/** Reads a rev of any repository on disk as raw bytes; never rejects. */
+/** Reads the raw git object at `rev` from a local repository. Failures are returned, never thrown. */
 export type RawObjectSource = (gitDir: string, rev: string) => Promise<ReadOutcome>;
 
 /**
- * What a command cannot do without. `source`: a named repository. `state`: only the state directory; without a named repository the one
- * that was last deployed from is taken. `scratch`: a repository, by default the clone around us, and a state directory of its own unless
- * --state names one. `snapshot`: like `scratch`, but without history, so a shallow clone or (with --worktree) uncommitted files will do.
+ * The resources that a command requires.
+ * - `source`: a configured repository.
+ * - `state`: only the state directory. The repository defaults to the one that was last deployed from.
+ * - `scratch`: a repository (default: the current clone) and, unless --state is given, a temporary state directory.
+ * - `snapshot`: like `scratch` but without history, so a shallow clone or (with --worktree) uncommitted files work.
  */
 export type Needs = 'source' | 'state' | 'scratch' | 'snapshot';
 
 export interface Opened {
   readonly surface: Surface;
-  /** From windlass.yaml. */
+  /** The poll and resync intervals, if windlass.yaml sets them. */
   readonly pollMs?: number;
   readonly intervalMs?: number;
   close(): Promise<void>;
@@ -38,51 +40,55 @@ export interface CommandContext {
   readonly io: Io;
   readonly flags: Flags;
   readonly args: readonly string[];
-  /** Json wanted with `-o json`. */
+  /** True if `-o json` was given. */
   readonly json: boolean;
-  /** All commands, for those that speak of them. */
+  /** All registered commands. Shell completion is generated from them. */
   readonly commands: readonly Command[];
-  /** Opens state directory and source; made once, closed at the end. `instead` of what the user said. */
-  open(needs?: Needs, instead?: Flags): Promise<Opened>;
-  /** The same, for those who only want the use cases. */
+  /** Opens the state directory and source once; `runCli` closes them. `overrides` replace the user's flags. */
+  open(needs?: Needs, overrides?: Flags): Promise<Opened>;
+  /** Like `open`, but returns only the app. */
   surface(needs?: Needs): Promise<Surface>;
-  /** Opens no state directory; absent where no repository can be read. */
+  /** Loads the git object reader without opening a state directory. Absent if the caller provides no reader. */
   readonly rawObjects?: () => Promise<RawObjectSource>;
-  /** The work tree around us; absent where there is no person. Throws a CLONE_REFUSED Fault outside of one. */
+  /** Opens the clone that contains the current directory. Throws CLONE_REFUSED outside a git work tree. */
   readonly clone?: () => Promise<Clone>;
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
-  /** The catalog that comes with Windlass: path below `apps/` → text. */
+  /** Reads the bundled app catalog, as file contents keyed by their path below `apps/`. */
   bundled(): Promise<Readonly<Record<string, string>>>;
-  /** First signal: finish what runs. */
+  /** Aborts on the first termination signal: finish running work, but start no more. */
   readonly stop: AbortSignal;
-  /** Second signal: leave at once. */
+  /** Aborts on the second termination signal: cancel running work too. */
   readonly now: AbortSignal;
 }
 
 export interface Command {
+  /** The command and its subcommand, for example `['stack', 'start']`. */
   readonly words: readonly string[];
+  /** The line in the command list, at most 60 characters. */
   readonly summary: string;
-  /** After the words, for example `STACK [SERVICE]`. */
+  /** A paragraph shown only in the command's own help. */
+  readonly details?: string;
+  /** The positional arguments, for example `STACK [SERVICE]`. */
   readonly usage: string;
   readonly example: string;
   readonly flags?: Readonly<Record<string, Flag>>;
-  /** Least and most positional arguments. */
+  /** The minimum and maximum number of positional arguments. */
   readonly arity: readonly [number, number];
-  /** What `-o` takes; default `json`. */
+  /** The formats that `-o` accepts. The default is `json` only. */
   readonly outputs?: readonly string[];
-  /** It changes things: a first signal lets running cells finish. Without it a first signal ends the command. */
+  /** Set for commands that make changes: the first signal lets running steps finish instead of cancelling them. */
   readonly drains?: boolean;
-  /** Exit code. Throws Faults and UsageError. Heavy modules are imported inside. */
+  /** Returns the exit code, or throws a Fault or UsageError. Import heavy modules here to keep startup fast. */
   run(context: CommandContext): Promise<number>;
 }
 
-/** The message may go on with lines of its own: `  help     …`. */
+/** An invalid command line. The message may include indented detail rows such as `  help     …`. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-/** `10s`, `5m`, `1h30m` or plain seconds → milliseconds. */
+/** Reads a flag such as `10s`, `1h30m` or a plain number of seconds, and returns milliseconds. */
 export function durationFlag(flags: Flags, name: string, fallbackMs: number): number {
   const text = flags[name];
   if (typeof text !== 'string') return fallbackMs;

@@ -1,14 +1,16 @@
-// Consent: a question to the person, or --yes in its place. Without either nothing is done.
+// Asks the user to confirm an action, unless --yes was given.
 import { type CommandContext, UsageError } from './command.ts';
 
-/** Throws DeclinedError on a no, UsageError when nobody is there. */
+/** Throws DeclinedError if the user declines, and UsageError if there is no terminal to ask on. */
 export async function consent(
   { io, flags, stop }: Pick<CommandContext, 'io' | 'flags' | 'stop'>,
   question: string,
 ): Promise<void> {
   if (flags['yes']) return;
   if (!io.interactive)
-    throw new UsageError('nobody is there to say yes\n  help     read what stands above, then give --yes');
+    throw new UsageError(
+      'cannot ask for confirmation: not running in a terminal\n  help     review the output above, then pass --yes',
+    );
   if (await io.confirm(question, stop)) return;
   const { DeclinedError } = await import('../engine/pipeline.ts');
   throw new DeclinedError();

@@ -1,4 +1,4 @@
-// Exit: the codes of SPEC 13, and which fault means which.
+// The process exit codes, and the mapping from faults to them.
 import type { Fault } from '../core/fault.ts';
 
 export const EXIT = { done: 0, failed: 1, changes: 2, usage: 3, declined: 4, refused: 5, locked: 6 } as const;

@@ -1,4 +1,4 @@
-// Help: made from the records of the commands, so that it cannot lie about a flag.
+// Generates help text from the command declarations, so that it always matches the parser.
 import type { Command, Flag } from './command.ts';
 import { formatTable } from './views/table.ts';
 
@@ -8,69 +8,80 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
     value: 'URL-OR-PATH',
     help: 'the repository; also WINDLASS_SOURCE, or `sources` in windlass.yaml',
   },
-  ref: { type: 'string', value: 'REF', help: 'its branch or tag; default main, else its default branch' },
+  ref: {
+    type: 'string',
+    value: 'REF',
+    help: "the branch or tag; default: main, or else the repository's default branch",
+  },
   state: { type: 'string', value: 'DIR', help: 'the state directory; also WINDLASS_STATE' },
-  overlay: { type: 'string', value: 'DIR', help: 'where untracked files and data are; also WINDLASS_OVERLAY' },
+  overlay: { type: 'string', value: 'DIR', help: 'the directory of untracked files and data; also WINDLASS_OVERLAY' },
   config: {
     type: 'string',
     value: 'FILE',
-    help: 'a kind: Controller document; default windlass.yaml here, if there is one',
+    help: 'the controller configuration; default: ./windlass.yaml, if present',
   },
-  host: { type: 'string', value: 'unix:///…', help: 'the engine; default: as the docker client finds it' },
-  settle: { type: 'string', value: '10s', help: 'how long a stack must stay well before a deploy counts' },
-  output: { type: 'string', short: 'o', value: 'json', help: 'json for machines' },
-  help: { type: 'boolean', short: 'h', help: 'this text' },
+  host: { type: 'string', value: 'unix:///…', help: 'the Docker engine; default: the one that the docker client uses' },
+  settle: { type: 'string', value: '10s', help: 'how long a stack must stay healthy for a deploy to succeed' },
+  output: { type: 'string', short: 'o', value: 'json', help: 'machine-readable output format' },
+  help: { type: 'boolean', short: 'h', help: 'show help' },
 };
 
-const flagRow = ([name, flag]: [string, Flag]): string[] => [
+const formatFlagRow = ([name, flag]: [string, Flag]): string[] => [
   `  ${flag.short ? `-${flag.short}, ` : '    '}--${name}${flag.value ? ` ${flag.value}` : ''}`,
   flag.help,
 ];
 
-const commandRow = (one: Command): string[] => [`  ${`${one.words.join(' ')} ${one.usage}`.trimEnd()}`, one.summary];
-const table = (title: string, rows: readonly string[][]): string =>
+const formatCommandRow = (command: Command): string[] => [
+  `  ${`${command.words.join(' ')} ${command.usage}`.trimEnd()}`,
+  command.summary,
+];
+const formatSection = (title: string, rows: readonly string[][]): string =>
   formatTable([title, ''], rows, Number.POSITIVE_INFINITY);
+
+/** Breaks a paragraph at spaces into lines of at most 80 columns. */
+const wrapParagraph = (text: string): string => text.replace(/(.{1,80})(?: |$)/g, '$1\n').trimEnd();
 
 export function formatHelp(commands: readonly Command[]): string {
   return [
-    'windlass: keeps Docker Compose stacks as a git repository asks',
+    'windlass: keeps Docker Compose stacks in sync with a git repository',
     '',
     'usage:   windlass COMMAND [ARGUMENTS] [FLAGS]',
     'example: windlass plan --source https://git.example.org/fleet.git',
     '',
-    table('commands', commands.map(commandRow)),
+    formatSection('commands', commands.map(formatCommandRow)),
     '',
-    table('flags of every command', Object.entries(GLOBAL_FLAGS).map(flagRow)),
+    formatSection('global flags', Object.entries(GLOBAL_FLAGS).map(formatFlagRow)),
     '',
-    '`windlass COMMAND --help` says more of a command, `windlass explain CODE` of an error.',
+    'Run `windlass COMMAND --help` for details, or `windlass explain CODE` to explain an error.',
     'exit codes: 0 done, 1 failed, 2 changes present, 3 usage or invalid spec, 4 declined, 5 refused by trust, 6 locked',
   ].join('\n');
 }
 
-export function formatGroupHelp(word: string, group: readonly Command[]): string {
+export function formatGroupHelp(name: string, group: readonly Command[]): string {
   return [
-    table(`windlass ${word}`, group.map(commandRow)),
+    formatSection(`windlass ${name}`, group.map(formatCommandRow)),
     '',
     `example: ${group[0]?.example ?? ''}`,
-    `\`windlass ${word} ${group[0]?.words[1] ?? ''} --help\` says more.`,
+    `Run \`windlass ${name} ${group[0]?.words[1] ?? ''} --help\` for details.`,
   ].join('\n');
 }
 
 export function formatCommandHelp(command: Command): string {
   const outputs = command.outputs ?? ['json'];
-  const shared = Object.entries(GLOBAL_FLAGS)
+  const globalFlags = Object.entries(GLOBAL_FLAGS)
     .filter(([name]) => name !== 'output' || outputs.length > 0)
     .map(([name, flag]): [string, Flag] =>
-      name === 'output' ? [name, { ...flag, value: outputs.join('|'), help: 'for machines' }] : [name, flag],
+      name === 'output' ? [name, { ...flag, value: outputs.join('|') }] : [name, flag],
     );
-  const own = Object.entries(command.flags ?? {});
+  const commandFlags = Object.entries(command.flags ?? {});
   return [
     command.summary,
     '',
+    ...(command.details ? [wrapParagraph(command.details), ''] : []),
     `usage:   windlass ${command.words.join(' ')} ${command.usage}`.trimEnd(),
     `example: ${command.example}`,
     '',
-    ...(own.length > 0 ? [table('flags', own.map(flagRow)), ''] : []),
-    table('flags of every command', shared.map(flagRow)),
+    ...(commandFlags.length > 0 ? [formatSection('flags', commandFlags.map(formatFlagRow)), ''] : []),
+    formatSection('global flags', globalFlags.map(formatFlagRow)),
   ].join('\n');
 }

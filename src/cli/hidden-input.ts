@@ -1,34 +1,34 @@
-// Hidden input: a secret from a pipe, or typed by a person without an echo. It is never shown and never kept.
+// Reads a secret from a pipe, or from the terminal without echoing it.
 import { Fault } from '../core/fault.ts';
 
-/** Return, line feed, Ctrl-D. */
+/** Carriage return, line feed and Ctrl-D each end the input. */
 const LINE_ENDS = new Set([0x0d, 0x0a, 0x04]);
-/** Ctrl-C: a terminal that does not echo does not turn it into a signal. */
+/** In raw mode, the terminal delivers Ctrl-C as this byte instead of raising SIGINT. */
 const INTERRUPT = 0x03;
 
 export interface HiddenInput {
-  /** Asked when a person is there. */
+  /** The prompt, shown only if the input is a terminal. */
   readonly question: string;
   readonly maxBytes: number;
   readonly signal: AbortSignal;
 }
 
-/** The bytes as they came; a typed line without its end. Throws USAGE above `maxBytes`, CANCELLED. */
+/** Returns piped bytes unchanged, or a typed line without its ending. Throws USAGE above `maxBytes`, or CANCELLED. */
 export async function readHidden(
   input: NodeJS.ReadStream,
-  say: (text: string) => void,
+  print: (text: string) => void,
   { question, maxBytes, signal }: HiddenInput,
 ): Promise<Buffer> {
-  const typed = Boolean(input.isTTY);
+  const isTerminal = Boolean(input.isTTY);
   const chunks: Buffer[] = [];
   let size = 0;
-  const take = (bytes: Buffer): void => {
+  const append = (bytes: Buffer): void => {
     size += bytes.length;
     if (size > maxBytes) throw new Fault('USAGE', `the value is larger than ${maxBytes} bytes`);
     chunks.push(bytes);
   };
-  if (typed) {
-    say(question);
+  if (isTerminal) {
+    print(question);
     input.setRawMode?.(true);
   }
   try {
@@ -36,22 +36,22 @@ export async function readHidden(
       const onData = (data: Buffer | string): void => {
         try {
           const bytes = Buffer.from(data as string);
-          if (!typed) take(bytes);
+          if (!isTerminal) append(bytes);
           else
             for (const byte of bytes) {
               if (LINE_ENDS.has(byte) || byte === INTERRUPT) {
-                end(byte === INTERRUPT ? new Fault('CANCELLED', 'stopped') : undefined);
+                end(byte === INTERRUPT ? new Fault('CANCELLED', 'input cancelled') : undefined);
                 break;
               }
-              if (byte === 0x7f || byte === 0x08) size -= chunks.splice(lastCharacter(chunks)).length;
-              else take(Buffer.from([byte]));
+              if (byte === 0x7f || byte === 0x08) size -= chunks.splice(findLastCharacter(chunks)).length;
+              else append(Buffer.from([byte]));
             }
         } catch (error) {
           end(error);
         }
       };
       const onEnd = (): void => end();
-      const onAbort = (): void => end(new Fault('CANCELLED', 'stopped'));
+      const onAbort = (): void => end(new Fault('CANCELLED', 'input cancelled'));
       const end = (error?: unknown): void => {
         input.off('data', onData);
         input.off('end', onEnd);
@@ -68,17 +68,17 @@ export async function readHidden(
       else signal.addEventListener('abort', onAbort, { once: true });
     });
   } finally {
-    if (typed) {
+    if (isTerminal) {
       input.setRawMode?.(false);
-      say('\n');
+      print('\n');
     }
   }
   return Buffer.concat(chunks);
 }
 
-/** Where the last character of UTF-8 begins, one chunk a byte. */
-function lastCharacter(chunks: readonly Buffer[]): number {
-  let at = chunks.length - 1;
-  while (at > 0 && ((chunks[at]?.[0] ?? 0) & 0xc0) === 0x80) at--;
-  return Math.max(at, 0);
+/** Returns the index at which the last UTF-8 character starts. Each chunk of typed input is one byte. */
+function findLastCharacter(chunks: readonly Buffer[]): number {
+  let index = chunks.length - 1;
+  while (index > 0 && ((chunks[index]?.[0] ?? 0) & 0xc0) === 0x80) index--;
+  return Math.max(index, 0);
 }

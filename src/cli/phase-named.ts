@@ -1,14 +1,14 @@
-// Phase named: the hook phase that a person means, or what they may have meant.
+// Parses the name of a hook phase from the command line.
 import { type HookPhase, PHASES } from '../core/hook/phase.ts';
 import { nearest } from '../core/spec/suggest.ts';
 import { UsageError } from './command.ts';
 
-/** Throws a UsageError. */
+/** Throws a UsageError that suggests the closest phase if the name is unknown. */
 export function phaseNamed(text: string): HookPhase {
-  const phase = PHASES.find((one) => one === text);
+  const phase = PHASES.find((name) => name === text);
   if (phase) return phase;
-  const near = nearest(text, PHASES);
+  const suggestion = nearest(text, PHASES);
   throw new UsageError(
-    `there is no hook phase ${text}${near === null ? '' : `; did you mean ${near}?`}\n  help     there are ${PHASES.join(', ')}`,
+    `unknown hook phase ${text}${suggestion === null ? '' : `; did you mean ${suggestion}?`}\n  help     use one of ${PHASES.join(', ')}`,
   );
 }

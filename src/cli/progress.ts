@@ -1,10 +1,10 @@
-// Progress of a plan: live rows on a terminal, plain lines elsewhere, NDJSON for machines.
+// Chooses how to show progress: live rows on a terminal, plain lines elsewhere, or NDJSON.
 import type { Observer } from '../engine/observer.ts';
 import type { Io } from './io.ts';
 
-/** Only what is shown is loaded. */
-export async function progressOf(io: Io, form: 'people' | 'ndjson'): Promise<Observer> {
-  if (form === 'ndjson') {
+/** Imports only the selected renderer, to keep startup fast. */
+export async function progressOf(io: Io, format: 'text' | 'ndjson'): Promise<Observer> {
+  if (format === 'ndjson') {
     const { ndjsonObserver } = await import('../engine/observers/ndjson.ts');
     return ndjsonObserver({ write: (line) => io.data(line.trimEnd()) });
   }

@@ -1,8 +1,8 @@
-// Reads a file that a person named, up to a size. Its refusal is a mistake in the words, and never repeats what was read.
+// Reads a file named on the command line, up to a size limit. Errors never include the file's content.
 import { open } from 'node:fs/promises';
 import { UsageError } from './command.ts';
 
-export async function readBounded(path: string, maxBytes: number, what: string): Promise<Buffer> {
+export async function readBounded(path: string, maxBytes: number, description: string): Promise<Buffer> {
   try {
     const file = await open(path, 'r');
     try {
@@ -10,7 +10,7 @@ export async function readBounded(path: string, maxBytes: number, what: string):
       let size = 0;
       for await (const chunk of file.createReadStream({ autoClose: false }) as AsyncIterable<Buffer>) {
         size += chunk.length;
-        if (size > maxBytes) throw new UsageError(`${path} is too large for ${what}`);
+        if (size > maxBytes) throw new UsageError(`${path} is too large for ${description}`);
         chunks.push(chunk);
       }
       return Buffer.concat(chunks);

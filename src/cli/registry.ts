@@ -1,4 +1,4 @@
-// Registry: every command by its words. The order is the order of the help.
+// Lists every command, in the order in which the help shows them.
 
 import type { Command } from './command.ts';
 import { command as apply } from './commands/apply.ts';

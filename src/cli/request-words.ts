@@ -1,27 +1,26 @@
-// Request words: arguments and flags → the plain content of a request document. Whether it is valid is for the reader of requests to say.
+// Builds request documents from arguments and flags. `readRequest` validates them afterwards.
 import { type Flags, listFlag, textFlag, UsageError } from './command.ts';
 
-type Content = Readonly<Record<string, unknown>>;
+type RequestDocument = Readonly<Record<string, unknown>>;
 
-const head = (kind: string): Content => ({ apiVersion: 'windlass/v1', kind });
+const buildHeader = (kind: string): RequestDocument => ({ apiVersion: 'windlass/v1', kind });
 
-/** What was said, without what was not. */
-const said = (content: Content): Content =>
+const omitUndefined = (content: RequestDocument): RequestDocument =>
   Object.fromEntries(Object.entries(content).filter(([, value]) => value !== undefined));
 
-function needed(flags: Flags, name: string, example: string): string {
+function requireFlag(flags: Flags, name: string, example: string): string {
   const text = textFlag(flags, name);
   if (text === undefined) throw new UsageError(`--${name} is missing\n  example  --${name} ${example}`);
   return text;
 }
 
-const commaList = (text: string): readonly string[] =>
+const splitCommas = (text: string): readonly string[] =>
   text
     .split(',')
-    .map((word) => word.trim())
-    .filter((word) => word !== '');
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
 
-function pairs(flags: Flags, name: string): readonly (readonly [string, string])[] {
+function readPairs(flags: Flags, name: string): readonly (readonly [string, string])[] {
   return listFlag(flags, name).map((text) => {
     const [, key = '', value = ''] = /^([^=]+)=([\s\S]*)$/.exec(text) ?? [];
     if (key === '') throw new UsageError(`--${name} takes NAME=VALUE, not ${text}`);
@@ -29,19 +28,19 @@ function pairs(flags: Flags, name: string): readonly (readonly [string, string])
   });
 }
 
-function mapped<T>(flags: Flags, name: string, read: (text: string) => T): Readonly<Record<string, T>> | undefined {
-  const found = pairs(flags, name);
-  if (found.length === 0) return undefined;
+function readMap<T>(flags: Flags, name: string, read: (text: string) => T): Readonly<Record<string, T>> | undefined {
+  const pairs = readPairs(flags, name);
+  if (pairs.length === 0) return undefined;
   const map = new Map<string, T>();
-  for (const [key, value] of found) {
+  for (const [key, value] of pairs) {
     if (map.has(key)) throw new UsageError(`--${name} ${key} is given twice`);
     map.set(key, read(value));
   }
   return Object.fromEntries(map);
 }
 
-/** Numbers, true, false, lists and maps as JSON writes them; `1.10` and everything else is text, also what stands in JSON quotes. */
-function varValue(text: string): unknown {
+/** Parses the value as JSON if possible. `null`, and numbers such as `1.10` that would change, stay strings. */
+function parseVarValue(text: string): unknown {
   try {
     const value: unknown = JSON.parse(text);
     if (typeof value === 'number' && String(value) !== text) return text;
@@ -51,18 +50,18 @@ function varValue(text: string): unknown {
   }
 }
 
-function portsOf(flags: Flags): Readonly<Record<string, readonly string[]>> | undefined {
+function readPorts(flags: Flags): Readonly<Record<string, readonly string[]>> | undefined {
   const ports = new Map<string, string[]>();
-  for (const [service, port] of pairs(flags, 'port')) ports.set(service, [...(ports.get(service) ?? []), port]);
+  for (const [service, port] of readPairs(flags, 'port')) ports.set(service, [...(ports.get(service) ?? []), port]);
   return ports.size === 0 ? undefined : Object.fromEntries(ports);
 }
 
-/** A stack has no dot in its name, a service may have some. */
-function portsOfStacks(
+/** Splits STACK.SERVICE at the first dot, because only service names may contain dots. */
+function readPortsByStack(
   flags: Flags,
 ): Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> | undefined {
   const stacks: Record<string, Record<string, readonly string[]>> = {};
-  for (const [name, ports] of Object.entries(portsOf(flags) ?? {})) {
+  for (const [name, ports] of Object.entries(readPorts(flags) ?? {})) {
     const [, stack, service] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
     if (stack === undefined || service === undefined)
       throw new UsageError(`--port takes STACK.SERVICE=PORT here, not ${name}=${ports[0]}`);
@@ -71,71 +70,70 @@ function portsOfStacks(
   return Object.keys(stacks).length === 0 ? undefined : stacks;
 }
 
-const skipped = (flags: Flags): readonly string[] | undefined => {
+const readSkippedPlugs = (flags: Flags): readonly string[] | undefined => {
   const plugs = listFlag(flags, 'skip-integration');
   return plugs.length === 0 ? undefined : plugs;
 };
 
-const overridesOf = (flags: Flags): Content => ({
-  vars: mapped(flags, 'var', varValue),
-  ports: portsOf(flags),
-  integrate: mapped(flags, 'integrate', (text) => text),
-  skipIntegration: skipped(flags),
+const readOverrides = (flags: Flags): RequestDocument => ({
+  vars: readMap(flags, 'var', parseVarValue),
+  ports: readPorts(flags),
+  integrate: readMap(flags, 'integrate', (text) => text),
+  skipIntegration: readSkippedPlugs(flags),
 });
 
-/** `aftermath`: `safety` and `then`. */
-const aftermathOf = (flags: Flags): readonly (readonly [string, unknown])[] => [
+const readRestoreOptions = (flags: Flags): readonly (readonly [string, unknown])[] => [
   ['safety', textFlag(flags, 'safety')],
   ['then', textFlag(flags, 'then')],
 ];
 
-export function purgeOf([stack]: readonly string[], flags: Flags): Content {
-  const volumes = needed(flags, 'volumes', 'pgdata,uploads');
-  return said({ ...head('Purge'), stack, volumes: volumes === 'all' ? 'all' : commaList(volumes) });
+export function purgeOf([stack]: readonly string[], flags: Flags): RequestDocument {
+  const volumes = requireFlag(flags, 'volumes', 'pgdata,uploads');
+  return omitUndefined({ ...buildHeader('Purge'), stack, volumes: volumes === 'all' ? 'all' : splitCommas(volumes) });
 }
 
-export function restoreOf([stack]: readonly string[], flags: Flags): Content {
-  return said({
-    ...head('Restore'),
+export function restoreOf([stack]: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Restore'),
     stack,
     target: textFlag(flags, 'target'),
-    archive: needed(flags, 'archive', 'HEX64, the full id from `windlass backups list`'),
-    ...overridesOf(flags),
-    ...Object.fromEntries(aftermathOf(flags)),
+    archive: requireFlag(flags, 'archive', 'HEX64, the full ID from `windlass backups list -o json`'),
+    ...readOverrides(flags),
+    ...Object.fromEntries(readRestoreOptions(flags)),
   });
 }
 
-export function recoverOf(_: readonly string[], flags: Flags): Content {
-  return said({
-    ...head('Recover'),
-    stacks: commaList(needed(flags, 'stacks', 'pg,sso')),
-    archive: needed(flags, 'archive', 'HEX64, the full id from `windlass backups list`'),
-    rename: mapped(flags, 'rename', (text) => text),
-    ports: portsOfStacks(flags),
-    skipIntegration: skipped(flags),
-    ...Object.fromEntries(aftermathOf(flags)),
+export function recoverOf(_: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Recover'),
+    stacks: splitCommas(requireFlag(flags, 'stacks', 'pg,sso')),
+    archive: requireFlag(flags, 'archive', 'HEX64, the full ID from `windlass backups list -o json`'),
+    rename: readMap(flags, 'rename', (text) => text),
+    ports: readPortsByStack(flags),
+    skipIntegration: readSkippedPlugs(flags),
+    ...Object.fromEntries(readRestoreOptions(flags)),
   });
 }
 
-export function cloneOf([stack]: readonly string[], flags: Flags): Content {
-  return said({
-    ...head('Clone'),
+export function cloneOf([stack]: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Clone'),
     stack,
-    target: needed(flags, 'target', 'shop-test'),
+    target: requireFlag(flags, 'target', 'shop-test'),
     archive: textFlag(flags, 'archive'),
     node: textFlag(flags, 'node'),
     secrets: textFlag(flags, 'secrets'),
-    ...overridesOf(flags),
+    ...readOverrides(flags),
   });
 }
 
-export function moveOf([stack]: readonly string[], flags: Flags): Content {
-  return said({
-    ...head('Move'),
+export function moveOf([stack]: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Move'),
     stack,
     target: textFlag(flags, 'target'),
     node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
-    ...overridesOf(flags),
+    ...readOverrides(flags),
   });
 }

@@ -19,7 +19,8 @@ export async function expandRootAlias(
   const stackFlags = listFlag(flags, 'stack');
   if (!args.some(isAlias) && !stackFlags.includes('root')) return input;
 
-  // Requests are often written away from the controller. There, the repository does not tell under which name a stack was deployed.
+  // Requests are often written away from the controller, and the repository alone does not show under which name a
+  // stack was deployed.
   const deployedOnly = command.words[0] === 'request';
   let opened: Opened | undefined;
   try {

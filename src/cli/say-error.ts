@@ -1,4 +1,4 @@
-// Say error: the one place where a failure becomes words and an exit code.
+// Turns any error that a command throws into a message and an exit code.
 import { Fault } from '../core/fault.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import { CancelledError, DeclinedError } from '../engine/pipeline.ts';
@@ -8,7 +8,7 @@ import type { Io } from './io.ts';
 import { formatDiagnostic } from './views/diagnostic.ts';
 import { formatFault } from './views/fault.ts';
 
-/** Says what went wrong and answers the exit code. */
+/** Prints the error to stderr and returns the exit code. */
 export function sayError(io: Io, error: unknown): number {
   const { inWords } = io;
   if (error instanceof UsageError) {
@@ -19,18 +19,20 @@ export function sayError(io: Io, error: unknown): number {
     io.words('declined: nothing was changed');
     return EXIT.declined;
   }
-  if (error instanceof CancelledError) return sayError(io, new Fault('CANCELLED', 'stopped before it was done'));
+  if (error instanceof CancelledError)
+    return sayError(io, new Fault('CANCELLED', 'the command was cancelled before it finished'));
   if (error instanceof Fault) {
     io.words(formatFault(inWords, error));
     return exitOf(error);
   }
   if (error instanceof Error && 'diagnostics' in error) {
-    for (const one of error.diagnostics as readonly Diagnostic[]) io.words(formatDiagnostic(inWords, one));
+    for (const diagnostic of error.diagnostics as readonly Diagnostic[])
+      io.words(formatDiagnostic(inWords, diagnostic));
     return EXIT.usage;
   }
   io.words(
     `${inWords.paint('red', 'error[BUG]')}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
   );
-  io.words('  help     this is a mistake of Windlass itself; please report it with the lines above');
+  io.words('  help     this is a bug in Windlass; please report it with the lines above');
   return EXIT.failed;
 }

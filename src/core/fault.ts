@@ -1,10 +1,12 @@
-// Fault: the world refused (engine, git, disk, vault). One closed table gives every code its retry class and its cure.
-// Never for mistakes in a declaration (those are Diagnostics) and never for our own bugs (those are plain errors).
+// Fault, the error for failures of the engine, git, disk or vault, and the retry class and help of each code.
 
-/** How a failure is come back to: `retry` by itself with backoff, `wait` until something named changes, `person` until somebody acts. */
+/**
+ * How a failure is retried: `retry` automatically with backoff, `wait` when a dependency changes, and `person` only
+ * after the operator acts.
+ */
 export type RetryClass = 'retry' | 'wait' | 'person';
 
-interface FaultRow {
+interface FaultDefinition {
   readonly retry: RetryClass;
   readonly help: string;
 }
@@ -12,11 +14,11 @@ interface FaultRow {
 export const FAULTS = {
   ENGINE_UNREACHABLE: {
     retry: 'retry',
-    help: 'check that the Docker engine runs and that its socket may be opened; `windlass doctor` tests both',
+    help: 'check that the Docker engine is running and that you may open its socket; `windlass doctor` tests both',
   },
-  ENGINE_REFUSED: { retry: 'retry', help: 'read the message of the engine; the stack is tried again by itself' },
-  ENGINE_TOO_OLD: { retry: 'person', help: 'upgrade the engine, or remove the option that it does not know' },
-  ENGINE_TIMEOUT: { retry: 'retry', help: 'the engine did not answer in time; look at its load and its log' },
+  ENGINE_REFUSED: { retry: 'retry', help: "see the Docker engine's error above; the stack is retried automatically" },
+  ENGINE_TOO_OLD: { retry: 'person', help: 'upgrade the Docker engine, or remove the unsupported option' },
+  ENGINE_TIMEOUT: { retry: 'retry', help: 'the Docker engine timed out; check its load and logs' },
   COMPOSE_MISSING: { retry: 'person', help: 'install the Docker Compose plugin, version 2.40 or newer' },
   COMPOSE_INVALID: {
     retry: 'person',
@@ -24,20 +26,20 @@ export const FAULTS = {
   },
   COMPOSE_FAILED: {
     retry: 'retry',
-    help: 'read the last lines of Compose above; the real state is looked at again before the next try',
+    help: 'see the Compose output above; Windlass observes the engine again before it retries',
   },
   STILL_DIFFERS: {
     retry: 'retry',
-    help: 'somebody or something undoes what Windlass does: look for another Compose, an updater or a person that changes what the message names; it is tried again by itself',
+    help: 'check whether another Compose project, an auto-updater or a user is reverting the change; the deploy is retried automatically',
   },
   IMAGE_MISSING: { retry: 'retry', help: 'push or load the image, or correct its name' },
-  IMAGE_PULL_FAILED: { retry: 'retry', help: 'check the name, the registry and the credentials of the engine' },
-  BUILD_FAILED: { retry: 'retry', help: 'read the last lines of the build above' },
+  IMAGE_PULL_FAILED: { retry: 'retry', help: 'check the image name, the registry and the registry credentials' },
+  BUILD_FAILED: { retry: 'retry', help: 'see the build output above' },
   PORT_TAKEN: { retry: 'retry', help: 'free the port or publish another one' },
-  NAME_TAKEN: { retry: 'retry', help: 'give one of them another `container_name`, or none' },
+  NAME_TAKEN: { retry: 'retry', help: 'change or remove `container_name` in one of the services' },
   VOLUME_CHANGED: {
     retry: 'person',
-    help: 'the definition of a volume that holds data changed; give the new volume another name, or move the data by a request',
+    help: 'the definition of a volume with data changed; give the new volume another name, or move the data with a request',
   },
   FILE_IN_THE_WAY: {
     retry: 'retry',
@@ -45,11 +47,11 @@ export const FAULTS = {
   },
   FILE_REWRITTEN: {
     retry: 'person',
-    help: 'say `x-windlass: { onFileChange: ignore }` for the service, or let it write elsewhere',
+    help: 'set `x-windlass: { onFileChange: ignore }` on the service, or make it write elsewhere',
   },
   DATA_LEFT_BEHIND: {
     retry: 'person',
-    help: 'move the folder back in git, or move what the message names by hand: stop the stack first, a running service would go on in the old place',
+    help: 'move the folder back in git, or stop the stack and move the data manually; a running service would keep writing to the old location',
   },
   DATA_NOT_ADOPTED: {
     retry: 'person',
@@ -68,31 +70,34 @@ export const FAULTS = {
     retry: 'person',
     help: 'stop the stack, keep the data in one of the two locations and move the other away; or correct `--overlay`',
   },
-  NETWORK_CONFLICT: { retry: 'person', help: 'remove the network that was made by hand, or declare it as external' },
+  NETWORK_CONFLICT: { retry: 'person', help: 'remove the manually created network, or declare it as external' },
   PROJECT_CONFLICT: {
     retry: 'person',
-    help: 'set `adopt: true` for the stack to take the project over, or rename the stack',
+    help: 'set `adopt: true` on the stack to take over the project, or rename the stack',
   },
-  SERVICE_UNHEALTHY: { retry: 'retry', help: 'read the last log lines of the service' },
-  SERVICE_CRASHED: { retry: 'retry', help: 'read the last log lines of the service' },
-  ONE_SHOT_FAILED: { retry: 'retry', help: 'read the last log lines of the one-shot service' },
+  SERVICE_UNHEALTHY: { retry: 'retry', help: "check the service's logs" },
+  SERVICE_CRASHED: { retry: 'retry', help: "check the service's logs" },
+  ONE_SHOT_FAILED: { retry: 'retry', help: "check the one-shot service's logs" },
   SETTLE_TIMEOUT: {
     retry: 'retry',
-    help: 'the stack did not become stable in its `timeout`; read the services named above',
+    help: 'the stack did not become stable within its `timeout`; check the logs of the services listed above',
   },
-  DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack waits for its provider and is woken by it' },
+  DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
   GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
   GIT_AUTH: { retry: 'person', help: 'correct the credentials of the source' },
   GIT_REF_MISSING: { retry: 'person', help: 'create the branch or correct `ref`' },
   GIT_OBJECT_MISSING: { retry: 'retry', help: 'the repository lacks an object; fetch again or repair the repository' },
-  GIT_TOO_LARGE: { retry: 'person', help: 'the message names what is too large and the limit: make it smaller' },
-  GIT_REFUSED: { retry: 'person', help: 'the repository holds something Windlass does not read; the message names it' },
+  GIT_TOO_LARGE: { retry: 'person', help: 'reduce the size to below the limit given above' },
+  GIT_REFUSED: {
+    retry: 'person',
+    help: 'the repository contains something that Windlass does not support; fix the item named above',
+  },
   NOT_VERIFIED: {
     retry: 'person',
-    help: 'sign the commit with a key that may deploy; under `trust.deploy: all` an older one is cured otherwise: look at what it brought, push a signed commit on top, then `windlass trust accept TIP`; what was verified last keeps running',
+    help: 'sign the commit with a key that may deploy. For an older commit under `trust.deploy: all`, review it, push a signed commit on top and run `windlass trust accept TIP`. The last verified commit keeps running',
   },
-  HISTORY_REWRITTEN: { retry: 'person', help: 'check who rewrote the branch, then `windlass trust accept TIP`' },
-  TREE_REFUSED: { retry: 'person', help: 'rename or remove the file that the message names' },
+  HISTORY_REWRITTEN: { retry: 'person', help: 'check who rewrote the branch, then run `windlass trust accept TIP`' },
+  TREE_REFUSED: { retry: 'person', help: 'rename or remove the file named above' },
   FILES_FAILED: { retry: 'retry', help: 'check free space and permissions of the state directory' },
   PATH_NOT_SHARED: {
     retry: 'person',
@@ -100,152 +105,156 @@ export const FAULTS = {
   },
   STATE_CORRUPT: {
     retry: 'person',
-    help: 'put that file back from a copy, or move it away with its -wal and -shm files and start anew; never put an older ledger.db back. Keep the rest of the state directory: it holds the vault, archives and mounted folders',
+    help: 'restore that file from a backup, or move it away with its -wal and -shm files to start afresh; never restore an older ledger.db. Keep the rest of the state directory: it holds the vault, archives and mounted folders',
   },
   STATE_TOO_NEW: { retry: 'person', help: 'the state directory was written by a newer Windlass; use that version' },
-  LOCK_HELD: { retry: 'retry', help: 'wait for the other run, or `windlass unlock` when its process is gone' },
-  PLAN_STALE: { retry: 'person', help: 'make a new plan: what the saved one saw has changed' },
-  PRUNE_GUARD: { retry: 'person', help: 'read the list, then `windlass prune --confirm DIGEST`' },
+  LOCK_HELD: { retry: 'retry', help: 'wait for the other run, or run `windlass unlock` if its process has exited' },
+  PLAN_STALE: {
+    retry: 'person',
+    help: 'create a new plan; the source or the running stacks changed since this one was saved',
+  },
+  PRUNE_GUARD: { retry: 'person', help: 'review the list, then run `windlass prune --confirm DIGEST`' },
   CANCELLED: { retry: 'retry', help: 'run the same command again: finished work is not repeated' },
   VAULT_KEY_WRONG: {
     retry: 'person',
-    help: 'give the age key of which the message tells that it sealed this (age.key in the state directory, WINDLASS_AGE_KEY or `vault.identityFile`): what a controller sealed opens with its key only, so on a bare machine it is the key of the controller that is gone. A vault.db that was begun there with another key is moved away first, if nothing in it is needed',
+    help: "provide the age key that encrypted this data (age.key in the state directory, WINDLASS_AGE_KEY or `vault.identityFile`). On a replacement host, that is the old controller's key. If a vault.db was already created there with another key and holds nothing you need, move it away first",
   },
-  VAULT_KEY_EXPOSED: { retry: 'person', help: 'chmod 600 the key file, and think about who may have read it' },
+  VAULT_KEY_EXPOSED: { retry: 'person', help: 'chmod 600 the key file, and check who could have read it' },
   VAULT_UNREACHABLE: {
     retry: 'retry',
-    help: 'check the address and the health of the vault; nothing is deployed meanwhile',
+    help: "check the vault's address and health; deploys wait until it is reachable",
   },
   VAULT_DENIED: {
     retry: 'retry',
-    help: 'give the token of the controller a policy that allows it, or a new token; nothing is deployed meanwhile',
+    help: "grant access to the controller's token, or replace the token; deploys wait until then",
   },
   SECRET_REFUSED: {
     retry: 'person',
-    help: 'allow or correct what the message names; the reference is not opened before',
+    help: 'correct the secret reference, or allow it in windlass.yaml; it is not resolved until then',
   },
   SECRET_MISSING: {
     retry: 'person',
-    help: 'put the value where the reference names it: into the environment of the controller, its file, or the SOPS file in git',
+    help: "provide the value where the reference points: the controller's environment, a file on its host, or the SOPS file in git",
   },
   VAULT_SECRET_LOST: {
     retry: 'person',
-    help: 'give the vault the value that the stack runs with: `windlass vault import FILE`, or `windlass vault set KEY --scope SCOPE` (`docker inspect` of a container may still show it). A restore from an archive brings secrets back too',
+    help: 'store the value that the stack is running with: `windlass vault import FILE` or `windlass vault set KEY --scope SCOPE` (`docker inspect` on a container may still show it). Restoring an archive also restores its secrets',
   },
-  VAULT_SECRET_MISSING: { retry: 'person', help: 'set it with `windlass vault set`' },
+  VAULT_SECRET_MISSING: { retry: 'person', help: 'set the secret with `windlass vault set`' },
   ARCHIVE_MISSING: {
     retry: 'person',
-    help: '`windlass backups list` shows what there is; an archive that lies elsewhere is brought in with `windlass backups import`, one of a replica with `windlass backups fetch`',
+    help: 'list the archives with `windlass backups list`; add one from a file with `windlass backups import`, or from a replica with `windlass backups fetch`',
   },
   ARCHIVE_DAMAGED: {
     retry: 'person',
-    help: 'do not restore from it: fetch another copy (`windlass backups fetch ID --from REPLICA`), and look at the disk that held this one. Where there is none, `windlass backups remove ID` lets the others be kept by rule again',
+    help: 'do not restore this archive; fetch another copy (`windlass backups fetch ID --from REPLICA`) and check the disk. If there is no copy, run `windlass backups remove ID` so that pruning can resume',
   },
   ARCHIVE_NO_SPACE: {
     retry: 'retry',
-    help: 'free space on the disk of the archive store, or lower `keep`; nothing was listed',
+    help: 'free up space in the archive store, or lower `keep`; no archive was added',
   },
   ARCHIVE_HOSTILE: {
     retry: 'person',
-    help: 'the archive holds what Windlass never writes, as the message says; find out who made it',
+    help: 'the archive contains data that Windlass never writes and may be malicious; check where it came from',
   },
-  ARCHIVE_INVALID: { retry: 'person', help: 'this is no archive of Windlass, or not a whole one; fetch it again' },
+  ARCHIVE_INVALID: { retry: 'person', help: 'the file is incomplete or not a Windlass archive; fetch it again' },
   ARCHIVE_UNTRUSTED: {
     retry: 'person',
-    help: 'it was signed by no key that this controller knows. If it is your own and its controller is gone: `windlass backups import FILE --trust-key KEY` (`windlass backups fetch` takes it too), with the key that `backups export` or `backups show` told there; else check where it comes from',
+    help: "this controller does not trust the archive's signing key. If the archive is yours, run `windlass backups import FILE --trust-key KEY` (`windlass backups fetch` has the same flag) with the key that `backups export` or `backups show` printed on the old controller. Otherwise, check where it came from",
   },
-  ARCHIVE_TOO_NEW: { retry: 'person', help: 'the archive was made by a newer Windlass; use that version' },
+  ARCHIVE_TOO_NEW: { retry: 'person', help: 'the archive was created by a newer Windlass; use that version' },
   ARCHIVE_IN_USE: {
     retry: 'person',
-    help: 'wait until what the message names has ended; a group archive goes before its members: `windlass backups remove ID`',
+    help: 'wait for the operation that uses the archive to finish; remove a group archive before its members, with `windlass backups remove ID`',
   },
   ARCHIVE_UNREACHABLE: {
     retry: 'retry',
-    help: 'check the address and the network of the archive store; nothing in it counts as missing meanwhile',
+    help: "check the archive store's address and the network; its archives are not treated as missing",
   },
   ARCHIVE_DENIED: {
     retry: 'person',
-    help: 'correct what windlass.yaml says of the store: place, credentials, host key or certificate; the message says which was refused',
+    help: "correct the store's location, credentials, host key or certificate in windlass.yaml",
   },
   ARCHIVE_FAILED: { retry: 'retry', help: 'check the disk and the permissions of the archive store' },
   RESTIC_UNFIT: {
     retry: 'person',
-    help: 'install restic 0.18 or newer where the controller runs (Debian 12 has 0.14: take the package of Debian 13, or the binary of its makers); nothing was touched',
+    help: "install restic 0.18 or newer on the controller's host (Debian 12 ships 0.14: use the Debian 13 package or the official binary); nothing was changed",
   },
   REPOSITORY_REFUSED: {
     retry: 'person',
-    help: 'put right what the message names: `archives.restic` in windlass.yaml, the password file, or the repository itself; nothing was touched',
+    help: 'check `archives.restic` in windlass.yaml, the password file and the restic repository; nothing was changed',
   },
   REPOSITORY_LOCKED: {
     retry: 'retry',
-    help: 'wait for the process that the message names; when it is gone for sure, `restic unlock` removes its lock',
+    help: 'wait for the process that holds the lock; if you are sure that it has exited, run `restic unlock`',
   },
   SIGNING_KEY_WRONG: {
     retry: 'person',
-    help: 'put back the signing key of the controller from its copy, or move it away: a new one is made and old archives stay readable',
+    help: "restore the controller's signing key from a backup, or move it away to generate a new one; existing archives stay readable",
   },
   HOOK_FAILED: {
     retry: 'retry',
-    help: 'correct what the failed action said; a deploy tries its hooks again by itself, what a person ran is run again by hand',
+    help: 'fix the cause of the failed action; deploy hooks are retried automatically, but a manual run must be repeated manually',
   },
   RESTORE_FAILED: {
     retry: 'person',
-    help: 'remove what keeps the services from their counts: `windlass apply` then brings them back, and so does the controller',
+    help: 'fix what prevents the services from scaling back; `windlass apply` or the controller then restores their replica counts',
   },
   PAYLOAD_MISSING: {
     retry: 'person',
-    help: 'the volume or folder to capture is not there; correct its name, or deploy the stack first',
+    help: 'the volume or folder to back up does not exist; correct its name, or deploy the stack first',
   },
   PAYLOAD_FAILED: {
     retry: 'retry',
-    help: 'not everything could be read or written, so nothing counts; the message names the file and the cause',
+    help: 'the copy was incomplete and is not used; fix the error above and try again',
   },
   PAYLOAD_STALLED: {
     retry: 'retry',
-    help: 'not a byte came or went for so long: look at what the volume or folder lies on (a network file system whose server is gone), and at the load of the machine',
+    help: "the transfer stalled; check the storage behind the volume or folder (such as an unreachable network file system) and the host's load",
   },
   PAYLOAD_CHANGED: {
     retry: 'retry',
-    help: 'files changed while they were read: stop or pause the service meanwhile (`quiesce`), or allow changing files',
+    help: 'files changed during the backup; stop or pause the service with `quiesce`, or allow changing files',
   },
   PAYLOAD_NO_SPACE: {
     retry: 'retry',
-    help: 'free space on the disk that the message names: what is restored lies beside what is live, which stays for a while',
+    help: 'free up space on that disk; a restore needs room for both the restored data and the previous data, which is kept for a while',
   },
   PAYLOAD_EXISTS: {
     retry: 'person',
-    help: 'payloads are written only into fresh targets: choose another name, or remove what is there',
+    help: 'a restore never overwrites an existing target; choose another name, or remove the target',
   },
   PAYLOAD_CORRUPT: {
     retry: 'person',
-    help: 'the stored payload is damaged: `windlass backups verify` names all of them; take another archive or copy',
+    help: 'the stored payload is damaged; use another archive or replica. `windlass backups verify` lists all damaged payloads',
   },
   PAYLOAD_HOSTILE: {
     retry: 'person',
-    help: 'the archive holds an entry that no honest one has; nothing was written. Find out who made it',
+    help: 'the archive contains an unsafe entry, so nothing was written; check where it came from',
   },
   PAYLOAD_UNVERIFIED: {
     retry: 'retry',
-    help: 'what was written reads back differently and was removed; check the disk and the file system of the target',
+    help: "the restored data failed verification and was removed; check the target's disk and file system",
   },
   PAYLOAD_NO_WAY: {
     retry: 'person',
-    help: 'run the controller as root on the host of the engine, or pull an image with GNU tar and name it as `archives.helperImage` in windlass.yaml',
+    help: 'run the controller as root on the Docker host, or pull an image with GNU tar and set it as `archives.helperImage` in windlass.yaml',
   },
   SIGNING_FAILED: {
     retry: 'person',
-    help: 'read the words of git above; `ssh-add -l` or `gpg --list-secret-keys` shows which keys can sign. Nothing was made',
+    help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. No commit or tag was created',
   },
-  CLONE_REFUSED: { retry: 'person', help: 'put right in the clone what the message names; nothing was made' },
-  NOT_FOUND: { retry: 'person', help: '`windlass get` lists what there is' },
+  CLONE_REFUSED: { retry: 'person', help: 'fix the problem in your clone and try again; no commit or tag was created' },
+  NOT_FOUND: { retry: 'person', help: 'check the name; `windlass get` lists the known stacks' },
   USAGE: { retry: 'person', help: 'see `windlass --help`' },
-} as const satisfies Record<string, FaultRow>;
+} as const satisfies Record<string, FaultDefinition>;
 
 export type FaultCode = keyof typeof FAULTS;
 
-/** Plain JSON that goes with a fault. Never a secret. */
+/** Structured details of a fault, as plain JSON. They must never contain a secret. */
 export type FaultData = Readonly<Record<string, string | number | boolean | null | readonly string[]>>;
 
+/** An operational failure. Invalid specs are reported as Diagnostics instead, and bugs as plain errors. */
 export class Fault extends Error {
   override readonly name = 'Fault';
   readonly code: FaultCode;
@@ -266,7 +275,7 @@ export class Fault extends Error {
   }
 }
 
-/** Any thrown value as a Fault; what is not one keeps its message under `fallback`. */
+/** Returns a Fault unchanged, and wraps any other thrown value in one with the code `fallback`. */
 export function asFault(error: unknown, fallback: FaultCode): Fault {
   if (error instanceof Fault) return error;
   return new Fault(fallback, error instanceof Error ? error.message : String(error), { cause: error });

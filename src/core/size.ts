@@ -1,4 +1,4 @@
-// Size: how much data is, for people: `512 B`, `1.5 GiB`.
+// Formats a byte count for display, such as `512 B` or `1.5 GiB`.
 export function formatSize(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let size = bytes;

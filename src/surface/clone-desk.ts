@@ -1,5 +1,4 @@
-// Clone desk: what people do with trust in their own clone. It knows what is in effect as far as the clone can tell, makes statements
-// with the person's own signing set-up, and judges what it made as a controller would. It prints nothing and asks nobody.
+// Signs statements in the user's clone with their git signing key, and evaluates them as a controller would.
 import { randomBytes } from 'node:crypto';
 import { Fault } from '../core/fault.ts';
 import { parseDocument } from '../core/spec/document.ts';
@@ -28,7 +27,7 @@ import type { Clone, CloneFile, FileChange, SigningSetUp } from '../ports/clone.
 
 export type { Clone, CloneFile, SigningSetUp } from '../ports/clone.ts';
 
-/** As the controller has it when its configuration says nothing else. */
+/** These two limits are the controller's defaults, because a clone cannot see its configuration. */
 const CLOCK_SKEW_MS = 5 * 60_000;
 export const MAX_LIFETIME_MS = 30 * 24 * 3_600_000;
 const POLICY_FOLDER = 'trust/policy';
@@ -37,60 +36,63 @@ const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'do
 
 export interface CloneAuthority {
   readonly commit: string;
-  /** The full ref; null when HEAD is detached. */
+  /** The full ref of the checked-out branch, or null if HEAD is detached. */
   readonly branch: string | null;
   readonly hint: AnchorHint;
-  /** The commit that changed the hint after it was made: a proposal could point its approvers to another fleet by it. Null when none did. */
+  /**
+   * The last commit that modified the anchor hint, or null if it was never modified. Signers are warned, because a pull
+   * request could edit the hint to make them sign for another fleet.
+   */
   readonly hintChangedBy: string | null;
   readonly anchor: TrustAnchor;
-  /** The version in effect, as far as this clone can tell. */
+  /** The policy version in effect according to this clone. */
   readonly policy: PolicyVersion;
   readonly signers: PolicySigners;
-  /** Why a newer version has no effect. */
+  /** Explains why a newer policy version is not in effect, if there is one. */
   readonly drift: PolicyDrift | null;
   readonly policyFiles: readonly PolicyFile[];
 }
 
 export interface DeclaredVolumes {
-  /** Compose key → the name of the engine, as long as no restore has made a newer generation. */
+  /** Maps Compose volume keys to Docker volume names. A restore may since have created a newer generation. */
   readonly names: ReadonlyMap<string, string>;
-  /** False: the stack has left the fleet. */
+  /** False if the stack has been removed from git. */
   readonly isInHead: boolean;
 }
 
 export interface Signer {
   readonly setUp: SigningSetUp;
-  /** Whose key it is by the policy in effect; null when it is nobody's or cannot be told before. */
+  /** The key's owner in the current policy. Null if the key is not listed or cannot be identified before signing. */
   readonly principal: string | null;
 }
 
-/** What became of a statement that was just made. */
+/** The result of verifying a newly signed statement. Its fields are printed by `-o json`. */
 export interface Made {
-  /** Of the commit or the tag. */
+  /** The object ID of the commit or tag. */
   readonly oid: string;
   readonly tag: string | null;
   readonly principal: string | null;
-  /** Null when it counts. */
+  /** The reason why the statement does not count, or null if it counts. */
   readonly lacks: {
     readonly reason: AuthorityCode | ReasonCode;
     readonly detail: string;
     readonly help: string;
-    /** It counts as soon as somebody asks, in a statement that is dated until then. Absent: nothing makes it count. */
+    /** If set, the approval will count once the requester signs, provided that happens by this time. */
     readonly untilMs?: number;
   } | null;
-  /** What is to be said of one that counts, as that an older one of the same person counts here. */
+  /** A note on a valid statement, for example that the same person has already signed. */
   readonly again?: string;
 }
 
-/** With what the history of the clone says against it. */
+/** A request's evaluation, plus the duplicates and signs of earlier use found in the clone's history. */
 export interface RequestHere extends RequestEvaluation, Echoes {
   readonly bytes: Uint8Array;
 }
 
-/** What HEAD makes of trust/ against one commit. */
+/** The changes that HEAD makes to trust/, compared with one base commit. */
 export interface TrustChanges {
   readonly name: string;
-  /** As the forge has it; null for the commit before, which may be of the same pull request. */
+  /** The base branch on the remote. Null if the base is HEAD's parent, which may be in the same pull request. */
   readonly branch: string | null;
   readonly commit: string;
   readonly changes: readonly TrustChange[];
@@ -98,16 +100,16 @@ export interface TrustChanges {
 
 export interface StatementWish {
   readonly type: StatementType;
-  /** 64 hex. */
+  /** The SHA-256 of the request or policy file, in hex. */
   readonly subject: string;
   readonly policy: string;
   readonly expiresMs: number;
   readonly title: string;
   readonly body?: string;
-  /** For a commit: what it brings along. */
+  /** Files to include in the signed commit. */
   readonly files?: readonly CloneFile[];
   readonly branch?: string;
-  /** Makes a tag of this name on this commit instead of a commit. */
+  /** If set, the statement is a tag on the given commit instead of a new commit. */
   readonly tag?: { readonly name: string; readonly commit: string };
 }
 
@@ -121,7 +123,7 @@ export class CloneDesk {
     this.#nowMs = nowMs;
   }
 
-  /** To the second, as statements are dated. */
+  /** Returns the current time rounded down to a second, the precision of statement dates. */
   nowMs(): number {
     return Math.floor(this.#nowMs() / 1000) * 1000;
   }
@@ -134,15 +136,16 @@ export class CloneDesk {
     return randomBytes(2).toString('hex');
   }
 
-  /** HEAD with a commit, outside of a merge or rebase. Throws CLONE_REFUSED. */
+  /** Returns HEAD. Throws CLONE_REFUSED if there is no commit yet, or during a merge, rebase or cherry-pick. */
   async settledHead(): Promise<{ readonly commit: string; readonly branch: string | null }> {
     const { commit, branch, isBusy } = await this.clone.head();
-    if (commit === null) throw new Fault('CLONE_REFUSED', 'there is no commit yet; make a first one');
-    if (isBusy) throw new Fault('CLONE_REFUSED', 'a merge, rebase or cherry-pick is under way; end it first');
+    if (commit === null) throw new Fault('CLONE_REFUSED', 'the repository has no commit yet; create one first');
+    if (isBusy)
+      throw new Fault('CLONE_REFUSED', 'a merge, rebase or cherry-pick is in progress; finish or abort it first');
     return { commit, branch };
   }
 
-  /** Throws CLONE_REFUSED when HEAD holds no hint and no policy that begins as the hint says. */
+  /** Reads the anchor and policy at HEAD. Throws CLONE_REFUSED if the hint is missing or no policy matches it. */
   async authority(): Promise<CloneAuthority> {
     if (this.clone.isShallow)
       throw new Fault('CLONE_REFUSED', 'this clone is shallow, so statements may be missing: git fetch --unshallow');
@@ -157,11 +160,11 @@ export class CloneDesk {
     if (file === null)
       throw new Fault(
         'CLONE_REFUSED',
-        `HEAD holds no ${ANCHOR_PATH}; begin with: windlass trust init --admin NAME=KEY`,
+        `${ANCHOR_PATH} not found in HEAD; create it with: windlass trust init --admin NAME=KEY`,
       );
-    const read = readAnchorHint(file.bytes);
-    if ('wrong' in read) throw new Fault('CLONE_REFUSED', `${ANCHOR_PATH}: ${read.wrong}`);
-    const { hint } = read;
+    const parsed = readAnchorHint(file.bytes);
+    if ('wrong' in parsed) throw new Fault('CLONE_REFUSED', `${ANCHOR_PATH}: ${parsed.wrong}`);
+    const { hint } = parsed;
     const anchor: TrustAnchor = {
       fleetId: hint.fleet,
       ref: hint.ref,
@@ -170,7 +173,7 @@ export class CloneDesk {
       policySha256: hint.policy,
       clockSkewMs: CLOCK_SKEW_MS,
       maxLifetimeMs: MAX_LIFETIME_MS,
-      // What a controller revokes is known to the controller alone.
+      // Only the controller has the revocation list.
       revoked: new Uint8Array(),
     };
     const [policyFiles, objects] = await Promise.all([
@@ -187,35 +190,37 @@ export class CloneDesk {
     return { hint, anchor, policy, signers, drift, policyFiles };
   }
 
-  /** What HEAD makes of trust/, against each branch that it may be merged into and that says of itself to be the one of the anchor; where
-   * HEAD is in it already, or there is none here, against the commit before. None where nothing was trusted before. */
+  /**
+   * Compares trust/ in HEAD with each possible base branch whose own anchor names that branch. If there is none, or
+   * HEAD is already merged, it compares with HEAD's parent. Returns nothing if the base has no trust policy.
+   */
   async trustChanges(): Promise<readonly TrustChanges[]> {
     const { clone } = this;
     const { commit } = await clone.head();
     if (commit === null) return [];
-    const found: TrustChanges[] = [];
+    const results: TrustChanges[] = [];
     for (const { name, branch, commit: tip } of await clone.bases(await this.#anchoredBranches(commit))) {
       const before = await this.#trustAt(tip).catch(unlessRefused);
       if (before?.hint.ref !== branch) continue;
       const fork: string = (await clone.mergeBase(tip, commit)) ?? tip;
-      if (fork !== commit) found.push(await this.#changes(commit, { name, branch, commit: tip, fork, before }));
+      if (fork !== commit) results.push(await this.#changes(commit, { name, branch, commit: tip, fork, before }));
     }
-    const parent = found.length > 0 ? null : await clone.firstParent(commit);
+    const parent = results.length > 0 ? null : await clone.firstParent(commit);
     const before = parent === null ? null : await this.#trustAt(parent).catch(unlessRefused);
-    if (parent === null || before === null) return found;
+    if (parent === null || before === null) return results;
     return [
       await this.#changes(commit, { name: 'the commit before', branch: null, commit: parent, fork: parent, before }),
     ];
   }
 
-  /** Also those of the anchor as it was: HEAD could name another one. */
+  /** Lists the branches named by any version of the anchor hint, because HEAD could have changed the hint. */
   async #anchoredBranches(commit: string): Promise<readonly string[]> {
     const branches = new Set(['refs/heads/main']);
-    for (const at of [commit, ...(await this.clone.changes(ANCHOR_PATH))])
-      for (const one of [at, await this.clone.firstParent(at)]) {
-        const file = one === null ? null : await this.clone.file(one, ANCHOR_PATH);
-        const read = file === null ? null : readAnchorHint(file.bytes);
-        if (read !== null && 'hint' in read) branches.add(read.hint.ref);
+    for (const revision of [commit, ...(await this.clone.changes(ANCHOR_PATH))])
+      for (const candidate of [revision, await this.clone.firstParent(revision)]) {
+        const file = candidate === null ? null : await this.clone.file(candidate, ANCHOR_PATH);
+        const parsed = file === null ? null : readAnchorHint(file.bytes);
+        if (parsed !== null && 'hint' in parsed) branches.add(parsed.hint.ref);
       }
     return [...branches];
   }
@@ -230,31 +235,38 @@ export class CloneDesk {
       readonly before: Pick<CloneAuthority, 'anchor' | 'policy'>;
     },
   ): Promise<TrustChanges> {
-    const filesAt = async (commit: string): Promise<readonly CloneFile[]> => [
+    const readTrustFiles = async (commit: string): Promise<readonly CloneFile[]> => [
       ...(await this.clone.files(commit, 'trust')),
       ...(await this.clone.files(commit, POLICY_FOLDER)),
     ];
     const { name, branch, commit, fork, before } = base;
-    const [there, then, here] = await Promise.all([filesAt(commit), filesAt(fork), filesAt(head)]);
+    const [baseFiles, forkFiles, headFiles] = await Promise.all([
+      readTrustFiles(commit),
+      readTrustFiles(fork),
+      readTrustFiles(head),
+    ]);
     const sides = {
-      base: trustFiles(there),
-      fork: trustFiles(then),
-      head: trustFiles(here),
+      base: trustFiles(baseFiles),
+      fork: trustFiles(forkFiles),
+      head: trustFiles(headFiles),
       inEffect: before.policy.version,
     };
     const refused = breaches(sides);
     const changed = new Set(changedPaths(sides));
     if (refused.length > 0 || changed.size === 0) return { name, branch, commit, changes: refused };
-    // What the branch lacks and the base has comes along with the merge.
-    const merged = new Map([...here, ...there].map((file) => [file.path, file]));
-    for (const file of here) if (changed.has(file.path)) merged.set(file.path, file);
+    // Simulate the merge, which also brings in the files that only the base has.
+    const merged = new Map([...headFiles, ...baseFiles].map((file) => [file.path, file]));
+    for (const file of headFiles) if (changed.has(file.path)) merged.set(file.path, file);
     const files = [...merged.values()].filter(({ path }) => path.startsWith(`${POLICY_FOLDER}/`));
     const objects = [...(await this.clone.statements(head)), ...(await this.clone.statements(commit))];
     const { policy, drift } = await this.#inEffect(before.anchor, files, objects);
     return { name, branch, commit, changes: additions(sides, { effective: policy, drift }) };
   }
 
-  /** A clone remembers nothing: what was signed and has expired since was in effect in its time, and versions never go back. */
+  /**
+   * Finds the effective policy without the controller's ledger. A version whose signatures have since expired still
+   * counts: it took effect while they were valid, and versions never go back.
+   */
   async #inEffect(
     anchor: TrustAnchor,
     files: readonly PolicyFile[],
@@ -267,25 +279,27 @@ export class CloneDesk {
         await effectivePolicy({ anchor, files, last, objects, now });
       if (effective === null || drift?.reason !== 'policy-unsigned') return { policy: effective, drift };
       last = { anchor: anchor.policySha256, ...effective };
-      const then = lastDated(objects, effective.sha256, now.getTime());
-      if (then === null) return { policy: effective, drift };
-      const before = await effectivePolicy({ anchor, files, last, objects, now: new Date(then) });
+      const signedAtMs = findLastSignatureTime(objects, effective.sha256, now.getTime());
+      if (signedAtMs === null) return { policy: effective, drift };
+      const before = await effectivePolicy({ anchor, files, last, objects, now: new Date(signedAtMs) });
       if (before.effective === null || before.effective.version <= effective.version)
         return { policy: effective, drift };
       last = { anchor: anchor.policySha256, ...before.effective };
     }
   }
 
-  /** The named volumes that the Compose file of a stack declares: in HEAD, else where it was last. Null where this clone cannot tell, as for
-   * a stack of an app, or one that includes other files. */
+  /**
+   * Reads the named volumes from a stack's Compose file, in HEAD or else in the last commit that had it. Returns null
+   * if they cannot be determined, for example for an app stack or a file with `include`.
+   */
   async volumesOf(commit: string, stack: string): Promise<DeclaredVolumes | null> {
     const { clone } = this;
     for (const path of COMPOSE_FILES.map((name) => `stacks/${stack}/${name}`)) {
-      const here = await clone.file(commit, path);
-      if (here) return declaredIn(stack, here, true);
+      const current = await clone.file(commit, path);
+      if (current) return parseDeclaredVolumes(stack, current, true);
       for (const change of await clone.changes(path)) {
-        const there = await clone.file(change, path);
-        if (there) return declaredIn(stack, there, false);
+        const previous = await clone.file(change, path);
+        if (previous) return parseDeclaredVolumes(stack, previous, false);
       }
     }
     return null;
@@ -299,31 +313,31 @@ export class CloneDesk {
     };
   }
 
-  /** Makes one statement and tells its id. Throws SIGNING_FAILED and CLONE_REFUSED. */
-  async state({ hint }: Pick<CloneAuthority, 'hint'>, wish: StatementWish): Promise<{ readonly oid: string }> {
+  /** Signs a statement and returns its object ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
+  async state({ hint }: Pick<CloneAuthority, 'hint'>, input: StatementWish): Promise<{ readonly oid: string }> {
     const claims: StatementClaims = {
-      type: wish.type,
+      type: input.type,
       fleet: hint.fleet,
       ref: hint.ref,
       environment: hint.environment,
-      subject: wish.subject,
-      policy: wish.policy,
-      expiresMs: wish.expiresMs,
+      subject: input.subject,
+      policy: input.policy,
+      expiresMs: input.expiresMs,
       nonce: randomBytes(NONCE_BYTES).toString('hex'),
     };
     const message = formatStatement({
       ...claims,
-      title: wish.title,
-      ...(wish.body === undefined ? {} : { body: wish.body }),
+      title: input.title,
+      ...(input.body === undefined ? {} : { body: input.body }),
     });
-    if (wish.tag !== undefined) return { oid: await this.clone.tag({ ...wish.tag, message }) };
-    const { files = [], branch } = wish;
+    if (input.tag !== undefined) return { oid: await this.clone.tag({ ...input.tag, message }) };
+    const { files = [], branch } = input;
     return {
       oid: await this.clone.commit({ message, files, sign: true, ...(branch === undefined ? {} : { branch }) }),
     };
   }
 
-  /** A request of HEAD, judged with what this clone holds; null when HEAD holds no such file. */
+  /** Evaluates a request against the statements in this clone. Returns null if HEAD has no such request. */
   async evaluate(authority: CloneAuthority, id: string): Promise<RequestHere | null> {
     const { commit } = await this.settledHead();
     const { anchor, policy, signers } = authority;
@@ -331,7 +345,9 @@ export class CloneDesk {
     if (file === null) return null;
     const now = new Date(this.#nowMs());
     const objects = await this.clone.statements(commit);
-    const readings = await Promise.all(objects.map((one) => verifyStatement(one, signers, now, anchor.clockSkewMs)));
+    const readings = await Promise.all(
+      objects.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs)),
+    );
     if (this.#history?.commit !== commit)
       this.#history = { commit, changes: await this.clone.history(commit, 'requests') };
     const echoes = await echoesOf(this.clone, this.#history.changes, {
@@ -346,13 +362,13 @@ export class CloneDesk {
       tip: {
         tip: commit,
         descendsFromGenesis: await this.clone.descends(commit, anchor.genesis),
-        // What was accepted and claimed is known to the controller alone.
+        // Only the controller knows which commits were accepted and which requests were claimed.
         descendsFromAccepted: true,
         isRegularBlob: true,
       },
       statements: readings.map((reading, index) => ({
         reading,
-        firstSeenMs: seenAs(reading, now.getTime(), index),
+        firstSeenMs: estimateFirstSeen(reading, now.getTime(), index),
         isAfterBeginning: true,
       })),
       policy,
@@ -369,37 +385,40 @@ export class CloneDesk {
     return { ...evaluation, ...echoes, bytes: file.bytes };
   }
 
-  /** Whether the signature of an admin under the version after the one in effect counts: by the keys of either, for its own board. */
+  /**
+   * Checks whether a signature on the next policy version counts. The signer must be an admin of the current or the
+   * next version, with a key listed in that same version.
+   */
   async judgePolicySignature(
     { signers, anchor, policy }: CloneAuthority,
     next: PolicyVersion,
     oid: string,
   ): Promise<Omit<Made, 'tag'>> {
     const object = await this.clone.object(oid);
-    if (object === null) throw new Fault('CLONE_REFUSED', `${oid} cannot be read back`);
+    if (object === null) throw new Fault('CLONE_REFUSED', `cannot read the newly signed object ${oid}`);
     const now = new Date(this.#nowMs());
     let lacks: Made['lacks'] = null;
     let principal: string | null = null;
-    for (const board of [
+    for (const admins of [
       { members: policy.policy.admins.members, signers, isInEffect: true },
       { members: next.policy.admins.members, signers: await signersOf(next, anchor.revoked), isInEffect: false },
     ]) {
-      const reading = await verifyStatement(object, board.signers, now, anchor.clockSkewMs);
+      const reading = await verifyStatement(object, admins.signers, now, anchor.clockSkewMs);
       if (reading.kind === 'statement') {
         principal = reading.statement.principal;
-        if (board.members.includes(principal))
-          return board.isInEffect
+        if (admins.members.includes(principal))
+          return admins.isInEffect
             ? { oid, principal, lacks: null }
             : {
                 oid,
                 principal,
                 lacks: null,
-                again: `it counts among the admins of version ${next.version} alone; those of version ${policy.version} decide whether it takes effect`,
+                again: `it counts only for the admins of version ${next.version}; the admins of version ${policy.version} decide whether that takes effect`,
               };
         lacks = {
           reason: 'signer-unnamed',
           detail: principal,
-          help: `${principal} is no admin; admins sign policies.`,
+          help: `${principal} is not an admin; only admins can sign policies.`,
         };
       } else if (lacks === null && reading.kind === 'refused')
         lacks = { reason: reading.reason, detail: reading.detail, help: helpOf(reading.reason) };
@@ -411,7 +430,7 @@ export class CloneDesk {
     };
   }
 
-  /** Whether a statement about a request counts, and why not. */
+  /** Checks whether a statement about a request counts, and returns the reason if it does not. */
   async judgeMade(
     authority: CloneAuthority,
     type: StatementType,
@@ -419,53 +438,57 @@ export class CloneDesk {
     evaluation: RequestEvaluation,
   ): Promise<Omit<Made, 'tag'>> {
     const object = await this.clone.object(oid);
-    if (object === null) throw new Fault('CLONE_REFUSED', `${oid} cannot be read back`);
+    if (object === null) throw new Fault('CLONE_REFUSED', `cannot read the newly signed object ${oid}`);
     const now = new Date(this.#nowMs());
     const reading = await verifyStatement(object, authority.signers, now, authority.anchor.clockSkewMs);
     const principal = reading.kind === 'statement' ? reading.statement.principal : null;
-    const answer = (reason: AuthorityCode | ReasonCode, detail: string): Omit<Made, 'tag'> => ({
+    const refuse = (reason: AuthorityCode | ReasonCode, detail: string): Omit<Made, 'tag'> => ({
       oid,
       principal,
       lacks: { reason, detail, help: helpOf(reason) },
     });
     if (reading.kind !== 'statement')
-      return reading.kind === 'refused' ? answer(reading.reason, reading.detail) : answer('trailer-missing', '');
-    const ignored = evaluation.ignored.find((one) => one.oid === oid);
+      return reading.kind === 'refused' ? refuse(reading.reason, reading.detail) : refuse('trailer-missing', '');
+    const ignored = evaluation.ignored.find((entry) => entry.oid === oid);
     if (ignored?.reason === 'nobody-asks' && evaluation.request !== null) {
-      // Before anybody asks nothing else of an approval is judged: what would not count then either must not sound as if it only waited.
+      // The evaluation skips the other checks of an approval until the requester has signed. Run them here, so that an
+      // approval that can never count is not reported as pending.
       const { datedMs, expiresMs } = reading.statement;
       const { approvers, mostMs } = rulesFor(evaluation.request, authority.policy, authority.anchor.maxLifetimeMs);
-      if (!approvers.includes(reading.statement.principal)) return answer('not-an-approver', '');
-      if (expiresMs - datedMs > mostMs) return answer('statement-lifetime', '');
-      const made = answer('nobody-asks', '');
-      return { ...made, lacks: made.lacks && { ...made.lacks, untilMs: datedMs + authority.anchor.clockSkewMs } };
+      if (!approvers.includes(reading.statement.principal)) return refuse('not-an-approver', '');
+      if (expiresMs - datedMs > mostMs) return refuse('statement-lifetime', '');
+      const result = refuse('nobody-asks', '');
+      return { ...result, lacks: result.lacks && { ...result.lacks, untilMs: datedMs + authority.anchor.clockSkewMs } };
     }
     if (ignored?.reason === 'same-person') return { oid, principal, lacks: null, again: helpOf('same-person') };
-    if (ignored) return answer(ignored.reason, ignored.detail);
+    if (ignored) return refuse(ignored.reason, ignored.detail);
     const counts =
       type === 'request'
         ? evaluation.requester?.oid === oid && evaluation.state !== 'refused'
         : type === 'approve'
-          ? evaluation.approvals.some((one) => one.oid === oid)
+          ? evaluation.approvals.some((entry) => entry.oid === oid)
           : evaluation.state !== 'refused' || evaluation.reason === 'request-copied';
-    return counts ? { oid, principal, lacks: null } : answer(evaluation.reason, evaluation.detail);
+    return counts ? { oid, principal, lacks: null } : refuse(evaluation.reason, evaluation.detail);
   }
 }
 
-/** Null where what is asked for is not there. Where git failed, which its own words tell, that is not known. */
+/**
+ * Turns a CLONE_REFUSED for something absent into null. If the fault has a `log`, git itself failed, which proves
+ * nothing about absence, so it is rethrown.
+ */
 export function unlessRefused(error: unknown): null {
   if (error instanceof Fault && error.code === 'CLONE_REFUSED' && !('log' in error.data)) return null;
   throw error;
 }
 
-function declaredIn(stack: string, { path, bytes }: CloneFile, isInHead: boolean): DeclaredVolumes | null {
+function parseDeclaredVolumes(stack: string, { path, bytes }: CloneFile, isInHead: boolean): DeclaredVolumes | null {
   const text = decodeUtf8(bytes);
   const value = text === null ? null : parseDocument(path, text).parsed?.value;
   if (!isMap(value) || value['include'] !== undefined) return null;
   const names = new Map<string, string>();
   for (const [key, volume] of Object.entries(isMap(value['volumes']) ? value['volumes'] : {})) {
     const { name, external } = isMap(volume) ? volume : {};
-    // What is external is not of the stack.
+    // External volumes do not belong to the stack.
     if (external !== undefined && external !== false) continue;
     if (name !== undefined && (typeof name !== 'string' || name.includes('$'))) return null;
     names.set(key, name ?? `${stack}_${key}`);
@@ -476,14 +499,14 @@ function declaredIn(stack: string, { path, bytes }: CloneFile, isInHead: boolean
 const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** As if a controller had seen each when it was dated, the newest of the list last. */
-function seenAs(reading: StatementReading, nowMs: number, index: number): number {
+/** Estimates when a controller first saw a statement: at its own date. The list, newest first, breaks ties. */
+function estimateFirstSeen(reading: StatementReading, nowMs: number, index: number): number {
   const datedMs = reading.kind === 'statement' ? Math.min(reading.statement.datedMs, nowMs) : nowMs;
   return datedMs - index / 1_000;
 }
 
-/** When the last statement about the version after `previous` was dated; null when there is none, or none from before now. */
-function lastDated(objects: readonly RawGitObject[], previous: string, nowMs: number): number | null {
+/** Returns the latest past date of a statement that signs the successor of policy `previous`, or null. */
+function findLastSignatureTime(objects: readonly RawGitObject[], previous: string, nowMs: number): number | null {
   const dates = objects.flatMap((object) => {
     const parse = parseStatement(object);
     if (parse.kind !== 'claims' || parse.claims.type !== 'policy' || parse.claims.policy !== previous) return [];

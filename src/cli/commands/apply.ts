@@ -1,4 +1,4 @@
-// `windlass apply`: shows the plan, asks, and carries it out. A saved plan is refused when what it saw has moved.
+// `windlass apply`: shows the plan, asks for confirmation and deploys. A stale saved plan is rejected.
 import { readFile, stat } from 'node:fs/promises';
 import type { Fault } from '../../core/fault.ts';
 import type { SavedPlan } from '../../surface.ts';
@@ -18,67 +18,77 @@ import {
 } from '../views/plan.ts';
 import { oneLine } from '../views/table.ts';
 
-const PLAN_BYTES = 1024 * 1024;
+const MAX_PLAN_BYTES = 1024 * 1024;
 
 export const command: Command = {
   words: ['apply'],
-  summary: 'deploy the newest commit, or a saved plan',
+  summary: 'deploy the latest commit or a saved plan',
   usage: '[STACK… | PLAN-FILE]',
   example: 'windlass apply --yes --source https://git.example.org/fleet.git',
   arity: [0, Number.POSITIVE_INFINITY],
   outputs: ['json', 'ndjson'],
   drains: true,
   flags: {
-    stack: { type: 'string', value: 'NAME', multiple: true, help: 'only this stack; may be given several times' },
-    yes: { type: 'boolean', short: 'y', help: 'do not ask' },
+    stack: { type: 'string', value: 'NAME', multiple: true, help: 'deploy only this stack; may be repeated' },
+    yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     'without-data': {
       type: 'boolean',
-      help: 'also make stacks empty whose data an authorised request has yet to bring from an archive',
+      help: 'deploy new stacks without waiting for their approved restore',
     },
-    'no-prune': { type: 'boolean', help: 'leave the stacks that left the fleet alone' },
+    'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
   },
   async run({ io, json, flags, args, surface, stop, now }) {
     const { saved, stacks } = await parseTargets(args, listFlag(flags, 'stack'));
-    const desk = await surface();
+    const app = await surface();
     const ndjson = textFlag(flags, 'output') === 'ndjson';
     const withoutData = flags['without-data'] === true;
-    const wanted = { withoutData, prune: !flags['no-prune'] };
-    const planned = saved ? await desk.again(saved, wanted) : await desk.plan(stacks, wanted);
+    const planOptions = { withoutData, prune: !flags['no-prune'] };
+    const planned = saved ? await app.again(saved, planOptions) : await app.plan(stacks, planOptions);
     const view = flags['no-prune'] ? { ...planned, gone: { ...planned.gone, removable: [] } } : planned;
-    // Machines get what was done as data; the plan is then for the person who looks on.
+    // With JSON output, stdout is reserved for the result, so the plan goes to stderr.
     if (json || ndjson) io.words(formatPlan(io.inWords, view));
     else io.data(formatPlan(io, view));
     if (view.denied) return errorExit(view);
     if (hasChanges(view) && !flags['yes']) {
       if (!io.interactive)
-        throw new UsageError('nobody is there to say yes\n  help     read the plan above, then give --yes');
-      if (!(await io.confirm('Do it?', stop))) {
+        throw new UsageError(
+          'cannot ask for confirmation: not running in a terminal\n  help     review the plan above, then pass --yes',
+        );
+      if (!(await io.confirm('Apply this plan?', stop))) {
         const { DeclinedError } = await import('../../engine/pipeline.ts');
         throw new DeclinedError();
       }
     }
-    desk.settleLeftOut(view);
+    app.settleLeftOut(view);
     if (view.work.length === 0 && !hasChanges(view)) {
-      await desk.take(view);
+      await app.take(view);
       if (json) io.json({ runs: [], removed: [], failures: {}, leftOut: leftOutJson(view) });
       return leftOutExit(view);
     }
 
-    const progress = await progressOf(io, ndjson ? 'ndjson' : 'people');
+    const progress = await progressOf(io, ndjson ? 'ndjson' : 'text');
     const prune = !flags['no-prune'];
-    const note = (line: string): void => io.words(oneLine(line));
-    const result = await desk.apply(view, { signal: now, stop, progress, trigger: 'cli', prune, withoutData, note });
+    const log = (line: string): void => io.words(oneLine(line));
+    const result = await app.apply(view, {
+      signal: now,
+      stop,
+      progress,
+      trigger: 'cli',
+      prune,
+      withoutData,
+      note: log,
+    });
     const failed = [...result.failures].filter(([, fault]) => fault.code !== 'CANCELLED');
     for (const [name, fault] of failed) io.words(formatFault(io.inWords, fault, { stack: name }));
     for (const run of result.removed) io.words(formatRemoved(run));
-    for (const one of result.kept) io.words(formatKept(one));
+    for (const handover of result.kept) io.words(formatKept(handover));
     const runs = result.outcome?.runs ?? [];
-    const done = runs.filter((run) => run.outcome === 'succeeded').length;
-    const later = result.outcome?.notBegun ?? [];
-    const isCancelled = ([name, { code }]: [string, Fault]) => code === 'CANCELLED' && !later.includes(name);
+    const deployed = runs.filter((run) => run.outcome === 'succeeded').length;
+    const notStarted = result.outcome?.notBegun ?? [];
+    const isCancelled = ([name, { code }]: [string, Fault]) => code === 'CANCELLED' && !notStarted.includes(name);
     const cancelled = [...result.failures].filter(isCancelled).length;
-    const going = view.gone.guard === null && prune ? view.gone.removable : [];
-    const staying = going.filter(
+    const toUninstall = view.gone.guard === null && prune ? view.gone.removable : [];
+    const notUninstalled = toUninstall.filter(
       ({ stack }) =>
         !result.failures.has(stack) &&
         !result.removed.some((run) => run.stack === stack) &&
@@ -96,25 +106,28 @@ export const command: Command = {
       });
     io.words(
       [
-        `${done} deployed`,
+        `${deployed} deployed`,
         ...(result.removed.length > 0 ? [`${result.removed.length} uninstalled`] : []),
         ...(failed.length > 0 ? [`${failed.length} failed`] : []),
         ...(cancelled > 0 ? [`${cancelled} cancelled`] : []),
-        ...(later.length > 0 ? [`${plural(later.length, 'stack')} not begun`] : []),
-        ...(staying > 0 ? [`${plural(staying, 'stack')} not uninstalled`] : []),
+        ...(notStarted.length > 0 ? [`${plural(notStarted.length, 'stack')} not started`] : []),
+        ...(notUninstalled > 0 ? [`${plural(notUninstalled, 'stack')} not uninstalled`] : []),
       ].join(', '),
     );
     const [first] = failed;
     if (first) return exitOf(first[1]);
-    if (cancelled + later.length + staying > 0) return EXIT.failed;
+    if (cancelled + notStarted.length + notUninstalled > 0) return EXIT.failed;
     return leftOutExit(view);
   },
 };
 
-/** An argument is a plan if it names a saved plan or looks like a path. Any other file or folder does not hide a stack of its name. */
+/**
+ * Treats an argument as a plan file if it holds a saved plan or looks like a path. An unrelated file or directory never
+ * shadows a stack of the same name.
+ */
 async function parseTargets(
   args: readonly string[],
-  flagged: readonly string[],
+  stackFlags: readonly string[],
 ): Promise<{ readonly saved: SavedPlan | null; readonly stacks: readonly string[] }> {
   for (const arg of args) {
     const saved = await readPlan(arg).catch((error: unknown) => {
@@ -122,24 +135,24 @@ async function parseTargets(
       throw error;
     });
     if (saved === null) continue;
-    if (args.length + flagged.length > 1)
+    if (args.length + stackFlags.length > 1)
       throw new UsageError(
-        `${arg} is a saved plan, which names its stacks itself: leave --stack and other arguments out`,
+        `cannot select stacks when applying the saved plan ${arg}; omit --stack and the other arguments`,
       );
     return { saved, stacks: [] };
   }
-  return { saved: null, stacks: [...new Set([...args, ...flagged])] };
+  return { saved: null, stacks: [...new Set([...args, ...stackFlags])] };
 }
 
 async function readPlan(file: string): Promise<SavedPlan> {
   let text: string;
   try {
-    if ((await stat(file)).size > PLAN_BYTES) throw new UsageError(`${file} is too large for a plan`);
+    if ((await stat(file)).size > MAX_PLAN_BYTES) throw new UsageError(`${file} is too large for a plan`);
     text = await readFile(file, 'utf8');
   } catch (error) {
     if (error instanceof UsageError) throw error;
     throw new UsageError(
-      `the plan ${file} cannot be read: ${error instanceof Error ? error.message : String(error)}\n  help     make one with \`windlass plan --out ${file}\`; to apply one stack, give its name`,
+      `cannot read the plan ${file}: ${error instanceof Error ? error.message : String(error)}\n  help     create it with \`windlass plan --out ${file}\`, or pass a stack name to apply one stack`,
     );
   }
   try {
@@ -154,7 +167,7 @@ async function readPlan(file: string): Promise<SavedPlan> {
     )
       return plan;
   } catch {
-    // said below
+    // Invalid JSON gets the same error as JSON of the wrong shape.
   }
-  throw new UsageError(`${file} is not a plan that \`windlass plan --out\` wrote`);
+  throw new UsageError(`${file} is not a plan saved by \`windlass plan --out\``);
 }

@@ -1,6 +1,4 @@
-// `windlass approve|reject|withdraw ID` and `windlass request sign ID`: what a person says of a request that is committed, as an empty
-// signed commit or a signed tag in their clone.
-// It speaks of the file that HEAD holds, never of one that was edited in the work tree.
+// `windlass approve|reject|withdraw` and `request sign`: sign a statement about the request as committed in HEAD.
 import { formatInstant } from '../../core/spec/request.ts';
 import { AUTHORITY } from '../../core/state/trust/authority.ts';
 import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
@@ -14,64 +12,80 @@ import { EXIT } from '../exit.ts';
 import { currentBranch, deskOf, instantFlag, plainLine, signerInWords, signerOf } from '../own-clone.ts';
 import { formatDeciders, formatMade, formatStanding, indented, lossInWords, row } from '../views/approval.ts';
 
-type Verb = 'approve' | 'reject' | 'withdraw' | 'request';
+type RequestAction = 'approve' | 'reject' | 'withdraw' | 'request';
 
 const DAY_MS = 24 * 3_600_000;
 
-const verb = (word: Verb, words: readonly string[], summary: string): Command => ({
-  words,
+const defineSigningCommand = (
+  action: RequestAction,
+  path: readonly string[],
+  summary: string,
+  details: string,
+): Command => ({
+  words: path,
   summary,
+  details: `${details} Creates an empty signed commit, or a signed tag, in your clone.`,
   usage: 'ID',
-  example: `windlass ${words.join(' ')} purge-shop-20261201-4f2a`,
+  example: `windlass ${path.join(' ')} purge-shop-20261201-4f2a`,
   arity: [1, 1],
   flags: {
-    tag: { type: 'boolean', help: 'by an annotated tag on the commit that holds the file, for what a merge lost' },
+    tag: {
+      type: 'boolean',
+      help: "sign with a tag on the request's commit; use it when a merge dropped the signature",
+    },
     expires: {
       type: 'string',
       value: 'WHEN',
       help:
-        word === 'reject' || word === 'withdraw'
-          ? 'only written into it: whoever said no is heard for good'
-          : 'until when it counts; default: as long as the request may live',
+        action === 'reject' || action === 'withdraw'
+          ? 'recorded only: a rejection or withdrawal never expires'
+          : 'when the signature expires; default: with the request',
     },
-    reason: { type: 'string', value: 'TEXT', help: 'a sentence for the others' },
-    yes: { type: 'boolean', short: 'y', help: 'do not ask' },
+    reason: { type: 'string', value: 'TEXT', help: 'a comment for the other signers' },
+    yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
   },
-  run: (context) => say(context, word),
+  run: (context) => signStatement(context, action),
 });
 
-export const approve = verb('approve', ['approve'], 'approve a request, by a signed commit or tag in your clone');
-export const reject = verb(
+export const approve = defineSigningCommand(
+  'approve',
+  ['approve'],
+  'approve a request',
+  'Shows what would be lost before you sign.',
+);
+export const reject = defineSigningCommand(
   'reject',
   ['reject'],
-  'reject a request as one of its approvers, by a signed commit or tag in your clone',
+  'reject a request',
+  'You must be one of its approvers.',
 );
-export const withdraw = verb(
+export const withdraw = defineSigningCommand(
   'withdraw',
   ['withdraw'],
-  'take back your own request or approval, by a signed commit or tag in your clone',
+  'withdraw your own request or approval',
+  'A withdrawal never expires.',
 );
-
-export const signAgain = verb(
+export const signAgain = defineSigningCommand(
   'request',
   ['request', 'sign'],
-  'ask again, by a signed commit or tag, for a request that is committed and whose signature a merge lost',
+  'sign an already committed request again',
+  "Use it when a squash or rebase dropped the requester's signature.",
 );
 
-async function say(context: CommandContext, word: Verb): Promise<number> {
+async function signStatement(context: CommandContext, action: RequestAction): Promise<number> {
   const { io, json, flags } = context;
   const id = context.args[0] ?? '';
   if (idOfPath(requestPath(id)) === null)
-    throw new UsageError(`${id} is no id of a request; windlass requests lists them`);
+    throw new UsageError(`${id} is not a valid request ID; \`windlass requests\` lists them`);
   const asTag = flags['tag'] === true;
-  const desk = await deskOf(context);
-  const authority = await desk.authority();
-  if (!asTag) currentBranch(authority, 'give --tag');
-  const before = await desk.evaluate(authority, id);
-  if (before === null) throw new UsageError(await absence(desk, authority, id));
+  const service = await deskOf(context);
+  const authority = await service.authority();
+  if (!asTag) currentBranch(authority, 'pass --tag');
+  const before = await service.evaluate(authority, id);
+  if (before === null) throw new UsageError(await describeMissingRequest(service, authority, id));
   if (before.request === null)
     throw Object.assign(new Error('the request is not valid'), { diagnostics: before.diagnostics });
-  const signer = await signerOf(desk, authority);
+  const signer = await signerOf(service, authority);
   const { request } = before;
   const rules = rulesFor(request, authority.policy, authority.anchor.maxLifetimeMs);
   const subject = sha256Of(before.bytes);
@@ -79,7 +93,7 @@ async function say(context: CommandContext, word: Verb): Promise<number> {
 
   io.words(
     [
-      `${requestPath(id)} of HEAD (${authority.commit.slice(0, 12)})`,
+      `${requestPath(id)} at HEAD (${authority.commit.slice(0, 12)})`,
       indented(decodeUtf8(before.bytes) ?? ''),
       row('sha256', subject),
       row('fleet', authority.hint.fleet),
@@ -90,14 +104,14 @@ async function say(context: CommandContext, word: Verb): Promise<number> {
       ...formatDeciders(authority, rules),
       ...formatStanding(before),
       row('you', signerInWords(signer)),
-      ...(await warningsOf(desk, { word, id, signer, rules, before })).map(
+      ...(await listWarnings(service, { word: action, id, signer, rules, before })).map(
         (line) => `${io.inWords.paint('yellow', 'warning')}: ${line}`,
       ),
     ].join('\n'),
   );
-  // Of two files with the same bytes the clone cannot tell which one ran already: nobody should sign before one is gone.
-  const isHeld = before.isFinal || before.reason === 'request-copied';
-  if ((word === 'approve' || word === 'request') && isHeld) {
+  // A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed.
+  const isBlocked = before.isFinal || before.reason === 'request-copied';
+  if ((action === 'approve' || action === 'request') && isBlocked) {
     io.words(
       [
         `${io.inWords.paint('red', `error[${before.reason}]`)}: ${before.state} ${before.detail}`.trimEnd(),
@@ -107,34 +121,34 @@ async function say(context: CommandContext, word: Verb): Promise<number> {
     if (json) io.json({ id, refused: before.reason, detail: before.detail, help: AUTHORITY[before.reason].help });
     return EXIT.refused;
   }
-  await consent(context, `${titleOf(word, id)}?`);
+  await consent(context, `${formatTitle(action, id)}?`);
 
-  const nowMs = desk.nowMs();
-  const expiresMs = instantFlag(flags, 'expires', nowMs) ?? lifeOf(request.expires, nowMs, rules.mostMs);
-  const { CloneDesk: Desk } = await import('../../surface/clone-desk.ts');
-  const name = asTag ? `windlass/${word}/${id}/${Desk.shortMark()}` : null;
-  const { oid } = await desk.state(authority, {
-    type: word,
+  const nowMs = service.nowMs();
+  const expiresMs = instantFlag(flags, 'expires', nowMs) ?? chooseExpiry(request.expires, nowMs, rules.mostMs);
+  const { CloneDesk: Service } = await import('../../surface/clone-desk.ts');
+  const name = asTag ? `windlass/${action}/${id}/${Service.shortMark()}` : null;
+  const { oid } = await service.state(authority, {
+    type: action,
     subject,
     policy: authority.policy.sha256,
     expiresMs,
-    title: titleOf(word, id),
+    title: formatTitle(action, id),
     ...(reason === undefined ? {} : { body: `Reason: ${reason}` }),
-    ...(name === null ? {} : { tag: { name, commit: await holderOf(desk, authority, id, subject) } }),
+    ...(name === null ? {} : { tag: { name, commit: await findRequestCommit(service, authority, id, subject) } }),
   });
-  const after = await desk.evaluate(authority, id);
+  const after = await service.evaluate(authority, id);
   if (after === null) throw new Error(`${requestPath(id)} is not in HEAD`);
-  const made = { ...(await desk.judgeMade(authority, word, oid, after)), tag: name };
+  const statement = { ...(await service.judgeMade(authority, action, oid, after)), tag: name };
   if (json)
     io.json({
       id,
       sha256: subject,
       [name === null ? 'commit' : 'tag']: name ?? oid,
       oid,
-      principal: made.principal,
+      principal: statement.principal,
       expires: formatInstant(expiresMs),
-      counts: made.lacks === null,
-      lacks: made.lacks,
+      counts: statement.lacks === null,
+      lacks: statement.lacks,
       state: after.state,
       missing: after.missing,
       mayStillSign: after.mayStillSign,
@@ -142,102 +156,120 @@ async function say(context: CommandContext, word: Verb): Promise<number> {
   else io.data(name ?? oid);
   io.words(
     [
-      ...formatMade(io.inWords, made),
-      ...(made.lacks === null ? stateInWords(after) : []),
-      ...(made.lacks === null || made.lacks.untilMs !== undefined ? [nextStep(name)] : []),
+      ...formatMade(io.inWords, statement),
+      ...(statement.lacks === null ? formatState(after) : []),
+      ...(statement.lacks === null || statement.lacks.untilMs !== undefined ? [formatNextStep(name)] : []),
     ].join('\n'),
   );
-  return made.lacks === null ? EXIT.done : EXIT.refused;
+  return statement.lacks === null ? EXIT.done : EXIT.refused;
 }
 
-const titleOf = (word: Verb, id: string): string =>
-  word === 'request' ? `Ask again for ${id}` : `${word[0]?.toUpperCase()}${word.slice(1)} ${id}`;
+const formatTitle = (action: RequestAction, id: string): string =>
+  action === 'request' ? `Ask again for ${id}` : `${action[0]?.toUpperCase()}${action.slice(1)} ${id}`;
 
-const nextStep = (tag: string | null): string =>
+const formatNextStep = (tag: string | null): string =>
   row('next', tag === null ? 'git push' : `git push origin refs/tags/${tag}`);
 
-function stateInWords(evaluation: RequestEvaluation): readonly string[] {
+function formatState(evaluation: RequestEvaluation): readonly string[] {
   const { state, missing, mayStillSign } = evaluation;
   if (state === 'awaitingApprovals') return [row('missing', `${missing} of ${mayStillSign.join(', ') || 'nobody'}`)];
-  return [row('state', `${state}, as far as this clone can tell: ${AUTHORITY[evaluation.reason].help}`)];
+  return [row('state', `${state}, according to this clone: ${AUTHORITY[evaluation.reason].help}`)];
 }
 
-/** At most as long as the rule lets it live; a request that has ended may still be rejected. */
-function lifeOf(expires: string, nowMs: number, mostMs: number): number {
-  const end = Date.parse(expires);
-  const most = nowMs + Math.floor(mostMs / 1000) * 1000;
-  return end > nowMs ? Math.min(end, most) : nowMs + DAY_MS;
+/**
+ * Returns the request's expiry, capped by the rule's maximum lifetime. For an expired request it returns one day from
+ * now, so that the request can still be rejected.
+ */
+function chooseExpiry(expires: string, nowMs: number, maxLifetimeMs: number): number {
+  const requestExpiryMs = Date.parse(expires);
+  const latestMs = nowMs + Math.floor(maxLifetimeMs / 1000) * 1000;
+  return requestExpiryMs > nowMs ? Math.min(requestExpiryMs, latestMs) : nowMs + DAY_MS;
 }
 
-/** The commit that brought the file as HEAD has it. */
-async function holderOf(desk: CloneDesk, { commit }: CloneAuthority, id: string, subject: string): Promise<string> {
-  const [holder] = await desk.clone.changes(requestPath(id));
-  if (holder === undefined) return commit;
-  const file = await desk.clone.file(holder, requestPath(id));
-  return file !== null && sha256Of(file.bytes) === subject ? holder : commit;
+/** Finds the commit that introduced HEAD's version of the request file. */
+async function findRequestCommit(
+  service: CloneDesk,
+  { commit }: CloneAuthority,
+  id: string,
+  subject: string,
+): Promise<string> {
+  const [lastChange] = await service.clone.changes(requestPath(id));
+  if (lastChange === undefined) return commit;
+  const file = await service.clone.file(lastChange, requestPath(id));
+  return file !== null && sha256Of(file.bytes) === subject ? lastChange : commit;
 }
 
-async function absence(desk: CloneDesk, { commit, branch }: CloneAuthority, id: string): Promise<string> {
+async function describeMissingRequest(
+  service: CloneDesk,
+  { commit, branch }: CloneAuthority,
+  id: string,
+): Promise<string> {
   const path = requestPath(id);
-  const isDraft = (await desk.clone.draft(path)) !== null;
-  const there = (await desk.clone.files(commit, 'requests')).flatMap((file) => idOfPath(file.path) ?? []);
+  const isDraft = (await service.clone.draft(path)) !== null;
+  const knownIds = (await service.clone.files(commit, 'requests')).flatMap((file) => idOfPath(file.path) ?? []);
   return [
-    `HEAD${branch === null ? '' : ` of ${branch.replace('refs/heads/', '')}`} holds no ${path}`,
-    row('there', there.join(', ') || 'no request'),
+    `${path} not found in HEAD${branch === null ? '' : ` of ${branch.replace('refs/heads/', '')}`}`,
+    row('known', knownIds.join(', ') || 'no requests'),
     row(
       'help',
       isDraft
-        ? 'it is in the work tree only; what is not committed cannot be signed'
-        : 'git fetch, then git switch to the branch of the request',
+        ? 'the file is in the work tree only; commit it before signing'
+        : "git fetch, then git switch to the request's branch",
     ),
   ].join('\n');
 }
 
-async function warningsOf(
-  desk: CloneDesk,
-  about: {
-    readonly word: Verb;
+async function listWarnings(
+  service: CloneDesk,
+  input: {
+    readonly word: RequestAction;
     readonly id: string;
     readonly signer: Signer;
     readonly rules: RequestRules;
     readonly before: RequestHere;
   },
 ): Promise<readonly string[]> {
-  const { word, id, signer, rules, before } = about;
-  const draft = await desk.clone.draft(requestPath(id));
+  const { word: action, id, signer, rules, before } = input;
+  const draft = await service.clone.draft(requestPath(id));
   const isEdited = draft === null || Buffer.compare(draft, before.bytes) !== 0;
   return [
-    ...(isEdited ? ['the file in the work tree differs; what is signed is the one shown here, of HEAD'] : []),
+    ...(isEdited
+      ? ['the file in the work tree differs from HEAD; you are signing the committed version shown above']
+      : []),
     ...(before.isFinal ? [] : before.doubts),
     ...(before.state === 'refused' ? [`${before.reason}: ${AUTHORITY[before.reason].help}`] : []),
-    ...signerWarning(word, signer, rules, before),
+    ...listSignerWarnings(action, signer, rules, before),
   ];
 }
 
-function signerWarning(
-  word: Verb,
+function listSignerWarnings(
+  action: RequestAction,
   { setUp, principal }: Signer,
   { holding, requesters, approvers }: RequestRules,
   before: RequestEvaluation,
 ): readonly string[] {
   if (setUp.fingerprint === null) return [];
-  if (principal === null) return ['the policy names nobody with this key; this will not count'];
-  const asked = before.requester?.principal;
-  if (word === 'withdraw') {
-    const own = principal === asked || before.approvals.some((one) => one.principal === principal);
-    return own ? [] : [`${principal} neither asked for this nor approved it; this will not count`];
+  if (principal === null) return ['your key is not in the policy; this signature will not count'];
+  const requester = before.requester?.principal;
+  if (action === 'withdraw') {
+    const hasSigned = principal === requester || before.approvals.some((approval) => approval.principal === principal);
+    return hasSigned ? [] : [`${principal} neither made nor approved this request; this signature will not count`];
   }
-  if (word === 'request') {
-    if (!requesters.includes(principal)) return [`the rule does not let ${principal} ask; this will not count`];
-    return asked === undefined ? [] : [`${asked} asks already; a second signature changes nothing`];
+  if (action === 'request') {
+    if (!requesters.includes(principal))
+      return [`${principal} is not a requester under this rule; this signature will not count`];
+    return requester === undefined
+      ? []
+      : [`${requester} already signed as the requester; a second signature has no effect`];
   }
-  if (!approvers.includes(principal)) return [`${principal} is no approver of the rule; this will not count`];
-  const may = holding.some(
+  if (!approvers.includes(principal))
+    return [`${principal} is not an approver under this rule; this signature will not count`];
+  const maySelfApprove = holding.some(
     ({ rule }) => (rule.approvers ?? []).includes(principal) && rule.requesterMayApprove === true,
   );
-  if (word === 'approve' && principal === asked && !may)
-    return [`${principal} asked for this, and the rule does not let requesters approve; this will not count`];
-  if (word === 'approve' && before.approvals.some((one) => one.principal === principal))
-    return [`${principal} approved it already; each person counts once`];
+  if (action === 'approve' && principal === requester && !maySelfApprove)
+    return [`${principal} made this request and the rule forbids self-approval; this signature will not count`];
+  if (action === 'approve' && before.approvals.some((approval) => approval.principal === principal))
+    return [`${principal} already approved this request; each approver counts once`];
   return [];
 }

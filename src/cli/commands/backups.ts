@@ -1,4 +1,4 @@
-// `windlass backup` and `windlass backups …`: archives of stacks: make, list, look into, read again, keep to the rule, carry out and in.
+// `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 import { asFault, type Fault } from '../../core/fault.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import type { ListedArchive, Surface } from '../../surface.ts';
@@ -11,27 +11,34 @@ import { formatTable, oneLine } from '../views/table.ts';
 
 export const backup: Command = {
   words: ['backup'],
-  summary: 'make an archive of a deployed stack (or of each stack of a group): what it was made from and its data',
+  summary: 'back up a deployed stack or a group of stacks',
+  details: "The archive contains the stack's data and the files it was deployed from.",
   usage: 'STACK | --group GROUP',
   example: 'windlass backup shop',
   arity: [0, 1],
-  flags: { group: { type: 'string', value: 'GROUP', help: 'all stacks of a group, and one archive that names them' } },
+  flags: {
+    group: {
+      type: 'string',
+      value: 'GROUP',
+      help: 'back up each stack of the group, plus a group archive that lists them',
+    },
+  },
   drains: true,
   async run({ io, json, flags, args, surface, now }) {
     const [stack] = args;
     const group = textFlag(flags, 'group');
-    if ((stack === undefined) === (group === undefined)) throw new UsageError('name a stack, or a group with --group');
-    const desk = await surface();
-    const note = (line: string): void => io.words(oneLine(line));
+    if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
+    const app = await surface();
+    const log = (line: string): void => io.words(oneLine(line));
     if (group !== undefined) {
-      const done = await desk.backupGroup(group, now, note);
-      if (json) io.json(done);
-      else io.data(done.archive);
+      const result = await app.backupGroup(group, now, log);
+      if (json) io.json(result);
+      else io.data(result.archive);
       return EXIT.done;
     }
-    const done = await desk.backup(stack ?? '', now, note);
-    if (json) io.json(done);
-    else io.data(done.archive);
+    const result = await app.backup(stack ?? '', now, log);
+    if (json) io.json(result);
+    else io.data(result.archive);
     return EXIT.done;
   },
 };
@@ -39,7 +46,7 @@ export const backup: Command = {
 const STORE_FLAG: Flag = {
   type: 'string',
   value: 'NAME',
-  help: 'the replica of that name in windlass.yaml, instead of the main store',
+  help: 'use this replica from windlass.yaml instead of the main store',
 };
 
 export const list: Command = {
@@ -50,20 +57,30 @@ export const list: Command = {
   arity: [0, 1],
   flags: { store: STORE_FLAG },
   async run({ io, json, flags, args, surface }) {
-    const desk = await surface('state');
+    const app = await surface('state');
     const [stack] = args;
-    const archives = await desk.archivesOf(textFlag(flags, 'store')).list(stack);
-    const replicas = flags['store'] === undefined ? desk.replicas() : [];
-    const nowMs = desk.house.clock.nowMs();
-    if (json) io.json(archives.map(({ listed, ...known }) => ({ ...listed, ...known })));
-    else if (archives.length === 0) io.words('there are no archives');
+    const archives = await app.archivesOf(textFlag(flags, 'store')).list(stack);
+    const replicas = flags['store'] === undefined ? app.replicas() : [];
+    const nowMs = app.house.clock.nowMs();
+    if (json) io.json(archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata })));
+    else if (archives.length === 0) io.words('no archives found');
     else
       io.data(
         formatTable(
-          ['ID', 'OF', 'KIND', 'AGE', 'SIZE', 'TOOK', 'READ', 'VERIFIED', ...(replicas.length > 0 ? ['REPLICAS'] : [])],
-          archives.map(({ listed, wasOf, readAtMs, verifiedAtMs, damagedAtMs, durationMs, replicas: has }) => [
+          [
+            'ID',
+            'STACK',
+            'KIND',
+            'AGE',
+            'SIZE',
+            'TOOK',
+            'READ',
+            'VERIFIED',
+            ...(replicas.length > 0 ? ['REPLICAS'] : []),
+          ],
+          archives.map(({ listed, wasOf, readAtMs, verifiedAtMs, damagedAtMs, durationMs, replicas: replicaNames }) => [
             listed.id.slice(0, 12),
-            nameOf(listed, wasOf),
+            formatOwner(listed, wasOf),
             listed.kind === 'archive' ? listed.purpose : listed.kind,
             listed.kind === 'damaged' ? '-' : formatAge(nowMs - listed.madeAtMs),
             listed.kind === 'archive' ? formatSize(listed.sizeBytes) : '-',
@@ -74,21 +91,23 @@ export const list: Command = {
                 ? 'never'
                 : formatAge(nowMs - readAtMs),
             verifiedAtMs === null ? 'never' : formatAge(nowMs - verifiedAtMs),
-            ...(replicas.length > 0 ? [has.join(',') || 'none'] : []),
+            ...(replicas.length > 0 ? [replicaNames.join(',') || 'none'] : []),
           ]),
           io.width,
         ),
       );
-    const unread = archives.flatMap(({ listed, wasOf }) => (listed.kind === 'damaged' ? [{ ...listed, wasOf }] : []));
-    for (const { id, why, wasOf } of unread)
+    const unreadable = archives.flatMap(({ listed, wasOf }) =>
+      listed.kind === 'damaged' ? [{ ...listed, wasOf }] : [],
+    );
+    for (const { id, why, wasOf } of unreadable)
       io.words(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
-    const unknown = unread.filter(({ wasOf }) => wasOf === null).length;
-    if (stack !== undefined && unknown > 0)
-      io.words(`${plural(unknown, 'archive')} cannot be read, and may be of ${oneLine(stack)}`);
+    const unattributed = unreadable.filter(({ wasOf }) => wasOf === null).length;
+    if (stack !== undefined && unattributed > 0)
+      io.words(`${plural(unattributed, 'archive')} cannot be read and may belong to ${oneLine(stack)}`);
     for (const { name, failing } of replicas)
       if (failing)
         io.words(
-          `replica ${name} has failed for ${formatAge(nowMs - failing.sinceMs)}: ${failing.code}: ${oneLine(failing.message)}`,
+          `replica ${name} has been failing for ${formatAge(nowMs - failing.sinceMs)}: ${failing.code}: ${oneLine(failing.message)}`,
         );
     return archives.some(({ listed, damagedAtMs }) => listed.kind === 'damaged' || damagedAtMs !== null)
       ? EXIT.failed
@@ -96,16 +115,17 @@ export const list: Command = {
   },
 };
 
-const nameOf = (listed: ListedArchive['listed'], wasOf: string | null): string =>
+const formatOwner = (listed: ListedArchive['listed'], lastKnownStack: string | null): string =>
   listed.kind === 'archive'
     ? listed.stack
     : listed.kind === 'group'
       ? `group ${listed.group}`
-      : (wasOf ?? 'unreadable');
+      : (lastKnownStack ?? 'unreadable');
 
 export const show: Command = {
   words: ['backups', 'show'],
-  summary: 'print the manifest of an archive: everything it holds, no secret among it',
+  summary: 'show the manifest of an archive',
+  details: 'Lists everything that the archive contains. Secret values are never shown.',
   usage: 'ID',
   example: 'windlass backups show 4be1c2d0c7f1',
   arity: [1, 1],
@@ -123,9 +143,9 @@ export const show: Command = {
         [
           `archive    ${read.id}`,
           `group      ${group}`,
-          `made       ${new Date(madeAtMs).toISOString()} by Windlass ${windlass}`,
+          `created    ${new Date(madeAtMs).toISOString()} by Windlass ${windlass}`,
           `signed by  ${signedBy}`,
-          ...members.map((one) => `member     ${one.stack}: ${one.archive}`),
+          ...members.map((member) => `member     ${member.stack}: ${member.archive}`),
           ...edges.map(({ consumer, plug, provider }) => `integrates ${consumer}: ${plug} of ${provider}`),
         ].join('\n'),
       );
@@ -136,18 +156,20 @@ export const show: Command = {
       [
         `archive    ${read.id}`,
         `stack      ${manifest.stack}${manifest.app ? ` (app ${manifest.app.name} ${manifest.app.version})` : ''}`,
-        `made       ${new Date(manifest.madeAtMs).toISOString()} by Windlass ${manifest.windlass}, ${manifest.purpose}`,
+        `created    ${new Date(manifest.madeAtMs).toISOString()} by Windlass ${manifest.windlass}, ${manifest.purpose}`,
         `revision   ${manifest.revision?.commit ?? 'none'}`,
         `signed by  ${signedBy}`,
-        `boots      ${manifest.boot.kind}: ${manifest.boot.why}`,
+        `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,
         ...manifest.payloads.map(
-          (one) =>
-            `payload    ${one.kind} ${one.name}: ${one.entries.count} entries, ${formatSize(one.plainBytes)} (${one.restic ? 'in restic' : `${formatSize(one.blob.sizeBytes)} stored`}), read by ${one.way}`,
+          (payload) =>
+            `payload    ${payload.kind} ${payload.name}: ${payload.entries.count} entries, ${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}`,
         ),
-        `files      ${manifest.files.length} from git${manifest.app ? `, ${manifest.app.source.length} of the app` : ''}`,
-        `secrets    ${manifest.vault.keys.map((one) => `${one.scope}/${one.key}`).join(', ') || 'none'}`,
-        ...manifest.notCaptured.map((one) => `not in it  ${oneLine(one)}`),
-        ...(derived.length > 0 ? [`derived    ${derived.join(', ')}: an older version made this archive`] : []),
+        `files      ${manifest.files.length} from git${manifest.app ? `, ${manifest.app.source.length} from the app` : ''}`,
+        `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,
+        ...manifest.notCaptured.map((omission) => `omitted    ${oneLine(omission)}`),
+        ...(derived.length > 0
+          ? [`derived    ${derived.join(', ')}: not recorded by the older version that created this archive`]
+          : []),
       ].join('\n'),
     );
     return EXIT.done;
@@ -156,138 +178,142 @@ export const show: Command = {
 
 export const verify: Command = {
   words: ['backups', 'verify'],
-  summary: 'read an archive again as a whole and check every digest and its signature',
+  summary: 'check the integrity of archives',
+  details: 'Reads each archive in full and checks its signature and every digest.',
   usage: 'ID…',
   example: 'windlass backups verify 4be1c2d0c7f1',
   arity: [1, 100],
   flags: { store: STORE_FLAG },
   async run({ io, json, flags, args, surface, now }) {
     const archives = (await surface('state')).archivesOf(textFlag(flags, 'store'));
-    const found: { readonly id: string; readonly fault: Unread['fault'] | null }[] = [];
-    // Before any is read, which takes long: a slip of the pen.
-    for (const said of args)
-      found.push(
-        await archives.find(said).then(
+    const resolved: { readonly id: string; readonly fault: UnreadableArchive['fault'] | null }[] = [];
+    // Resolve all IDs first, so that a typo is reported before the slow verification starts.
+    for (const idPrefix of args)
+      resolved.push(
+        await archives.find(idPrefix).then(
           (id) => ({ id, fault: null }),
           (error: unknown) => {
-            const unread = unreadBy(error, said, now);
-            if (unread.fault.code === 'USAGE') throw error;
-            return unread;
+            const unreadable = toUnreadableArchive(error, idPrefix, now);
+            if (unreadable.fault.code === 'USAGE') throw error;
+            return unreadable;
           },
         ),
       );
-    const results: (Verification | Unread)[] = [];
-    const tell = (one: Verification | Unread): void => {
-      results.push(one);
-      if (!json) for (const line of formatVerdict(one)) io.data(line);
+    const results: (Verification | UnreadableArchive)[] = [];
+    const report = (result: Verification | UnreadableArchive): void => {
+      results.push(result);
+      if (!json) for (const line of formatVerification(result)) io.data(line);
     };
     try {
-      for (const { id, fault } of found)
-        tell(
+      for (const { id, fault } of resolved)
+        report(
           fault !== null
             ? { id, fault }
-            : await archives.verify(id, now).catch((error: unknown) => unreadBy(error, id, now)),
+            : await archives.verify(id, now).catch((error: unknown) => toUnreadableArchive(error, id, now)),
         );
     } finally {
       if (json) io.json(results);
     }
-    return results.every((one) => 'wrong' in one && one.wrong.length === 0) ? EXIT.done : EXIT.failed;
+    return results.every((result) => 'wrong' in result && result.wrong.length === 0) ? EXIT.done : EXIT.failed;
   },
 };
 
 type Verification = Awaited<ReturnType<Surface['archives']['verify']>>;
 
-/** Nothing is known of it, and of the others all the same. */
-interface Unread {
+/** An archive that could not be read. Its integrity is unknown, and the remaining archives are still verified. */
+interface UnreadableArchive {
   readonly id: string;
   readonly fault: { readonly code: Fault['code']; readonly message: string; readonly help: string };
 }
 
-/** Throws it on when it was called off: then the others are not read either. */
-function unreadBy(error: unknown, id: string, now: AbortSignal): Unread {
-  if (now.aborted) throw error;
+/** Rethrows the error after a cancellation, so that the remaining archives are skipped. */
+function toUnreadableArchive(error: unknown, id: string, signal: AbortSignal): UnreadableArchive {
+  if (signal.aborted) throw error;
   const { code, message, help } = asFault(error, 'ARCHIVE_FAILED');
   return { id, fault: { code, message, help } };
 }
 
-function formatVerdict(one: Verification | Unread): readonly string[] {
-  const name = one.id.slice(0, 12);
-  if ('fault' in one)
+function formatVerification(result: Verification | UnreadableArchive): readonly string[] {
+  const name = result.id.slice(0, 12);
+  if ('fault' in result)
     return [
-      `${name}: could not be read: ${one.fault.code}: ${oneLine(one.fault.message)}`,
-      `  help: ${one.fault.help}`,
+      `${name}: could not be read: ${result.fault.code}: ${oneLine(result.fault.message)}`,
+      `  help: ${result.fault.help}`,
     ];
-  if (one.wrong.length === 0) return [`${name}: right, ${plural(one.blobs, 'blob')}, ${formatSize(one.sizeBytes)}`];
-  return [`${name}: damaged`, ...one.wrong.map((bad) => `  ${bad.kind} ${bad.digest}: ${bad.what}`)];
+  if (result.wrong.length === 0)
+    return [`${name}: ok, ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)}`];
+  return [`${name}: damaged`, ...result.wrong.map((problem) => `  ${problem.kind} ${problem.digest}: ${problem.what}`)];
 }
 
 export const drill: Command = {
   words: ['backups', 'drill'],
-  summary:
-    'rehearse a restore: the newest archive under a scratch name, apart from everything; its `test` hooks run, then it is taken away',
+  summary: 'test that the latest archive of a stack restores',
+  details: 'Restores the archive as an isolated temporary stack, runs its `test` hooks and then removes that stack.',
   usage: 'STACK',
   example: 'windlass backups drill shop',
   arity: [1, 1],
   drains: true,
   async run({ io, json, args, surface, now }) {
-    const desk = await surface();
-    const done = await desk.drill(args[0] ?? '', now, (line) => io.words(oneLine(line)));
-    if (json) io.json(done);
-    else io.data(`${done.archive}: verified in ${formatTook(done.durationMs)}: ${done.message}`);
+    const app = await surface();
+    const result = await app.drill(args[0] ?? '', now, (line) => io.words(oneLine(line)));
+    if (json) io.json(result);
+    else io.data(`${result.archive}: verified in ${formatTook(result.durationMs)}: ${result.message}`);
     return EXIT.done;
   },
 };
 
 export const prune: Command = {
   words: ['backups', 'prune'],
-  summary: 'show which archives `keep` does not keep, and remove them with --yes',
+  summary: 'remove archives that the retention rules do not keep',
+  details: 'Applies the `keep` rules. Without --yes, it only shows what would be removed.',
   usage: '[STACK]',
   example: 'windlass backups prune shop --yes',
   arity: [0, 1],
-  flags: { yes: { type: 'boolean', help: 'remove them' }, store: STORE_FLAG },
+  flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
   async run({ io, json, flags, args, surface }) {
-    const desk = await surface();
-    const isMeant = flags['yes'] === true;
+    const app = await surface();
+    const isConfirmed = flags['yes'] === true;
     const store = textFlag(flags, 'store');
-    const archives = desk.archivesOf(store);
-    const verdicts = await archives.prune(await desk.fleet(), args[0], isMeant);
-    if (json) io.json(verdicts);
+    const archives = app.archivesOf(store);
+    const decisions = await archives.prune(await app.fleet(), args[0], isConfirmed);
+    if (json) io.json(decisions);
     else
-      for (const one of verdicts)
+      for (const decision of decisions)
         io.data(
-          `${one.id.slice(0, 12)}  ${one.stack}  ${one.isKept ? 'kept' : isMeant ? 'removed' : 'would go'}: ${one.why.join(', ')}`,
+          `${decision.id.slice(0, 12)}  ${decision.stack}  ${decision.isKept ? 'kept' : isConfirmed ? 'removed' : 'would remove'}: ${decision.why.join(', ')}`,
         );
-    const unread = (await archives.list()).flatMap(({ listed }) => (listed.kind === 'damaged' ? [listed] : []));
-    for (const { id, why } of unread)
+    const unreadable = (await archives.list()).flatMap(({ listed }) => (listed.kind === 'damaged' ? [listed] : []));
+    for (const { id, why } of unreadable)
       io.words(
-        `nothing can go while ${id.slice(0, 12)} cannot be read, which may name any of them: ${oneLine(why)}; \`windlass backups remove ${id.slice(0, 12)}${store === undefined ? '' : ` --store ${store}`}\` shows what would be lost with it`,
+        `cannot prune: archive ${id.slice(0, 12)} is unreadable and may refer to any other archive: ${oneLine(why)}; preview its removal with \`windlass backups remove ${id.slice(0, 12)}${store === undefined ? '' : ` --store ${store}`}\``,
       );
-    return unread.length === 0 ? EXIT.done : EXIT.failed;
+    return unreadable.length === 0 ? EXIT.done : EXIT.failed;
   },
 };
 
 export const remove: Command = {
   words: ['backups', 'remove'],
-  summary:
-    'show what would be lost with an archive, the archive of a group or one that cannot be read, and remove it with --yes',
+  summary: 'remove archives by ID',
+  details: 'Also removes group archives and unreadable archives. Without --yes, it only shows what would be lost.',
   usage: 'ID…',
   example: 'windlass backups remove 4be1c2d0c7f1 --yes',
   arity: [1, 100],
-  flags: { yes: { type: 'boolean', help: 'remove them' }, store: STORE_FLAG },
+  flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
   async run({ io, json, flags, args, surface }) {
-    const desk = await surface();
-    const archives = desk.archivesOf(textFlag(flags, 'store'));
-    const at = await desk.fleet();
-    const isMeant = flags['yes'] === true;
+    const app = await surface();
+    const archives = app.archivesOf(textFlag(flags, 'store'));
+    const snapshot = await app.fleet();
+    const isConfirmed = flags['yes'] === true;
     const removals = [];
     try {
-      for (const said of args) removals.push(await archives.removeOne(at, await archives.find(said), isMeant));
+      for (const idPrefix of args)
+        removals.push(await archives.removeOne(snapshot, await archives.find(idPrefix), isConfirmed));
     } finally {
-      // What is gone is told, also when one after it stays.
+      // Report the completed removals even if a later one fails.
       if (json) io.json(removals);
       else
         for (const { id, what, warnings } of removals) {
-          io.data(`${id.slice(0, 12)}  ${isMeant ? 'removed' : 'would go'}: ${oneLine(what)}`);
+          io.data(`${id.slice(0, 12)}  ${isConfirmed ? 'removed' : 'would remove'}: ${oneLine(what)}`);
           for (const warning of warnings) io.data(`  ${warning}`);
         }
     }
@@ -297,14 +323,15 @@ export const remove: Command = {
 
 export const exportOne: Command = {
   words: ['backups', 'export'],
-  summary: 'write an archive to one file (.bak, of a group .bkg) that `tar` and `sha256sum` can read',
+  summary: 'export an archive to a single file',
+  details: 'The file (.bak, or .bkg for a group) can be inspected with `tar` and `sha256sum`.',
   usage: 'ID FILE',
   example: 'windlass backups export 4be1c2d0c7f1 shop.bak',
   arity: [2, 2],
   async run({ io, json, args, surface, now }) {
     const { archives } = await surface('state');
-    const [said = '', path = ''] = args;
-    const id = await archives.find(said);
+    const [idPrefix = '', path = ''] = args;
+    const id = await archives.find(idPrefix);
     const { sizeBytes } = await archives.exportTo(id, path, now);
     const { signedBy } = await archives.show(id);
     if (json) io.json({ id, path, sizeBytes, signedBy });
@@ -316,7 +343,8 @@ export const exportOne: Command = {
 
 export const importOne: Command = {
   words: ['backups', 'import'],
-  summary: 'take a .bak or .bkg into the archive store; every digest and signature is checked first',
+  summary: 'import a .bak or .bkg file into the archive store',
+  details: 'Every digest and signature is verified first.',
   usage: 'FILE',
   example: 'windlass backups import shop.bak --trust-key BASE64',
   arity: [1, 1],
@@ -324,14 +352,14 @@ export const importOne: Command = {
     'trust-key': {
       type: 'string',
       value: 'KEY',
-      help: 'the signing key of the controller that made it, from `backups show`',
+      help: 'the signing key of the controller that created the archive; see `backups show`',
     },
   },
   async run({ io, json, flags, args, surface, now }) {
     const { archives } = await surface('state');
-    const done = await archives.importFrom(args[0] ?? '', textFlag(flags, 'trust-key'), now);
-    if (json) io.json(done);
-    else io.data(done.id);
+    const result = await archives.importFrom(args[0] ?? '', textFlag(flags, 'trust-key'), now);
+    if (json) io.json(result);
+    else io.data(result.id);
     return EXIT.done;
   },
 };

@@ -1,4 +1,4 @@
-// `windlass catalog`: the apps that stacks can be made from.
+// `windlass catalog`: lists and shows the bundled apps.
 import { Fault } from '../../core/fault.ts';
 import type { Command } from '../command.ts';
 import { formatTable } from '../views/table.ts';
@@ -43,7 +43,7 @@ export const show: Command = {
   async run({ io, json, args, bundled }) {
     const files = Object.entries(await bundled()).filter(([path]) => path.startsWith(`${args[0]}/`));
     if (files.length === 0)
-      throw new Fault('NOT_FOUND', `there is no bundled app ${args[0]}; \`windlass catalog list\` names them`);
+      throw new Fault('NOT_FOUND', `unknown bundled app ${args[0]}; \`windlass catalog list\` lists them`);
     if (json) io.json(Object.fromEntries(files));
     else for (const [path, text] of files) io.data(`# ${path}\n${text.trimEnd()}\n`);
     return 0;

@@ -1,6 +1,4 @@
-// `windlass check`: for the CI of a pull request, in a clone with its whole history and no engine: is what is declared right, and what do
-// the requests of HEAD still lack, and does it leave alone what is trusted. Never says that a request will run: what is revoked, claimed or
-// rewritten only the controller knows.
+// `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
 import { helpOf } from '../../core/state/trust/authority.ts';
 import { idOfPath, requestPath } from '../../core/state/trust/request-file.ts';
 import type { CloneDesk, RequestHere, TrustChanges } from '../../surface/clone-desk.ts';
@@ -11,7 +9,7 @@ import { formatDiagnostic, inReadingOrder, plural } from '../views/diagnostic.ts
 import { formatPlan, planJson } from '../views/plan.ts';
 import { oneLine } from '../views/table.ts';
 
-interface Row {
+interface RequestRow {
   readonly id: string;
   readonly state: string;
   readonly reason: string;
@@ -20,63 +18,65 @@ interface Row {
   readonly mayStillSign: readonly string[];
   readonly asked: string | null;
   readonly approved: readonly string[];
-  /** What only the controller can tell, and what would refuse it there. */
+  /** Reasons why the controller might refuse the request, which a clone cannot confirm. */
   readonly doubts: readonly string[];
-  /** The branch that holds the very same file: this change neither brings it nor can help that it waits. */
+  /** The base branch that already has the identical file. Such a request does not fail this pull request. */
   readonly on: string | null;
 }
 
-const rowOf = (id: string, one: RequestHere, on: string | null): Row => ({
+const toRequestRow = (id: string, request: RequestHere, baseBranch: string | null): RequestRow => ({
   id,
-  on,
-  state: one.state,
-  reason: one.reason,
-  detail: one.detail,
-  missing: one.missing,
-  mayStillSign: one.mayStillSign,
-  asked: one.requester?.principal ?? null,
-  approved: one.approvals.map((approval) => approval.principal),
-  doubts: one.isFinal ? [] : one.doubts,
+  on: baseBranch,
+  state: request.state,
+  reason: request.reason,
+  detail: request.detail,
+  missing: request.missing,
+  mayStillSign: request.mayStillSign,
+  asked: request.requester?.principal ?? null,
+  approved: request.approvals.map((approval) => approval.principal),
+  doubts: request.isFinal ? [] : request.doubts,
 });
 
-/** States in which nothing is left for people to do. */
-const SETTLED = new Set(['ready', 'scheduled', 'expired', 'withdrawn', 'rejected']);
+/** States in which a request needs no more signatures. */
+const PASSING_STATES = new Set(['ready', 'scheduled', 'expired', 'withdrawn', 'rejected']);
 
 export const command: Command = {
   words: ['check'],
-  summary:
-    'for the CI of a pull request: validate what HEAD declares, tell which approvals its requests still lack and what it makes of trust/',
+  summary: 'check a pull request in CI',
+  details:
+    'Validates HEAD and reports missing approvals and changes to trust/. Needs a clone with full history. Passing does not guarantee that a request runs: only the controller knows about revoked keys, used requests and rewritten history.',
   usage: '',
   example: 'windlass check >> "$GITHUB_STEP_SUMMARY"',
   arity: [0, 0],
   flags: {
     plan: {
       type: 'boolean',
-      help: 'also what a deploy of it would change: needs the engine, and --state of its controller',
+      help: "also show the deploy plan; needs the Docker engine and the controller's --state",
     },
   },
   async run(context) {
     const { io, json, surface, flags } = context;
-    const own = flags['source'] === undefined ? await deskIfThere(context) : null;
-    if (own?.clone.isShallow)
+    const localClone = flags['source'] === undefined ? await deskIfThere(context) : null;
+    if (localClone?.clone.isShallow)
       throw new UsageError(
-        'this clone is shallow: what its commits go on from, and who signed, is not all there\n  help     git fetch --unshallow',
+        'cannot check signatures and ancestry: this clone is shallow\n  help     git fetch --unshallow',
       );
-    const house = await surface('scratch');
-    const { at, diagnostics } = await house.declared();
-    const view = context.flags['plan'] === true ? await house.plan() : null;
-    const errors = diagnostics.filter((one) => one.severity === 'error');
+    const app = await surface('scratch');
+    const { at, diagnostics } = await app.declared();
+    const view = context.flags['plan'] === true ? await app.plan() : null;
+    const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
     const ids = at.listing.entries.flatMap(({ path }) => idOfPath(path) ?? []);
-    const rows: Row[] = [];
-    const trust = (await own?.trustChanges()) ?? [];
-    const isBroken = trust.some(({ changes }) => changes.some((one) => one.isRefused));
-    // By a policy or an anchor that nobody has signed for nothing is judged.
-    if (ids.length > 0 && !isBroken) {
-      const desk = await deskOf(context);
-      const authority = await desk.authority();
+    const rows: RequestRow[] = [];
+    const trust = (await localClone?.trustChanges()) ?? [];
+    const isTrustRefused = trust.some(({ changes }) => changes.some((change) => change.isRefused));
+    // Requests are not evaluated against a policy or anchor that was changed without the required signatures.
+    if (ids.length > 0 && !isTrustRefused) {
+      const service = await deskOf(context);
+      const authority = await service.authority();
       for (const id of ids) {
-        const evaluation = await desk.evaluate(authority, id);
-        if (evaluation) rows.push(rowOf(id, evaluation, await branchWith(desk, trust, id, evaluation.bytes)));
+        const evaluation = await service.evaluate(authority, id);
+        if (evaluation)
+          rows.push(toRequestRow(id, evaluation, await findBaseWithRequest(service, trust, id, evaluation.bytes)));
       }
     }
     if (json)
@@ -89,7 +89,7 @@ export const command: Command = {
         ...(view ? { plan: planJson(view) } : {}),
       });
     else {
-      for (const one of inReadingOrder(diagnostics)) io.words(`${formatDiagnostic(io.inWords, one)}\n`);
+      for (const diagnostic of inReadingOrder(diagnostics)) io.words(`${formatDiagnostic(io.inWords, diagnostic)}\n`);
       if (view) io.data(`\`\`\`\n${formatPlan(io, view)}\n\`\`\`\n`);
       io.data(
         `${plural(at.fleet.stacks.size, 'stack')}, ${plural(errors.length, 'error')}; ${plural(rows.length, 'request')}`,
@@ -101,24 +101,24 @@ export const command: Command = {
           if (isRefused) io.data(`  refused: ${help}`);
         }
       }
-      if (ids.length > 0 && isBroken) io.data('the requests are not judged until trust/ is right');
+      if (ids.length > 0 && isTrustRefused) io.data('requests are not evaluated until the errors in trust/ are fixed');
       for (const row of rows) {
-        const on = row.on === null ? '' : ` (it is on ${row.on} already)`;
-        io.data(`- **${row.id}**: ${row.state}, ${row.reason}${row.detail ? `: ${oneLine(row.detail)}` : ''}${on}`);
-        if (row.asked) io.data(`  asked by ${row.asked}; approved by ${row.approved.join(', ') || 'nobody yet'}`);
+        const suffix = row.on === null ? '' : ` (already on ${row.on})`;
+        io.data(`- **${row.id}**: ${row.state}, ${row.reason}${row.detail ? `: ${oneLine(row.detail)}` : ''}${suffix}`);
+        if (row.asked) io.data(`  requested by ${row.asked}; approved by ${row.approved.join(', ') || 'nobody yet'}`);
         if (row.missing > 0)
           io.data(`  missing ${row.missing} of ${row.mayStillSign.join(', ')}: \`windlass approve ${row.id}\``);
-        for (const doubt of row.doubts) io.data(`  warning: ${doubt}`);
+        for (const warning of row.doubts) io.data(`  warning: ${warning}`);
         if (row.state === 'refused') io.data(`  ${helpOf(row.reason as Parameters<typeof helpOf>[0])}`);
       }
     }
     if (errors.length > 0) return EXIT.usage;
-    if (isBroken) return EXIT.refused;
-    return rows.every((row) => row.on !== null || SETTLED.has(row.state)) ? EXIT.done : EXIT.refused;
+    if (isTrustRefused) return EXIT.refused;
+    return rows.every((row) => row.on !== null || PASSING_STATES.has(row.state)) ? EXIT.done : EXIT.refused;
   },
 };
 
-async function branchWith(
+async function findBaseWithRequest(
   { clone }: CloneDesk,
   bases: readonly TrustChanges[],
   id: string,
@@ -126,8 +126,8 @@ async function branchWith(
 ): Promise<string | null> {
   for (const { name, branch, commit } of bases) {
     if (branch === null) continue;
-    const there = await clone.file(commit, requestPath(id));
-    if (there !== null && Buffer.compare(there.bytes, bytes) === 0) return name;
+    const baseFile = await clone.file(commit, requestPath(id));
+    if (baseFile !== null && Buffer.compare(baseFile.bytes, bytes) === 0) return name;
   }
   return null;
 }

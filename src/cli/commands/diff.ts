@@ -1,4 +1,4 @@
-// `windlass diff`: one stack, desired against observed, every field.
+// `windlass diff`: compares the desired and observed state of one stack, field by field.
 import { formatStackDiff } from '../../core/plan/format.ts';
 import type { Command } from '../command.ts';
 import { EXIT, exitOf } from '../exit.ts';
@@ -8,27 +8,28 @@ import { paintMarks } from '../views/plan.ts';
 
 export const command: Command = {
   words: ['diff'],
-  summary: 'compare one stack with what runs; exits with 2 when it differs',
+  summary: 'compare a stack in git with what is running',
+  details: 'Exits with 2 if they differ.',
   usage: 'STACK',
   example: 'windlass diff shop',
   arity: [1, 1],
   async run({ io, json, args, surface }) {
-    const desk = await surface('state');
-    const one = await desk.diff(args[0] ?? '');
-    if (one.kind === 'invalid') {
-      if (json) io.json({ stack: one.name, diagnostics: one.diagnostics });
-      for (const diagnostic of inReadingOrder(one.diagnostics)) io.words(formatDiagnostic(io.inWords, diagnostic));
+    const app = await surface('state');
+    const result = await app.diff(args[0] ?? '');
+    if (result.kind === 'invalid') {
+      if (json) io.json({ stack: result.name, diagnostics: result.diagnostics });
+      for (const diagnostic of inReadingOrder(result.diagnostics)) io.words(formatDiagnostic(io.inWords, diagnostic));
       return EXIT.usage;
     }
-    const diff = one.kind === 'judged' ? one.diff : one.judged?.diff;
+    const diff = result.kind === 'judged' ? result.diff : result.judged?.diff;
     if (diff) {
       if (json) io.json(diff);
       else io.data(paintMarks(io, formatStackDiff(diff)).join('\n'));
     }
-    if (one.kind === 'refused') {
-      io.words(formatFault(io.inWords, one.fault, { stack: one.name }));
-      return exitOf(one.fault);
+    if (result.kind === 'refused') {
+      io.words(formatFault(io.inWords, result.fault, { stack: result.name }));
+      return exitOf(result.fault);
     }
-    return one.diff.changes.length > 0 ? EXIT.changes : EXIT.done;
+    return result.diff.changes.length > 0 ? EXIT.changes : EXIT.done;
   },
 };

@@ -1,4 +1,4 @@
-// `windlass doctor`: is everything there that Windlass needs? One line a check, with its cure.
+// `windlass doctor`: checks the installation and prints one line per check, with help for each failure.
 import { access, constants, statfs } from 'node:fs/promises';
 import { asFault, Fault } from '../../core/fault.ts';
 import { helpOf } from '../../core/state/trust/authority.ts';
@@ -10,16 +10,16 @@ import { EXIT } from '../exit.ts';
 import { deniedInWords } from '../views/denied-tip.ts';
 import { plural } from '../views/diagnostic.ts';
 
-const FREE_BYTES = 1024 ** 3;
-const LEAST_COMPOSE: readonly [number, number] = [2, 40];
-/** A commit this far ahead of our clock means that one of the two clocks is wrong. Source: SPEC 12, clock skew. */
-const SKEW_MS = 5 * 60_000;
-/** Nothing of Windlass is older: a clock before it was never set. */
-const FIRST_DAY_MS = Date.UTC(2025, 0, 1);
+const MIN_FREE_BYTES = 1024 ** 3;
+const MIN_COMPOSE_VERSION: readonly [number, number] = [2, 40];
+/** A commit dated further ahead than this means that the local clock or the committer's clock is wrong. */
+const MAX_CLOCK_SKEW_MS = 5 * 60_000;
+/** Windlass did not exist before this date, so an earlier time means that the clock was never set. */
+const EARLIEST_VALID_TIME_MS = Date.UTC(2025, 0, 1);
 
-/** Something is there and not as it must be. */
-class Unfit extends Error {
-  /** Where it differs from that of the check. */
+/** A component is reachable, but fails its check. */
+class CheckFailure extends Error {
+  /** Replaces the check's default help, unless null. */
   readonly help: string | null;
   constructor(message: string, help: string | null = null) {
     super(message);
@@ -27,7 +27,7 @@ class Unfit extends Error {
   }
 }
 
-interface Check {
+interface CheckResult {
   readonly check: string;
   readonly ok: boolean;
   readonly says: string;
@@ -36,72 +36,77 @@ interface Check {
 
 export const command: Command = {
   words: ['doctor'],
-  summary: 'check state directory, engine, Compose, source, clock, vault, trust, archive stores, locks and controller',
+  summary: 'check the installation for problems',
+  details:
+    'Checks the state directory, Docker engine, Compose, source, clock, vault, trust, archive stores, locks and controller.',
   usage: '',
   example: 'windlass doctor',
   arity: [0, 0],
   async run({ io, json, surface, now }) {
-    const checks: Check[] = [];
-    const check = async (name: string, help: string, look: () => Promise<string>): Promise<void> => {
+    const checks: CheckResult[] = [];
+    const check = async (name: string, help: string, runCheck: () => Promise<string>): Promise<void> => {
       try {
-        checks.push({ check: name, ok: true, says: await look(), help: '' });
+        checks.push({ check: name, ok: true, says: await runCheck(), help: '' });
       } catch (error) {
         const fault = asFault(error, 'ENGINE_REFUSED');
-        const own = error instanceof Unfit ? error.help : null;
-        // Nobody is sent to where they are.
-        const cure = own ?? (error instanceof Fault ? (HELP_OVERRIDES[fault.code] ?? fault.help) : help);
-        checks.push({ check: name, ok: false, says: fault.message, help: cure });
+        const specificHelp = error instanceof CheckFailure ? error.help : null;
+        const advice = specificHelp ?? (error instanceof Fault ? (HELP_OVERRIDES[fault.code] ?? fault.help) : help);
+        checks.push({ check: name, ok: false, says: fault.message, help: advice });
       }
     };
-    let desk: Surface | null = null;
-    await check('state', 'make room, or name another directory with --state', async () => {
-      desk = await surface('state');
-      return look.state(desk);
+    let opened: Surface | null = null;
+    await check('state', 'free up disk space, or choose another directory with --state', async () => {
+      opened = await surface('state');
+      return doctorChecks.state(opened);
     });
-    if (desk !== null) {
-      const there: Surface = desk;
-      await check('engine', '', () => look.engine(there));
-      await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () => look.compose(there));
+    if (opened !== null) {
+      const app: Surface = opened;
+      await check('engine', '', () => doctorChecks.engine(app));
+      await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () =>
+        doctorChecks.compose(app),
+      );
       let tip = '';
-      await check('source', 'name it with --source', async () => {
-        const { source } = there.house;
-        if (source.spec.url === '') return 'none is named; give --source to check one';
+      await check('source', 'specify the repository with --source', async () => {
+        const { source } = app.house;
+        if (source.spec.url === '') return 'not configured; pass --source to check one';
         tip = await source.fetch();
         return `${source.spec.url} ${source.spec.ref} is at ${tip.slice(0, 12)}`;
       });
       await check('clock', 'set the clock of this machine, for example with an NTP client', () =>
-        look.clock(there, tip),
+        doctorChecks.clock(app, tip),
       );
-      await check('vault', '', () => look.vault(there));
-      await check('trust', 'run `windlass trust status`', () => look.trust(there, tip));
-      for (const asked of storesOf(there))
-        await check(asked.name, '', () => look.store(asked, () => there.archivesOf(asked.replica).list()));
-      const { repository } = there.house.archives ?? {};
-      if (repository) await check('restic', '', () => look.repository(repository, now));
-      await check('locks', 'run `windlass unlock STACK`', async () => look.locks(there));
-      await check('controller', '', async () => look.controller(there));
+      await check('vault', '', () => doctorChecks.vault(app));
+      await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(app, tip));
+      for (const target of listStores(app))
+        await check(target.name, '', () => doctorChecks.store(target, () => app.archivesOf(target.replica).list()));
+      const { repository } = app.house.archives ?? {};
+      if (repository) await check('restic', '', () => doctorChecks.repository(repository, now));
+      await check('locks', 'run `windlass unlock STACK`', async () => doctorChecks.locks(app));
+      await check('controller', '', async () => doctorChecks.controller(app));
     }
     if (json) io.json(checks);
     else
-      for (const one of checks) {
-        io.data(`${one.ok ? io.paint('green', 'ok  ') : io.paint('red', 'FAIL')} ${one.check.padEnd(10)} ${one.says}`);
-        if (!one.ok) io.data(`     ${''.padEnd(10)} help: ${one.help}`);
+      for (const result of checks) {
+        io.data(
+          `${result.ok ? io.paint('green', 'ok  ') : io.paint('red', 'FAIL')} ${result.check.padEnd(10)} ${result.says}`,
+        );
+        if (!result.ok) io.data(`     ${''.padEnd(10)} help: ${result.help}`);
       }
-    return checks.every((one) => one.ok) ? EXIT.done : EXIT.failed;
+    return checks.every((result) => result.ok) ? EXIT.done : EXIT.failed;
   },
 };
 
-type ArchiveHouse = NonNullable<Surface['house']['archives']>;
-type ArchiveStore = ArchiveHouse['store'];
+type ArchiveDeps = NonNullable<Surface['house']['archives']>;
+type ArchiveStore = ArchiveDeps['store'];
 
-interface Asked {
+interface StoreTarget {
   readonly name: string;
   readonly store: ArchiveStore;
   readonly replica: string | undefined;
 }
 
-/** The main store by itself, and each replica. */
-function storesOf({ house: { archives } }: Surface): readonly Asked[] {
+/** Lists the main store, without its fallback to replicas, and then each replica. */
+function listStores({ house: { archives } }: Surface): readonly StoreTarget[] {
   if (!archives) return [];
   const replicas = (archives.replicas ?? []).map(({ name, store }) => ({
     name: `replica ${name}`,
@@ -111,55 +116,62 @@ function storesOf({ house: { archives } }: Surface): readonly Asked[] {
   return [{ name: 'archives', store: archives.own ?? archives.store, replica: undefined }, ...replicas];
 }
 
-const MOST_NAMED = 5;
+const MAX_IDS_SHOWN = 5;
 
-/** No archive has it. */
-const NO_ARCHIVE = '0'.repeat(64);
+/** An ID that no archive has. */
+const NONEXISTENT_ARCHIVE_ID = '0'.repeat(64);
 
-/** Each answers what it found, or throws what is wrong. */
-const look = {
-  /** One question, whose answer is known: it takes the way, the credentials and the right to read. Then the manifests of what lies there, and
-   * whether a blob of it was found wrong before; no blob is read. */
-  async store({ store, replica }: Asked, list: () => Promise<readonly ListedArchive[]>): Promise<string> {
-    await store.manifest(NO_ARCHIVE).catch((error: unknown) => {
+/** Each check returns a description of what it found, or throws if it fails. */
+const doctorChecks = {
+  /**
+   * Requests a nonexistent archive to test the connection, credentials and read access. Then reads all manifests and
+   * reports damage that earlier verifications found. It reads no blobs.
+   */
+  async store({ store, replica }: StoreTarget, list: () => Promise<readonly ListedArchive[]>): Promise<string> {
+    await store.manifest(NONEXISTENT_ARCHIVE_ID).catch((error: unknown) => {
       if (!(error instanceof Fault && error.code === 'ARCHIVE_MISSING')) throw error;
     });
     const free = await store.freeBytes();
-    if (free !== null && free < FREE_BYTES)
-      throw new Fault('ARCHIVE_NO_SPACE', `it answers, and only ${Math.round(free / 2 ** 20)} MiB are free`);
+    if (free !== null && free < MIN_FREE_BYTES)
+      throw new Fault('ARCHIVE_NO_SPACE', `reachable, but only ${Math.round(free / 2 ** 20)} MiB are free`);
     const listed = await list();
-    const wrong = (ids: readonly string[], how: string): readonly string[] => {
-      const more = ids.length > MOST_NAMED ? ` and ${ids.length - MOST_NAMED} more` : '';
-      const named = ids.slice(0, MOST_NAMED).map((id) => id.slice(0, 12));
-      return ids.length === 0 ? [] : [`${plural(ids.length, 'archive')} ${how}: ${named.join(', ')}${more}`];
+    const describeProblem = (ids: readonly string[], problem: string): readonly string[] => {
+      const more = ids.length > MAX_IDS_SHOWN ? ` and ${ids.length - MAX_IDS_SHOWN} more` : '';
+      const shown = ids.slice(0, MAX_IDS_SHOWN).map((id) => id.slice(0, 12));
+      return ids.length === 0 ? [] : [`${plural(ids.length, 'archive')} ${problem}: ${shown.join(', ')}${more}`];
     };
-    const unread = listed.flatMap(({ listed: { kind, id } }) => (kind === 'damaged' ? [id] : []));
+    const unreadable = listed.flatMap(({ listed: { kind, id } }) => (kind === 'damaged' ? [id] : []));
     const damaged = listed.flatMap(({ listed: { kind, id }, damagedAtMs }) =>
       kind !== 'damaged' && damagedAtMs !== null ? [id] : [],
     );
-    const said = [...wrong(unread, 'cannot be read'), ...wrong(damaged, 'found to be damaged')];
-    const there = replica === undefined ? '' : ` --store ${replica}`;
-    if (said.length > 0)
-      throw new Unfit(
-        `it answers, and ${said.join('; ')}`,
-        unread.length > 0
-          ? `run \`windlass backups list${there}\`, which tells why; until they are mended or taken away with \`windlass backups remove${there}\`, nothing that \`keep\` does not keep can go`
-          : `run \`windlass backups verify${there}\` on each again once its disk is mended, or take it away with \`windlass backups remove${there}\``,
+    const problems = [
+      ...describeProblem(unreadable, 'cannot be read'),
+      ...describeProblem(damaged, 'found to be damaged'),
+    ];
+    const storeFlag = replica === undefined ? '' : ` --store ${replica}`;
+    if (problems.length > 0)
+      throw new CheckFailure(
+        `reachable, but ${problems.join('; ')}`,
+        unreadable.length > 0
+          ? `run \`windlass backups list${storeFlag}\` for the cause; pruning is blocked until these archives are repaired or deleted with \`windlass backups remove${storeFlag}\``
+          : `repair the disk and run \`windlass backups verify${storeFlag}\` on each archive, or delete them with \`windlass backups remove${storeFlag}\``,
       );
-    return free === null ? 'it answers' : `it answers, ${Math.round(free / 2 ** 30)} GiB free`;
+    return free === null ? 'reachable' : `reachable, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
-  async repository(repository: NonNullable<ArchiveHouse['repository']>, now: AbortSignal): Promise<string> {
-    const id = await repository.look(now);
-    return id === null ? 'it opens; the first backup makes it' : `repository ${id.slice(0, 12)} opens`;
+  async repository(repository: NonNullable<ArchiveDeps['repository']>, signal: AbortSignal): Promise<string> {
+    const id = await repository.look(signal);
+    return id === null
+      ? 'no repository yet; the first backup creates it'
+      : `repository ${id.slice(0, 12)} is accessible`;
   },
 
   async state({ house }: Surface): Promise<string> {
     const { stateDir } = house.settings;
     await access(stateDir, constants.R_OK | constants.W_OK);
-    const facts = await statfs(stateDir);
-    const free = facts.bavail * facts.bsize;
-    if (free < FREE_BYTES) throw new Unfit(`only ${Math.round(free / 2 ** 20)} MiB are free in ${stateDir}`);
+    const stats = await statfs(stateDir);
+    const free = stats.bavail * stats.bsize;
+    if (free < MIN_FREE_BYTES) throw new CheckFailure(`only ${Math.round(free / 2 ** 20)} MiB are free in ${stateDir}`);
     return `${stateDir}, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
@@ -171,50 +183,52 @@ const look = {
   async compose({ house }: Surface): Promise<string> {
     const { composeVersion } = await house.runtime.info();
     const [major = 0, minor = 0] = composeVersion.replace(/^v/, '').split('.').map(Number);
-    const [leastMajor, leastMinor] = LEAST_COMPOSE;
-    if (major < leastMajor || (major === leastMajor && minor < leastMinor))
-      throw new Unfit(`Compose ${composeVersion} is older than ${LEAST_COMPOSE.join('.')}`);
+    const [minMajor, minMinor] = MIN_COMPOSE_VERSION;
+    if (major < minMajor || (major === minMajor && minor < minMinor))
+      throw new CheckFailure(`Compose ${composeVersion} is older than ${MIN_COMPOSE_VERSION.join('.')}`);
     return composeVersion;
   },
 
   async clock({ house }: Surface, tip: string): Promise<string> {
     const now = house.clock.nowMs();
     const iso = new Date(now).toISOString();
-    if (now < FIRST_DAY_MS) throw new Unfit(`it is ${iso} here, which is long ago`);
+    if (now < EARLIEST_VALID_TIME_MS) throw new CheckFailure(`the system time ${iso} is too far in the past`);
     const { committedAtMs } = tip === '' ? { committedAtMs: 0 } : await house.source.commit(tip);
-    if (committedAtMs > now + SKEW_MS)
-      throw new Unfit(`it is ${iso} here, and the newest commit is from ${new Date(committedAtMs).toISOString()}`);
+    if (committedAtMs > now + MAX_CLOCK_SKEW_MS)
+      throw new CheckFailure(
+        `the system time ${iso} is behind the latest commit, dated ${new Date(committedAtMs).toISOString()}`,
+      );
     return iso;
   },
 
-  /** No secret is opened: whether what is given fits what all of them are closed with. */
+  /** Checks that the configured key or token works, without reading any secret. */
   async vault({ house: { vault } }: Surface): Promise<string> {
-    if (!vault) return 'there is none';
+    if (!vault) return 'not configured';
     await vault.check();
-    return 'it can be read and written';
+    return 'readable and writable';
   },
 
-  /** Whether a signature could count at all: the list of revoked keys, the anchor, the ledger and the policy, in the order of what stops most. */
-  async trust(desk: Surface, tip: string): Promise<string> {
-    const { trust } = desk.house;
-    const acceptable = async (): Promise<void> => {
-      const denied = tip === '' ? null : await desk.deniedTip();
+  /** Checks that signatures can be verified: the key files, anchor, ledger and policy, most disruptive first. */
+  async trust(app: Surface, tip: string): Promise<string> {
+    const { trust } = app.house;
+    const assertTipAccepted = async (): Promise<void> => {
+      const denied = tip === '' ? null : await app.deniedTip();
       if (denied === null) return;
       const { why, help } = deniedInWords(denied, trust?.deploy ?? 'none');
-      throw new Unfit(why, help);
+      throw new CheckFailure(why, help);
     };
     if (!trust) {
-      await acceptable();
-      return 'no signature is asked for, and no request runs';
+      await assertTipAccepted();
+      return 'not configured: deploys need no signature and requests are disabled';
     }
     const { deploy, anchor, ledger } = trust;
     const { revoked, allowedSigners, keyring } = await trust.files();
-    const unread = Object.entries({ revokedFile: revoked, allowedSignersFile: allowedSigners, keyringFile: keyring });
-    for (const [name, content] of unread)
+    const keyFiles = Object.entries({ revokedFile: revoked, allowedSignersFile: allowedSigners, keyringFile: keyring });
+    for (const [name, content] of keyFiles)
       if (content === null)
-        throw new Unfit(
-          `the file of trust.${name} cannot be read, so no signature counts`,
-          `put the file there, readable for the controller${name === 'revokedFile' ? '; an empty one revokes nothing' : ''}`,
+        throw new CheckFailure(
+          `cannot read trust.${name}, so no signature counts`,
+          `create the file and make it readable by the controller${name === 'revokedFile' ? '; an empty file revokes nothing' : ''}`,
         );
     const { parseTrustRoots } = await import('../../core/state/trust/roots.ts');
     const names = {
@@ -228,53 +242,58 @@ const look = {
       ...(keyring ? { keyring } : {}),
       names,
     });
-    if (refusal !== null) throw new Unfit(`${inOneLine(refusal.detail)}, so no signature counts`, helpOf(refusal.code));
+    if (refusal !== null)
+      throw new CheckFailure(`${inOneLine(refusal.detail)}, so no signature counts`, helpOf(refusal.code));
     if (!anchor || !ledger) {
-      await acceptable();
-      if (deploy !== 'none') return `deploy: ${deploy}, by the files of this host; no anchor, so no request runs`;
-      return 'deploy: none, no anchor: no signature is asked for, and no request runs';
+      await assertTipAccepted();
+      if (deploy !== 'none')
+        return `deploy: ${deploy}, using this host's key files; no anchor, so requests are disabled`;
+      return 'deploy: none, no anchor: deploys need no signature and requests are disabled';
     }
-    if (tip === '') return `deploy: ${deploy}, fleet ${anchor.fleetId}; the source was not seen`;
-    const { chain, descendsFromGenesis, descendsFromAccepted } = await desk.trustStatus().catch((error: unknown) => {
-      // The anchor is for another ref than the one that is watched.
+    if (tip === '') return `deploy: ${deploy}, fleet ${anchor.fleetId}; the source was not fetched`;
+    const { chain, descendsFromGenesis, descendsFromAccepted } = await app.trustStatus().catch((error: unknown) => {
+      // USAGE means that the anchor's ref differs from the watched ref.
       if (error instanceof Fault && error.code === 'USAGE')
-        throw new Unfit(error.message, 'name the ref of the anchor in `sources`, or make an anchor for this one');
+        throw new CheckFailure(
+          error.message,
+          "use the anchor's ref in `sources`, or create an anchor for the watched ref",
+        );
       throw error;
     });
     if (!descendsFromGenesis)
-      throw new Unfit(
+      throw new CheckFailure(
         `${tip.slice(0, 12)} does not descend from ${anchor.genesis.slice(0, 12)}, the genesis commit of the anchor`,
-        'name the repository in `sources` for which `windlass trust init` made the anchor',
+        'point `sources` at the repository in which `windlass trust init` created the anchor',
       );
-    if (!descendsFromAccepted) throw new Unfit('the branch was rewritten', helpOf('history-rewritten'));
+    if (!descendsFromAccepted) throw new CheckFailure('the branch was rewritten', helpOf('history-rewritten'));
     const { effective, drift } = chain;
     if (effective === null)
-      throw new Unfit(
+      throw new CheckFailure(
         `no policy is in effect: ${inOneLine(`${drift?.reason ?? ''} ${drift?.detail ?? ''}`.trim())}`,
         drift === null ? helpOf('policy-absent') : helpOf(drift.reason),
       );
-    await acceptable();
-    const since = ledger.acceptedTip();
-    const memory =
-      since === null
-        ? 'the ledger is new: what is signed before the first commit is accepted counts for nothing'
-        : `ledger at ${since.slice(0, 12)}`;
-    return `deploy: ${deploy}, policy version ${effective.version}, ${memory}`;
+    await assertTipAccepted();
+    const acceptedTip = ledger.acceptedTip();
+    const ledgerStatus =
+      acceptedTip === null
+        ? 'the ledger is new: signatures made before the first commit is accepted do not count'
+        : `ledger at ${acceptedTip.slice(0, 12)}`;
+    return `deploy: ${deploy}, policy version ${effective.version}, ${ledgerStatus}`;
   },
 
   locks({ house }: Surface): string {
-    const held = house.store.leases().filter((one) => one.expiresAtMs > house.clock.nowMs());
+    const held = house.store.leases().filter((lease) => lease.expiresAtMs > house.clock.nowMs());
     if (held.length === 0) return 'nothing is locked';
-    const words = held.map(
-      (one) => `${one.name}${house.settings.hasEnded(one.owner) ? ' (its process has ended)' : ''}`,
+    const names = held.map(
+      (lease) => `${lease.name}${house.settings.hasEnded(lease.owner) ? ' (its process has exited)' : ''}`,
     );
-    return `locked: ${words.join(', ')}`;
+    return `locked: ${names.join(', ')}`;
   },
 
-  controller(desk: Surface): string {
-    const found = desk.controller();
-    if (!found) return 'does not run on this state directory';
-    return `runs since ${formatAge(desk.house.clock.nowMs() - found.sinceMs)}: ${found.owner}`;
+  controller(app: Surface): string {
+    const controller = app.controller();
+    if (!controller) return 'not running on this state directory';
+    return `running for ${formatAge(app.house.clock.nowMs() - controller.sinceMs)}: ${controller.owner}`;
   },
 };
 

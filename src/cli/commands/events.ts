@@ -1,4 +1,4 @@
-// `windlass events`: what happened, oldest first; `--follow` goes on until it is stopped.
+// `windlass events`: lists events, oldest first, and with `--follow` streams new ones.
 import type { StackEvent } from '../../core/status/event.ts';
 import { type Command, countFlag } from '../command.ts';
 import { oneLine } from '../views/table.ts';
@@ -8,38 +8,39 @@ const STYLES = { info: 'dim', warning: 'yellow', error: 'red' } as const;
 
 export const command: Command = {
   words: ['events'],
-  summary: 'list what happened to the stacks; as JSON with --follow: one object a line',
+  summary: 'list stack events',
+  details: 'With --follow and -o json, prints one JSON object per line.',
   usage: '[STACK]',
   example: 'windlass events --follow',
   arity: [0, 1],
   flags: {
-    follow: { type: 'boolean', short: 'f', help: 'go on with new ones' },
-    limit: { type: 'string', value: '50', help: 'how many of the newest' },
+    follow: { type: 'boolean', short: 'f', help: 'keep printing new events' },
+    limit: { type: 'string', value: '50', help: 'number of recent events to show' },
   },
   async run({ io, json, flags, args, surface, stop }) {
     const limit = countFlag(flags, 'limit', 50);
-    const desk = await surface('state');
+    const app = await surface('state');
     const filter = args[0] === undefined ? {} : { stack: args[0] };
     const follow = flags['follow'] === true;
-    const say = (event: StackEvent): void => {
+    const printEvent = (event: StackEvent): void => {
       if (json) io.jsonLine(event);
       else {
-        const when = new Date(event.atMs).toISOString();
+        const time = new Date(event.atMs).toISOString();
         const level = io.paint(STYLES[event.level], event.level.padEnd(7));
-        io.data(`${when} ${level} ${event.stack} ${event.reason} ${oneLine(event.message)}`.trimEnd());
+        io.data(`${time} ${level} ${event.stack} ${event.reason} ${oneLine(event.message)}`.trimEnd());
       }
     };
-    const known = desk.events({ ...filter, limit });
-    if (known.length === 0 && args[0] !== undefined) await desk.statusOf(args[0]);
-    if (json && !follow) io.json(known);
-    else for (const event of known) say(event);
-    let last = known.at(-1)?.seq ?? 0;
+    const events = app.events({ ...filter, limit });
+    if (events.length === 0 && args[0] !== undefined) await app.statusOf(args[0]);
+    if (json && !follow) io.json(events);
+    else for (const event of events) printEvent(event);
+    let lastSeq = events.at(-1)?.seq ?? 0;
     while (follow && !stop.aborted) {
-      await desk.house.clock.sleep(POLL_MS, stop).catch(() => {});
+      await app.house.clock.sleep(POLL_MS, stop).catch(() => {});
       if (stop.aborted) break;
-      for (const event of desk.events({ ...filter, afterSeq: last })) {
-        last = event.seq;
-        say(event);
+      for (const event of app.events({ ...filter, afterSeq: lastSeq })) {
+        lastSeq = event.seq;
+        printEvent(event);
       }
     }
     return 0;

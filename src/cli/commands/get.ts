@@ -1,36 +1,37 @@
-// `windlass get`: the conditions of all stacks, or one stack in full.
+// `windlass get`: shows the conditions of all stacks, or the details of one.
 import type { Command } from '../command.ts';
 import { formatStatus, formatStatuses } from '../views/status.ts';
 
 export const command: Command = {
   words: ['get'],
-  summary: 'show what is true of the stacks now',
+  summary: 'show stack status',
   usage: '[STACK]',
   example: 'windlass get shop',
   arity: [0, 1],
   async run({ io, json, args, surface }) {
-    const desk = await surface('state');
-    const now = desk.house.clock.nowMs();
+    const app = await surface('state');
+    const now = app.house.clock.nowMs();
     if (args[0] === undefined) {
-      const all = desk.status();
+      const statuses = app.status();
       if (json)
         io.json(
-          all.map(({ name, conditions, applied, holds }) => ({
+          statuses.map(({ name, conditions, applied, holds }) => ({
             name,
             conditions,
             holds,
             revision: applied?.revision ?? null,
           })),
         );
-      else if (all.length > 0) io.data(formatStatuses(io, all, now));
-      else io.words('no stack is known yet: run `windlass apply` or `windlass run`');
+      else if (statuses.length > 0) io.data(formatStatuses(io, statuses, now));
+      else io.words('no stacks yet; run `windlass apply` or `windlass run`');
     } else {
-      const one = await desk.statusOf(args[0]);
-      const [lastRun] = desk.history(one.name, 1);
-      if (json) io.json({ ...one, lastRun: lastRun ?? null });
-      else io.data(formatStatus(io, one, lastRun, now));
+      const status = await app.statusOf(args[0]);
+      const [lastRun] = app.history(status.name, 1);
+      if (json) io.json({ ...status, lastRun: lastRun ?? null });
+      else io.data(formatStatus(io, status, lastRun, now));
     }
-    if (!desk.controller()) io.words('no controller runs on this state directory: this is what was last seen');
+    if (!app.controller())
+      io.words('no controller is running on this state directory; showing the last recorded status');
     return 0;
   },
 };

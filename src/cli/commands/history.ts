@@ -1,4 +1,4 @@
-// `windlass history`: the runs of a stack, newest first.
+// `windlass history`: lists the runs of one or all stacks, newest first.
 import type { RunRecord } from '../../core/status/event.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import { type Command, countFlag } from '../command.ts';
@@ -8,19 +8,19 @@ import { formatTable, oneLine } from '../views/table.ts';
 
 export const command: Command = {
   words: ['history'],
-  summary: 'list what was done to a stack (or all), newest first',
+  summary: 'list past deploys and other runs, newest first',
   usage: '[STACK]',
   example: 'windlass history shop --limit 5',
   arity: [0, 1],
-  flags: { limit: { type: 'string', value: '20', help: 'how many rows' } },
+  flags: { limit: { type: 'string', value: '20', help: 'maximum number of runs to show' } },
   async run({ io, json, flags, args, surface }) {
     const limit = countFlag(flags, 'limit', 20);
-    const desk = await surface('state');
-    const runs = desk.history(args[0], limit);
-    // A name that nobody knows is a mistake, not a stack without a past.
-    if (runs.length === 0 && args[0] !== undefined) await desk.statusOf(args[0]);
+    const app = await surface('state');
+    const runs = app.history(args[0], limit);
+    // An unknown stack name must be an error, not an empty history.
+    if (runs.length === 0 && args[0] !== undefined) await app.statusOf(args[0]);
     if (json) io.json(runs);
-    else if (runs.length === 0) io.words('nothing was done yet');
+    else if (runs.length === 0) io.words('no runs yet');
     else
       io.data(
         formatTable(
@@ -37,19 +37,19 @@ export const command: Command = {
           ]),
           io.width,
         ) +
-          // Of many stacks it would be much to read.
-          (args[0] === undefined ? '' : `${formatPlans(runs)}${formatFailedHooks(io, args[0], runs)}`),
+          // Details are shown only for a single stack, to keep the full list readable.
+          (args[0] === undefined ? '' : `${formatRequestPlans(runs)}${formatFailedHooks(io, args[0], runs)}`),
       );
     return 0;
   },
 };
 
-/** What people decided about: its plan said what becomes of data. */
-function formatPlans(runs: readonly RunRecord[]): string {
+/** Formats the plans of runs that a request triggered, because they record what happened to the data. */
+function formatRequestPlans(runs: readonly RunRecord[]): string {
   const lines: string[] = [];
   for (const { startedAtMs, operation, trigger, changes } of runs)
     if (trigger.startsWith('request ') && changes.length > 0) {
-      lines.push('', `${new Date(startedAtMs).toISOString().slice(0, 19)} ${operation} by the ${trigger}`);
+      lines.push('', `${new Date(startedAtMs).toISOString().slice(0, 19)} ${operation} by ${trigger}`);
       lines.push(...changes.map((line) => `  ${oneLine(line)}`));
     }
   return lines.length === 0 ? '' : `\n${lines.join('\n')}`;

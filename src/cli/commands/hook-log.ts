@@ -1,4 +1,4 @@
-// `windlass hooks log`: what the actions of a hook phase printed when it last ran. Reads the state only.
+// `windlass hooks log`: prints the stored output of a hook phase's last run.
 
 import { Fault } from '../../core/fault.ts';
 import type { Command } from '../command.ts';
@@ -8,26 +8,28 @@ import { oneLine } from '../views/table.ts';
 
 export const log: Command = {
   words: ['hooks', 'log'],
-  summary: 'print what a hook phase printed when it last ran, or one action of it by its number; secrets redacted',
+  summary: "print the output of a hook phase's last run",
+  details: 'ACTION selects one action by its number. Secrets are redacted.',
   usage: 'STACK PHASE [ACTION]',
   example: 'windlass hooks log sso post_update 1',
   arity: [2, 3],
   async run({ io, json, args, surface }) {
-    const [stack = '', said = '', action] = args;
-    const phase = phaseNamed(said);
-    const desk = await surface('state');
-    const logs = desk.hookLogs(stack, phase);
-    // A name that nobody knows is a mistake, not a stack without a past.
-    if (logs.length === 0) await desk.statusOf(stack);
-    const chosen = action === undefined ? logs : logs.filter((one) => one.id === action);
-    if (action !== undefined && chosen.length === 0)
-      throw new Fault('NOT_FOUND', `no action ${action} ran when ${phase} of ${stack} last did`, {
-        data: { known: logs.map((one) => one.id) },
+    const [stack = '', phaseName = '', action] = args;
+    const phase = phaseNamed(phaseName);
+    const app = await surface('state');
+    const logs = app.hookLogs(stack, phase);
+    // An unknown stack name must be an error, not an empty log.
+    if (logs.length === 0) await app.statusOf(stack);
+    const selected = action === undefined ? logs : logs.filter((entry) => entry.id === action);
+    if (action !== undefined && selected.length === 0)
+      throw new Fault('NOT_FOUND', `the last run of ${phase} for ${stack} has no action ${action}`, {
+        data: { known: logs.map((entry) => entry.id) },
       });
-    if (json) io.json(chosen);
-    else if (chosen.length === 0) io.words(`${phase} of ${stack} has not run`);
-    else if (action !== undefined) io.data(chosen[0]?.text ?? '');
-    else for (const one of chosen) io.data(`${io.paint('bold', `${one.id} ${oneLine(one.name)}`)}\n${one.text}`);
+    if (json) io.json(selected);
+    else if (selected.length === 0) io.words(`${phase} of ${stack} has not run`);
+    else if (action !== undefined) io.data(selected[0]?.text ?? '');
+    else
+      for (const entry of selected) io.data(`${io.paint('bold', `${entry.id} ${oneLine(entry.name)}`)}\n${entry.text}`);
     return EXIT.done;
   },
 };

@@ -1,4 +1,4 @@
-// `windlass hooks run` and `windlass stack test`: a person runs a hook phase of a stack as it is deployed.
+// `windlass hooks run` and `windlass stack test`: manually run a hook phase of a deployed stack.
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import type { Command, CommandContext } from '../command.ts';
@@ -7,16 +7,16 @@ import { phaseNamed } from '../phase-named.ts';
 import { oneLine } from '../views/table.ts';
 
 async function runPhase({ io, json, surface, now }: CommandContext, stack: string, phase: HookPhase): Promise<number> {
-  const desk = await surface();
-  const record = await desk.runHooks(stack, phase, now, (line) => io.words(oneLine(line)));
+  const app = await surface();
+  const record = await app.runHooks(stack, phase, now, (line) => io.words(oneLine(line)));
   if (json) io.json(record);
-  else if (record === null) io.words(`no hook runs in ${phase} for ${stack}`);
+  else if (record === null) io.words(`${stack} has no ${phase} hooks`);
   else {
     for (const action of record.actions)
       io.data(
         `${action.name}: ${action.result} in ${formatAge(action.durationMs)}${action.message ? `: ${oneLine(action.message)}` : ''}`,
       );
-    for (const one of record.changed ?? []) io.words(`${phase} of ${stack}: ${oneLine(one)}`);
+    for (const change of record.changed ?? []) io.words(`${phase} of ${stack}: ${oneLine(change)}`);
     io.words(`${phase} of ${stack}: ${record.outcome}${record.message === '' ? '' : ` (${oneLine(record.message)})`}`);
   }
   return EXIT.done;
@@ -24,20 +24,22 @@ async function runPhase({ io, json, surface, now }: CommandContext, stack: strin
 
 export const run: Command = {
   words: ['hooks', 'run'],
-  summary: 'run one hook phase of a stack now, as it is deployed; the record is in `windlass history`',
+  summary: 'run a hook phase of a deployed stack now',
+  details: 'Uses the hooks of the deployed revision. The run is recorded in `windlass history`.',
   usage: 'STACK PHASE',
   example: 'windlass hooks run sso post_update',
   arity: [2, 2],
   drains: true,
   async run(context) {
-    const [stack = '', said = ''] = context.args;
-    return runPhase(context, stack, phaseNamed(said));
+    const [stack = '', phaseName = ''] = context.args;
+    return runPhase(context, stack, phaseNamed(phaseName));
   },
 };
 
 export const test: Command = {
   words: ['stack', 'test'],
-  summary: 'run the `test` hooks of a stack; exits with 1 when one fails',
+  summary: 'run the `test` hooks of a stack',
+  details: 'Exits with 1 if a hook fails.',
   usage: 'STACK',
   example: 'windlass stack test shop',
   arity: [1, 1],

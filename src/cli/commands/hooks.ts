@@ -1,4 +1,4 @@
-// `windlass hooks show|graph`: what the hooks of a stack would do at the newest commit. Reads declarations only: no engine, no vault.
+// `windlass hooks show|graph`: show a stack's hooks at the latest commit, without using the engine or the vault.
 import { ACTION_KINDS } from '../../core/hook/action.ts';
 import { compile } from '../../core/hook/compile.ts';
 import { mermaidOf } from '../../core/hook/mermaid.ts';
@@ -14,38 +14,40 @@ import { formatSequences, type Sequence, told } from '../views/hooks.ts';
 
 export const show: Command = {
   words: ['hooks', 'show'],
-  summary: "print what runs in each hook phase of a stack: the app's and the stack's actions in one order",
+  summary: 'show the actions in each hook phase of a stack',
+  details: "Lists the app's and the stack's actions together, in execution order.",
   usage: 'STACK [PHASE]',
   example: 'windlass hooks show sso post_update',
   arity: [1, 2],
   async run(context) {
     const { io, json, args } = context;
     const [name = '', phase] = args;
-    const read = await sequencesOf(context, name, phase === undefined ? PHASES : [phaseNamed(phase)]);
-    if ('wrong' in read) return refuse(context, read.wrong);
-    const sequences = read.filter((one) => one.actions.length > 0);
+    const loaded = await loadSequences(context, name, phase === undefined ? PHASES : [phaseNamed(phase)]);
+    if ('diagnostics' in loaded) return reportDiagnostics(context, loaded.diagnostics);
+    const sequences = loaded.filter((sequence) => sequence.actions.length > 0);
     if (json) io.json(told(sequences));
     else if (sequences.length > 0) io.data(formatSequences(io, sequences));
-    else io.words(`no hook runs${phase === undefined ? '' : ` in ${phase}`} for ${name}`);
+    else io.words(`${name} has no ${phase === undefined ? '' : `${phase} `}hooks`);
     return EXIT.done;
   },
 };
 
 export const graph: Command = {
   words: ['hooks', 'graph'],
-  summary: 'print the machine of a hook phase as a Mermaid diagram; `-o json` prints the machine itself',
+  summary: 'print a hook phase as a Mermaid state diagram',
+  details: 'With -o json, prints the state machine definition instead.',
   usage: 'STACK PHASE',
   example: 'windlass hooks graph sso post_update > post_update.mmd',
   arity: [2, 2],
   async run(context) {
     const { io, json, args } = context;
     const [stack = '', phase = ''] = args;
-    const read = await sequencesOf(context, stack, [phaseNamed(phase)]);
-    if ('wrong' in read) return refuse(context, read.wrong);
-    const [sequence] = read;
+    const loaded = await loadSequences(context, stack, [phaseNamed(phase)]);
+    if ('diagnostics' in loaded) return reportDiagnostics(context, loaded.diagnostics);
+    const [sequence] = loaded;
     if (sequence === undefined || sequence.actions.length === 0) {
       if (json) io.json(null);
-      io.words(`no hook runs in ${phase} for ${stack}`);
+      io.words(`${stack} has no ${phase} hooks`);
       return EXIT.done;
     }
     const chart = compile({ stack, phase: sequence.phase, actions: told(sequence.actions), actors: ACTION_KINDS });
@@ -55,28 +57,28 @@ export const graph: Command = {
   },
 };
 
-async function sequencesOf(
+async function loadSequences(
   { surface }: CommandContext,
   name: string,
   phases: readonly HookPhase[],
-): Promise<readonly Sequence[] | { readonly wrong: readonly Diagnostic[] }> {
+): Promise<readonly Sequence[] | { readonly diagnostics: readonly Diagnostic[] }> {
   const { fleet, revision } = await (await surface('state')).fleet();
   const stack = fleet.stacks.get(name);
   if (!stack) {
-    const wrong = fleet.broken.get(name);
-    if (wrong) return { wrong };
+    const diagnostics = fleet.broken.get(name);
+    if (diagnostics) return { diagnostics };
     throw unknownStack(name, fleet, revision);
   }
-  const wrong: Diagnostic[] = [];
+  const errors: Diagnostic[] = [];
   const sequences = phases.map((phase) => {
     const { actions, diagnostics } = renderHooks(stack, fleet.stacks, phase);
-    wrong.push(...diagnostics);
+    errors.push(...diagnostics);
     return { phase, actions };
   });
-  return wrong.length > 0 ? { wrong } : sequences;
+  return errors.length > 0 ? { diagnostics: errors } : sequences;
 }
 
-function refuse({ io }: CommandContext, wrong: readonly Diagnostic[]): number {
-  for (const one of wrong) io.words(formatDiagnostic(io.inWords, one));
+function reportDiagnostics({ io }: CommandContext, diagnostics: readonly Diagnostic[]): number {
+  for (const diagnostic of diagnostics) io.words(formatDiagnostic(io.inWords, diagnostic));
   return EXIT.usage;
 }

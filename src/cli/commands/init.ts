@@ -1,4 +1,4 @@
-// `windlass init`: declares the Compose projects of a repository as a fleet, or starts one with an example. Overwrites nothing.
+// `windlass init`: declares a repository's Compose projects as a fleet, or writes an example. It overwrites nothing.
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Checkout } from '../../core/init/checkout.ts';
@@ -20,7 +20,7 @@ export const command: Command = {
   async run(context) {
     const folder = context.args[0] ?? '.';
     if (!isInWorkTree(resolve(folder)))
-      throw new UsageError(`${folder} is no git work tree\n  help     make one first: git init -b main ${folder}`);
+      throw new UsageError(`${folder} is not a git work tree\n  help     create one first: git init -b main ${folder}`);
     if (existsSync(folder) && !existsSync(`${folder}/`)) throw new UsageError(`${folder} is not a folder`);
     const isEmpty = !existsSync(folder) || readdirSync(folder).every((name) => name === '.git');
     const hasStarter = Object.keys(STARTER_FILES).every((file) => existsSync(join(folder, file)));
@@ -34,7 +34,8 @@ export const command: Command = {
 
 function writeStarter({ io, json, flags }: CommandContext, folder: string): number {
   const existing = [...Object.keys(STARTER_FILES), 'fleet.yml'].filter((file) => existsSync(join(folder, file)));
-  if (existing.length > 0) throw new UsageError(`${existing.join(', ')} is there already; nothing was written`);
+  if (existing.length > 0)
+    throw new UsageError(`cannot overwrite the existing ${existing.join(', ')}; nothing was written`);
   const isDryRun = flags['dry-run'] === true;
   if (!isDryRun) createFiles(folder, Object.entries(STARTER_FILES));
   const files = Object.keys(STARTER_FILES).map((file) => join(folder, file));
@@ -72,7 +73,7 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
   const fleetFile = ['fleet.yaml', 'fleet.yml'].find((path) => checkout.exists(path));
   if (fleetFile && pending.length > 0)
     throw new UsageError(
-      `${fleetFile} is there already; nothing was written\n  help     to declare the stacks listed above, move it away, run init again and copy your settings back`,
+      `${fleetFile} already exists; nothing was written\n  help     to declare the stacks listed above, move it away, run init again and copy your settings back`,
     );
   createFiles(folder, pending);
   if (json) io.json(files);
@@ -97,16 +98,16 @@ function createFiles(folder: string, files: readonly (readonly [string, string])
       writeFileSync(path, text, { flag: 'wx' });
       created.push(path);
     } catch (error) {
-      for (const done of created) rmSync(done);
+      for (const createdPath of created) rmSync(createdPath);
       throw new UsageError(`cannot create ${path}: ${(error as Error).message}; nothing was written`);
     }
   }
 }
 
-/** A folder of ours or above it holds `.git`: a folder, or the file of a linked work tree. */
+/** Looks for `.git` in `folder` and its ancestors. In a linked work tree, `.git` is a file. */
 function isInWorkTree(folder: string): boolean {
-  for (let at = folder; ; at = dirname(at)) {
-    if (existsSync(join(at, '.git'))) return true;
-    if (at === dirname(at)) return false;
+  for (let directory = folder; ; directory = dirname(directory)) {
+    if (existsSync(join(directory, '.git'))) return true;
+    if (directory === dirname(directory)) return false;
   }
 }

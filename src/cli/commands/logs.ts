@@ -1,20 +1,21 @@
-// `windlass logs`: the log lines of a stack's containers, redacted.
+// `windlass logs`: prints the logs of a stack's containers, with secrets redacted.
 import { type Command, countFlag } from '../command.ts';
 
 export const command: Command = {
   words: ['logs'],
-  summary: 'print the log of a stack, or of one of its services; as JSON: one object a line',
+  summary: 'print the container logs of a stack or service',
+  details: 'With -o json, prints one JSON object per line.',
   usage: 'STACK [SERVICE]',
   example: 'windlass logs shop web --tail 100',
   arity: [1, 2],
   flags: {
-    tail: { type: 'string', value: '50', help: 'how many lines of each container' },
-    follow: { type: 'boolean', short: 'f', help: 'go on with new lines' },
+    tail: { type: 'string', value: '50', help: 'number of lines to show per container' },
+    follow: { type: 'boolean', short: 'f', help: 'keep printing new lines' },
   },
   async run({ io, json, flags, args, surface, stop }) {
     const options = { tail: countFlag(flags, 'tail', 50), follow: flags['follow'] === true, signal: stop };
-    const desk = await surface('state');
-    await desk.logs(args[0] ?? '', args[1], options, (container, line) =>
+    const app = await surface('state');
+    await app.logs(args[0] ?? '', args[1], options, (container, line) =>
       json ? io.jsonLine({ container, line }) : io.data(`${io.paint('cyan', container)} | ${line}`),
     );
     return 0;

@@ -1,4 +1,4 @@
-// `windlass prune`: what left the fleet, what stays behind, and the word that lets it go.
+// `windlass prune`: lists the stacks that were removed from git, and uninstalls them on confirmation.
 import { type Command, textFlag } from '../command.ts';
 import { EXIT, exitOf } from '../exit.ts';
 import { formatFault } from '../views/fault.ts';
@@ -6,17 +6,19 @@ import { formatLost, formatRemoved, formatStays } from '../views/plan.ts';
 
 export const command: Command = {
   words: ['prune'],
-  summary: 'list what left the fleet; with the digest of that list, remove it (volumes never)',
+  summary: 'uninstall stacks that were removed from git',
+  details:
+    'Prints the stacks and a digest of that list. Pass the digest to --confirm to uninstall them. Volumes are never removed.',
   usage: '[STACK…]',
   example: 'windlass prune --confirm 0123456789abcdef',
   arity: [0, 100],
   drains: true,
   flags: { confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' } },
   async run({ io, json, flags, args, surface, stop, now }) {
-    const desk = await surface('state');
+    const app = await surface('state');
     const confirm = textFlag(flags, 'confirm');
     if (confirm !== undefined) {
-      const { removed, failures } = await desk.prune(confirm, stop, now, args);
+      const { removed, failures } = await app.prune(confirm, stop, now, args);
       if (json)
         io.json({
           removed,
@@ -24,15 +26,15 @@ export const command: Command = {
         });
       else for (const run of removed) io.data(formatRemoved(run));
       for (const [stack, fault] of failures) io.words(formatFault(io.inWords, fault, { stack }));
-      if (removed.length + failures.size === 0) io.words('nothing left the fleet');
+      if (removed.length + failures.size === 0) io.words('nothing to prune');
       const [first] = failures.values();
       return first ? exitOf(first) : EXIT.done;
     }
-    const { gone, byRequest, lostHooks, orphans, never } = await desk.prunable(args);
+    const { gone, byRequest, lostHooks, orphans, never } = await app.prunable(args);
     if (json) {
       io.json({
-        removable: gone.removable.map((one) => one.stack),
-        kept: gone.kept.map((one) => one.stack),
+        removable: gone.removable.map((candidate) => candidate.stack),
+        kept: gone.kept.map((candidate) => candidate.stack),
         byRequest,
         guard: never?.message ?? gone.guard,
         digest: gone.digest,
@@ -41,18 +43,21 @@ export const command: Command = {
       });
       return EXIT.done;
     }
-    for (const one of gone.removable)
+    for (const candidate of gone.removable)
       io.data(
-        [`- ${one.stack}: containers and networks; volumes stay`, ...formatLost(io, lostHooks.get(one.stack))].join(
-          '\n',
-        ),
+        [
+          `- ${candidate.stack}: containers and networks; volumes are kept`,
+          ...formatLost(io, lostHooks.get(candidate.stack)),
+        ].join('\n'),
       );
-    for (const one of gone.kept) io.data(`  ${formatStays(one.stack, byRequest)}`);
-    for (const one of orphans)
-      io.data(`  volume ${one.volume} of ${one.stack} is orphaned since ${new Date(one.sinceMs).toISOString()}`);
+    for (const candidate of gone.kept) io.data(`  ${formatStays(candidate.stack, byRequest)}`);
+    for (const orphan of orphans)
+      io.data(
+        `  volume ${orphan.volume} of ${orphan.stack} has been orphaned since ${new Date(orphan.sinceMs).toISOString()}`,
+      );
     if (never) io.words(formatFault(io.inWords, never));
-    else if (gone.guard) io.words(`waits: ${gone.guard}`);
-    if (gone.removable.length === 0) io.words('nothing left the fleet');
+    else if (gone.guard) io.words(`prune is blocked: ${gone.guard}`);
+    if (gone.removable.length === 0) io.words('nothing to prune');
     else if (!never) io.words(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${gone.digest}\``);
     return EXIT.done;
   },

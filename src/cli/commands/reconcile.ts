@@ -1,4 +1,4 @@
-// `windlass reconcile`: asks the running controller to look now, or does one pass itself when none runs.
+// `windlass reconcile`: triggers the running controller, or reconciles once in this process if there is none.
 import { Fault } from '../../core/fault.ts';
 import type { Surface } from '../../surface.ts';
 import { type Command, type CommandContext, durationFlag, UsageError } from '../command.ts';
@@ -11,86 +11,87 @@ import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
   words: ['reconcile'],
-  summary:
-    'have the controller fetch and judge the requests now, and look at a stack or at all; where none runs, do one pass from here',
+  summary: 'fetch the source and reconcile now',
+  details:
+    'Triggers the running controller, which also evaluates requests. Without a controller, reconciles once in this process, which neither prunes stacks nor executes requests.',
   usage: 'STACK | --all',
   example: 'windlass reconcile shop --wait',
   arity: [0, 1],
   drains: true,
   flags: {
-    all: { type: 'boolean', help: 'every stack' },
-    wait: { type: 'boolean', help: 'until it is Ready at the newest commit' },
+    all: { type: 'boolean', help: 'reconcile every stack' },
+    wait: { type: 'boolean', help: 'wait until the stacks are Ready at the latest commit' },
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
   },
   async run(context) {
     const { io, json, flags, args, surface } = context;
     const stack = args[0] ?? '';
-    if (stack === '' && !flags['all']) throw new UsageError('name a stack, or give --all');
-    if (stack !== '' && flags['all']) throw new UsageError('either a stack or --all, not both');
+    if (stack === '' && !flags['all']) throw new UsageError('specify a stack or --all');
+    if (stack !== '' && flags['all']) throw new UsageError('specify either a stack or --all, not both');
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
-    const desk = await surface('state');
-    if (stack !== '') await desk.statusOf(stack);
-    if (!(await desk.nudge(stack, true, Math.min(timeoutMs, 30_000)))) return onePass(context, desk, stack);
-    io.words('the controller looks');
+    const app = await surface('state');
+    if (stack !== '') await app.statusOf(stack);
+    if (!(await app.nudge(stack, true, Math.min(timeoutMs, 30_000)))) return reconcileLocally(context, app, stack);
+    io.words('reconcile triggered on the controller');
     if (!flags['wait']) {
       if (json) io.json({ by: 'controller', stacks: stack === '' ? [] : [stack] });
       return EXIT.done;
     }
-    return waitForAll(context, desk, stack, timeoutMs);
+    return waitForAll(context, app, stack, timeoutMs);
   },
 };
 
 async function waitForAll(
   { io, json, stop }: CommandContext,
-  desk: Surface,
+  app: Surface,
   stack: string,
   timeoutMs: number,
 ): Promise<number> {
-  // Nothing becomes ready at a commit that is not accepted.
-  const denied = await desk.deniedTip();
+  // Fail early: no stack can become Ready at a commit that was not accepted.
+  const denied = await app.deniedTip();
   if (denied) throw denied;
-  const { fleet, revision } = await desk.fleet();
+  const { fleet, revision } = await app.fleet();
   const names = stack === '' ? [...fleet.stacks.keys()] : [stack];
-  const end = desk.house.clock.nowMs() + timeoutMs;
-  const late: string[] = [];
+  const deadlineMs = app.house.clock.nowMs() + timeoutMs;
+  const notReady: string[] = [];
   for (const name of names) {
-    const left = Math.max(0, end - desk.house.clock.nowMs());
-    if (!(await desk.wait(name, 'Ready', left, revision.commit, stop, (line) => io.words(oneLine(line)))))
-      late.push(name);
+    const remainingMs = Math.max(0, deadlineMs - app.house.clock.nowMs());
+    if (!(await app.wait(name, 'Ready', remainingMs, revision.commit, stop, (line) => io.words(oneLine(line)))))
+      notReady.push(name);
   }
-  const ready = names.filter((name) => !late.includes(name));
-  if (json) io.json({ by: 'controller', revision: revision.commit, ready, notReady: late });
+  const ready = names.filter((name) => !notReady.includes(name));
+  if (json) io.json({ by: 'controller', revision: revision.commit, ready, notReady });
   else if (ready.length > 0) io.data(ready.map((name) => `${name}: Ready`).join('\n'));
-  for (const name of late) io.words(`${name} is not Ready; \`windlass get ${name}\` says why`);
-  return late.length > 0 ? EXIT.failed : EXIT.done;
+  for (const name of notReady) io.words(`${name} is not Ready; run \`windlass get ${name}\` for the reason`);
+  return notReady.length > 0 ? EXIT.failed : EXIT.done;
 }
 
-/** A pass from here deploys, and deletes or replays nothing. */
-async function sayReady(io: Io, desk: Surface): Promise<void> {
-  if (!desk.house.trust?.anchor) return;
+/** Lists the approved requests, because a reconcile without a controller does not execute them. */
+async function reportReadyRequests(io: Io, app: Surface): Promise<void> {
+  if (!app.house.trust?.anchor) return;
   try {
-    const ready = (await desk.requests()).filter(({ evaluation }) => evaluation?.state === 'ready').map(({ id }) => id);
+    const ready = (await app.requests()).filter(({ evaluation }) => evaluation?.state === 'ready').map(({ id }) => id);
     if (ready.length > 0)
-      io.words(`ready, and not carried out from here: ${ready.join(', ')}; requests are for \`windlass run\` alone`);
+      io.words(`requests ready but not executed: ${ready.join(', ')}; only \`windlass run\` executes requests`);
   } catch (error) {
     if (!(error instanceof Fault)) throw error;
-    io.words(`the requests cannot be judged:\n${formatFault(io.inWords, error)}`);
+    io.words(`cannot evaluate requests:\n${formatFault(io.inWords, error)}`);
   }
 }
 
-async function onePass({ io, json, stop, now }: CommandContext, desk: Surface, stack: string): Promise<number> {
-  io.words('no controller runs on this state directory: one pass from here');
-  const view = await desk.plan(stack === '' ? [] : [stack], { prune: false });
-  // A pass from here uninstalls nothing: that is for an apply, which asks.
-  const shown = { ...view, gone: { ...view.gone, removable: [], guard: null } };
-  io.words(formatPlan(io.inWords, shown));
-  if (!view.denied) desk.settleLeftOut(shown);
-  const progress = await progressOf(io, 'people');
-  const note = (line: string): void => io.words(oneLine(line));
-  const result = await desk.apply(shown, { signal: now, stop, progress, trigger: 'cli', prune: false, note });
+async function reconcileLocally({ io, json, stop, now }: CommandContext, app: Surface, stack: string): Promise<number> {
+  io.words('no controller is running on this state directory; reconciling once in this process');
+  const view = await app.plan(stack === '' ? [] : [stack], { prune: false });
+  // Uninstalling is left to `apply`, which asks for confirmation.
+  const plan = { ...view, gone: { ...view.gone, removable: [], guard: null } };
+  io.words(formatPlan(io.inWords, plan));
+  if (!view.denied) app.settleLeftOut(plan);
+  const progress = await progressOf(io, 'text');
+  const log = (line: string): void => io.words(oneLine(line));
+  const result = await app.apply(plan, { signal: now, stop, progress, trigger: 'cli', prune: false, note: log });
   for (const [name, fault] of result.failures) io.words(formatFault(io.inWords, fault, { stack: name }));
-  await sayReady(io, desk);
+  await reportReadyRequests(io, app);
   if (json) io.json({ by: 'this process', revision: view.at.revision.commit, runs: result.outcome?.runs ?? [] });
   const [first] = result.failures.values();
-  return first ? exitOf(first) : leftOutExit(shown);
+  return first ? exitOf(first) : leftOutExit(plan);
 }

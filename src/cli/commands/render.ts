@@ -1,11 +1,12 @@
-// `windlass render`: what Compose is given for a stack, secrets masked.
+// `windlass render`: prints the project that Compose receives for a stack, with secrets masked.
 
 import type { Command } from '../command.ts';
 import { formatDiagnostic } from '../views/diagnostic.ts';
 
 export const command: Command = {
   words: ['render'],
-  summary: 'print the resolved Compose project of a stack, secrets masked',
+  summary: 'print the resolved Compose project of a stack',
+  details: 'Secrets are masked.',
   usage: 'STACK',
   example: 'windlass render shop -o json',
   arity: [1, 1],

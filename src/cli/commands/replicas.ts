@@ -1,4 +1,4 @@
-// `windlass backups replicate` and `windlass backups fetch`: copies archives to the other stores of windlass.yaml, and one of theirs back.
+// `windlass backups replicate|fetch`: copy archives to and from the replica stores in windlass.yaml.
 import { type Command, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { plural } from '../views/diagnostic.ts';
@@ -7,70 +7,72 @@ import { oneLine } from '../views/table.ts';
 
 export const replicate: Command = {
   words: ['backups', 'replicate'],
-  summary: 'copy archives that a replica lacks to it now; by default all, to every replica of windlass.yaml',
+  summary: 'copy archives to the replica stores now',
+  details: 'By default, copies all missing archives to every replica in windlass.yaml.',
   usage: '[ID…]',
   example: 'windlass backups replicate --to offsite',
   arity: [0, 100],
-  flags: { to: { type: 'string', value: 'NAME', help: 'only to this replica' } },
+  flags: { to: { type: 'string', value: 'NAME', help: 'copy only to this replica' } },
   async run({ io, json, flags, args, surface, now }) {
-    const desk = await surface('state');
+    const app = await surface('state');
     const ids = [];
-    for (const said of args) ids.push(await desk.archives.find(said));
-    const ended = await desk.replicate({
+    for (const idPrefix of args) ids.push(await app.archives.find(idPrefix));
+    const results = await app.replicate({
       signal: now,
       note: (line) => io.words(oneLine(line)),
       ...(ids.length > 0 ? { ids } : {}),
       ...(textFlag(flags, 'to') === undefined ? {} : { to: textFlag(flags, 'to') as string }),
     });
-    if (ended.length === 0)
+    if (results.length === 0)
       throw new UsageError(
-        'windlass.yaml names no replica\n  help     write one under archives.replicas; `windlass schema controller` shows how',
+        'no replicas are configured in windlass.yaml\n  help     add one under archives.replicas; see `windlass schema controller`',
       );
-    if (json) io.json(ended.map(({ name, done, fault }) => ({ replica: name, ...done, fault })));
+    if (json) io.json(results.map(({ name, done, fault }) => ({ replica: name, ...done, fault })));
     else
-      for (const { name, done, fault } of ended) {
+      for (const { name, done, fault } of results) {
         if (done)
           io.data(
             `${name}: ${plural(done.archives.length, 'archive')}, ${plural(done.blobs, 'blob')}, ${formatSize(done.sizeBytes)} copied`,
           );
-        for (const one of done?.failures ?? [])
-          io.data(`  ${one.id.slice(0, 12)}: ${one.code}: ${oneLine(one.message)}`);
+        for (const failure of done?.failures ?? [])
+          io.data(`  ${failure.id.slice(0, 12)}: ${failure.code}: ${oneLine(failure.message)}`);
         if (fault && !done?.failures.length)
           io.data(`${name}: failed: ${fault.code}: ${oneLine(fault.message)}\n  help     ${fault.help}`);
       }
-    const [first] = ended.flatMap(({ name, done }) => (done?.archives ?? []).map((id) => ({ name, id })));
+    const [first] = results.flatMap(({ name, done }) => (done?.archives ?? []).map((id) => ({ name, id })));
     if (first) {
-      const { signedBy } = await desk.archives.show(first.id);
+      const { signedBy } = await app.archives.show(first.id);
       io.words(
-        `to have one on another machine: windlass backups fetch ${first.id.slice(0, 12)} --from ${first.name} --trust-key ${signedBy}`,
+        `to fetch an archive on another machine: windlass backups fetch ${first.id.slice(0, 12)} --from ${first.name} --trust-key ${signedBy}`,
       );
     }
-    return ended.every((one) => one.fault === null) ? EXIT.done : EXIT.failed;
+    return results.every((result) => result.fault === null) ? EXIT.done : EXIT.failed;
   },
 };
 
 export const fetchOne: Command = {
   words: ['backups', 'fetch'],
-  summary: 'bring an archive of a replica back into the archive store; every digest and its signature is checked',
+  summary: 'copy an archive from a replica to the main store',
+  details: "The archive's signature and every digest are verified.",
   usage: 'ID',
   example: 'windlass backups fetch 4be1c2d0c7f1 --from offsite --trust-key BASE64',
   arity: [1, 1],
   flags: {
-    from: { type: 'string', value: 'NAME', help: 'the replica of windlass.yaml' },
+    from: { type: 'string', value: 'NAME', help: "the replica's name in windlass.yaml" },
     'trust-key': {
       type: 'string',
       value: 'KEY',
-      help: 'the signing key of the controller that made it, when this is another one',
+      help: 'the signing key, if another controller created the archive',
     },
   },
   async run({ io, json, flags, args, surface, now }) {
     const from = textFlag(flags, 'from');
-    if (from === undefined) throw new UsageError('name the replica with --from NAME');
-    const desk = await surface('state');
-    const id = await desk.archivesOf(from).find(args[0] ?? '');
-    const done = await desk.bringBack(from, id, textFlag(flags, 'trust-key'), now);
-    if (json) io.json({ id, ...done });
-    else io.data(`${id}: ${plural(done.blobs, 'blob')}, ${formatSize(done.sizeBytes)} copied`);
+    if (from === undefined) throw new UsageError('specify the replica with --from NAME');
+    const app = await surface('state');
+    const id = await app.archivesOf(from).find(args[0] ?? '');
+    const result = await app.bringBack(from, id, textFlag(flags, 'trust-key'), now);
+    if (json) io.json({ id, ...result });
+    else io.data(`${id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
     return EXIT.done;
   },
 };

@@ -1,4 +1,4 @@
-// `windlass request …`: writes a request, shows what would be lost and who decides, and commits it signed, in the clone of a person.
+// `windlass request purge|restore|recover|clone|move`: the commands that create requests, and their flags.
 import { stringifyDocument } from '../../core/spec/document.ts';
 import { formatInstant, operationOf, type Purge } from '../../core/spec/request.ts';
 import { AUTHORITY } from '../../core/state/trust/authority.ts';
@@ -14,214 +14,238 @@ import { currentBranch, deskOf, instantFlag, plainLine, signerInWords, signerOf 
 import { cloneOf, moveOf, purgeOf, recoverOf, restoreOf } from '../request-words.ts';
 import { formatDeciders, formatMade, formatStanding, indented, lossInWords, row } from '../views/approval.ts';
 
-const DEFAULT_LIFE_MS = 7 * 24 * 3_600_000;
+const DEFAULT_LIFETIME_MS = 7 * 24 * 3_600_000;
 
-const life: Readonly<Record<string, Flag>> = {
-  reason: { type: 'string', value: 'TEXT', help: 'why; everybody who approves reads it' },
+const commonFlags: Readonly<Record<string, Flag>> = {
+  reason: { type: 'string', value: 'TEXT', help: 'why the operation is needed; shown to every approver' },
   expires: {
     type: 'string',
     value: 'WHEN',
-    help: 'a duration or a time in UTC; default 7d, or less where the policy says so',
+    help: "a duration or UTC time; default: 7d, or the policy's limit if shorter",
   },
-  'not-before': { type: 'string', value: 'WHEN', help: 'it must not run earlier' },
-  id: { type: 'string', value: 'ID', help: 'the name of the file; default from operation, stack and date' },
-  branch: { type: 'string', value: 'NAME', help: 'make this branch for it first; default: the current one' },
-  yes: { type: 'boolean', short: 'y', help: 'do not ask' },
+  'not-before': { type: 'string', value: 'WHEN', help: 'the earliest time at which the request may run' },
+  id: {
+    type: 'string',
+    value: 'ID',
+    help: 'the request ID and file name; default: derived from operation, stack and date',
+  },
+  branch: { type: 'string', value: 'NAME', help: 'commit on this new branch instead of the current one' },
+  yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
 };
 
 const archive: Flag = {
   type: 'string',
   value: 'HEX64',
-  help: 'the full id of the archive, from `windlass backups list`',
+  help: 'the full archive ID, from `windlass backups list -o json`',
 };
-const target: Flag = { type: 'string', value: 'NAME', help: 'another stack that gets it' };
-const node: Flag = { type: 'string', value: 'NAME', help: 'another node that gets it' };
-const skip: Flag = {
+const target: Flag = { type: 'string', value: 'NAME', help: 'restore into this stack instead' };
+const node: Flag = { type: 'string', value: 'NAME', help: 'the destination node' };
+const skipIntegration: Flag = {
   type: 'string',
   multiple: true,
   value: 'PLUG',
   help: 'leave this plug unconnected; may be repeated',
 };
-const aftermath: Readonly<Record<string, Flag>> = {
+const restoreFlags: Readonly<Record<string, Flag>> = {
   safety: { type: 'string', value: 'archive|none', help: 'archive the live data first; default archive' },
-  // biome-ignore lint/suspicious/noThenProperty: the word of the file format
-  then: { type: 'string', value: 'hold|follow-git', help: 'what holds afterwards; default hold' },
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
+  then: {
+    type: 'string',
+    value: 'hold|follow-git',
+    help: 'afterwards, hold the restored state or follow git again; default hold',
+  },
 };
-const overrides: Readonly<Record<string, Flag>> = {
+const overrideFlags: Readonly<Record<string, Flag>> = {
   var: {
     type: 'string',
     multiple: true,
     value: 'NAME=VALUE',
-    help: 'a variable in the place of that in the archive; may be repeated',
+    help: 'override a variable stored in the archive; may be repeated',
   },
   port: {
     type: 'string',
     multiple: true,
     value: 'SERVICE=PORT',
-    help: 'a published port such as web=8443:443; web=8443 is another host port for the one that web publishes; may be repeated',
+    help: 'override a published port: web=8443:443, or web=8443 to change only the host port; may be repeated',
   },
-  integrate: { type: 'string', multiple: true, value: 'PLUG=STACK', help: 'the provider of a plug; may be repeated' },
-  'skip-integration': skip,
+  integrate: {
+    type: 'string',
+    multiple: true,
+    value: 'PLUG=STACK',
+    help: 'connect a plug to this provider; may be repeated',
+  },
+  'skip-integration': skipIntegration,
 };
 
 export const purge: Command = {
   words: ['request', 'purge'],
-  summary: 'ask for the removal of volumes and the data in them, by a signed commit in your clone',
+  summary: "request the deletion of a stack's volumes",
+  details:
+    'Creates a signed commit in your clone. Once approved, the controller permanently deletes the volumes and their data.',
   usage: 'STACK --volumes all|NAME,… --reason TEXT',
   example: 'windlass request purge shop --volumes pgdata,uploads --reason "the shop is closed"',
   arity: [1, 1],
-  flags: { volumes: { type: 'string', value: 'all|NAME,…', help: 'Compose keys, or names of the engine' }, ...life },
-  run: (context) => ask(context, purgeOf),
+  flags: {
+    volumes: { type: 'string', value: 'all|NAME,…', help: 'volume keys in the Compose file, or Docker volume names' },
+    ...commonFlags,
+  },
+  run: (context) => createRequest(context, purgeOf),
 };
 
 export const restore: Command = {
   words: ['request', 'restore'],
-  summary: 'ask for a stack as an archive holds it, by a signed commit in your clone',
+  summary: 'request the restore of a stack from an archive',
+  details: 'Creates a signed commit in your clone. The controller restores the stack once the request is approved.',
   usage: 'STACK --archive HEX64 --reason TEXT',
-  example: `windlass request restore shop --archive ${'4be1c2d0'.repeat(8)} --reason "broken import of Monday"`,
+  example: `windlass request restore shop --archive ${'4be1c2d0'.repeat(8)} --reason "undo the broken import"`,
   arity: [1, 1],
-  flags: { archive, target, ...overrides, ...aftermath, ...life },
-  run: (context) => ask(context, restoreOf),
+  flags: { archive, target, ...overrideFlags, ...restoreFlags, ...commonFlags },
+  run: (context) => createRequest(context, restoreOf),
 };
 
 export const recover: Command = {
   words: ['request', 'recover'],
-  summary:
-    'ask for stacks of the archive of a group, or for the one of a single archive, by a signed commit in your clone',
+  summary: 'request the recovery of stacks from an archive',
+  details: 'Creates a signed commit in your clone. Accepts a group archive or the archive of a single stack.',
   usage: '--archive HEX64 --stacks NAME,… --reason TEXT',
   example: `windlass request recover --archive ${'4be1c2d0'.repeat(8)} --stacks pg,sso --reason "the host burned down"`,
   arity: [0, 0],
   flags: {
     archive,
-    stacks: { type: 'string', value: 'NAME,…', help: 'the stacks that are recovered' },
+    stacks: { type: 'string', value: 'NAME,…', help: 'the stacks to recover' },
     rename: {
       type: 'string',
       multiple: true,
       value: 'OLD=NEW',
-      help: 'recover one under another name; may be repeated',
+      help: 'recover a stack under another name; may be repeated',
     },
     port: {
       type: 'string',
       multiple: true,
       value: 'STACK.SERVICE=PORT',
-      help: 'a published port such as pg.db=5433:5432, by the name in the archive; pg.db=5433 is another host port for the one that db publishes; may be repeated',
+      help: 'override a published port, using the archived stack name: pg.db=5433:5432, or pg.db=5433 to change only the host port; may be repeated',
     },
-    'skip-integration': skip,
-    ...aftermath,
-    ...life,
+    'skip-integration': skipIntegration,
+    ...restoreFlags,
+    ...commonFlags,
   },
-  run: (context) => ask(context, recoverOf),
+  run: (context) => createRequest(context, recoverOf),
 };
 
 export const clone: Command = {
   words: ['request', 'clone'],
-  summary: 'ask for a copy of a stack under another name, by a signed commit in your clone',
+  summary: 'request a copy of a stack under another name',
+  details: 'Creates a signed commit in your clone. The controller copies the stack once the request is approved.',
   usage: 'STACK --target NAME --reason TEXT',
   example: 'windlass request clone shop --target shop-test --secrets mint --reason "try the upgrade"',
   arity: [1, 1],
   flags: {
     target: { ...target, help: 'the name of the copy' },
-    archive: { ...archive, help: 'copy this archive and not the live data' },
+    archive: { ...archive, help: 'copy from this archive instead of the live data' },
     node,
-    secrets: { type: 'string', value: 'copy|mint', help: 'take the secrets along or make new ones; default mint' },
-    ...overrides,
-    ...life,
+    secrets: { type: 'string', value: 'copy|mint', help: 'copy the secrets or generate new ones; default mint' },
+    ...overrideFlags,
+    ...commonFlags,
   },
-  run: (context) => ask(context, cloneOf),
+  run: (context) => createRequest(context, cloneOf),
 };
 
 export const move: Command = {
   words: ['request', 'move'],
-  summary: 'ask for a stack on another node or under another name, by a signed commit in your clone',
+  summary: 'request moving a stack to another name or node',
+  details: 'Creates a signed commit in your clone. The controller moves the stack once the request is approved.',
   usage: 'STACK --node NAME|--target NAME --reason TEXT',
   example: 'windlass request move shop --node edge-1 --reason "the old host is full"',
   arity: [1, 1],
   flags: {
-    target: { ...target, help: 'its new name' },
+    target: { ...target, help: "the stack's new name" },
     node,
-    archive: { ...archive, help: 'move this archive and not the live data' },
-    ...overrides,
-    ...life,
+    archive: { ...archive, help: 'use this archive instead of the live data' },
+    ...overrideFlags,
+    ...commonFlags,
   },
-  run: (context) => ask(context, moveOf),
+  run: (context) => createRequest(context, moveOf),
 };
 
-type Compose = (args: readonly string[], flags: Flags) => Readonly<Record<string, unknown>>;
+type DocumentBuilder = (args: readonly string[], flags: Flags) => Readonly<Record<string, unknown>>;
 
-async function ask(context: CommandContext, compose: Compose): Promise<number> {
+async function createRequest(context: CommandContext, buildDocument: DocumentBuilder): Promise<number> {
   const { io, json, args, flags } = context;
   const reason = plainLine(flags, 'reason');
-  if (reason === undefined) throw new UsageError('--reason is missing: whoever approves must know why');
-  const wanted = compose(args, flags);
-  const desk = await deskOf(context);
-  const authority = await desk.authority();
-  const branch = await branchOf(desk, authority, flags);
-  const signer = await signerOf(desk, authority);
-  const { file, bytes, rules } = await fileOf(desk, authority, { ...wanted, reason }, flags);
+  if (reason === undefined)
+    throw new UsageError('--reason is missing; approvers need to know why you are making this request');
+  const document = buildDocument(args, flags);
+  const service = await deskOf(context);
+  const authority = await service.authority();
+  const branch = await chooseBranch(service, authority, flags);
+  const signer = await signerOf(service, authority);
+  const { file, bytes, rules } = await buildRequestFile(service, authority, { ...document, reason }, flags);
   const path = requestPath(file.id);
 
   const { request } = file;
-  const declared = request.kind === 'Purge' ? await desk.volumesOf(authority.commit, request.stack) : null;
-  const warnings = warningsOf(rules, signer, file.expiresMs - desk.nowMs());
+  const declared = request.kind === 'Purge' ? await service.volumesOf(authority.commit, request.stack) : null;
+  const warnings = listWarnings(rules, signer, file.expiresMs - service.nowMs());
   io.words(
     [
       `${path}  sha256:${file.sha256}`,
       indented(decodeUtf8(bytes) ?? ''),
       'what would be lost:',
       ...lossInWords(request).map((line) => `  ${line}`),
-      ...(request.kind === 'Purge' ? volumesInWords(request, declared).map((line) => `  ${line}`) : []),
+      ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
       'who decides:',
       ...formatDeciders(authority, rules),
       row('you', signerInWords(signer)),
       ...warnings.map((line) => `${io.inWords.paint('yellow', 'warning')}: ${line}`),
     ].join('\n'),
   );
-  if (rules.without.length > 0) return refuse(context, 'rule-absent', rules.without.join(', '));
-  if (file.expiresMs - desk.nowMs() > rules.mostMs)
-    return refuse(context, 'lifetime-too-long', `at most ${rules.mostMs / 3_600_000} h`);
-  await consent(context, `Ask for this ${operationOf(request)}?`);
+  if (rules.without.length > 0) return reportRefusal(context, 'rule-absent', rules.without.join(', '));
+  if (file.expiresMs - service.nowMs() > rules.mostMs)
+    return reportRefusal(context, 'lifetime-too-long', `at most ${rules.mostMs / 3_600_000} h`);
+  await consent(context, `Request this ${operationOf(request)}?`);
 
-  const about = 'stack' in request ? request.stack : request.stacks.join(', ');
-  const { oid } = await desk.state(authority, {
+  const stacks = 'stack' in request ? request.stack : request.stacks.join(', ');
+  const { oid } = await service.state(authority, {
     type: 'request',
     subject: file.sha256,
     policy: authority.policy.sha256,
     expiresMs: file.expiresMs,
-    title: `Ask for ${operationOf(request)} of ${about}`.slice(0, 200),
+    title: `Ask for ${operationOf(request)} of ${stacks}`.slice(0, 200),
     body: `Reason: ${reason}`,
     files: [{ path, bytes }],
     ...(branch === null ? {} : { branch }),
   });
-  const evaluation = await desk.evaluate(authority, file.id);
+  const evaluation = await service.evaluate(authority, file.id);
   if (evaluation === null) throw new Error(`${path} is not in HEAD`);
-  const made = { ...(await desk.judgeMade(authority, 'request', oid, evaluation)), tag: null };
+  const statement = { ...(await service.judgeMade(authority, 'request', oid, evaluation)), tag: null };
   if (json)
     io.json({
       id: file.id,
       path,
       sha256: file.sha256,
       commit: oid,
-      principal: made.principal,
-      counts: made.lacks === null,
-      lacks: made.lacks,
+      principal: statement.principal,
+      counts: statement.lacks === null,
+      lacks: statement.lacks,
       missing: evaluation.missing,
       mayStillSign: evaluation.mayStillSign,
     });
   else io.data(file.id);
-  io.words([...formatMade(io.inWords, made), ...(made.lacks === null ? formatStanding(evaluation) : [])].join('\n'));
-  if (made.lacks !== null) return EXIT.refused;
+  io.words(
+    [...formatMade(io.inWords, statement), ...(statement.lacks === null ? formatStanding(evaluation) : [])].join('\n'),
+  );
+  if (statement.lacks !== null) return EXIT.refused;
   const { missing, mayStillSign } = evaluation;
-  const here = branch ?? (authority.branch ?? '').replace('refs/heads/', '');
-  const into = authority.hint.ref.replace('refs/heads/', '');
+  const sourceBranch = branch ?? (authority.branch ?? '').replace('refs/heads/', '');
+  const targetBranch = authority.hint.ref.replace('refs/heads/', '');
   io.words(
     [
-      row('next', `git push -u origin ${here}`),
-      ...(here === into
+      row('next', `git push -u origin ${sourceBranch}`),
+      ...(sourceBranch === targetBranch
         ? []
         : [
             row(
               '',
-              `and a pull request into ${into}, merged by a true merge or a fast-forward: a squash loses the signatures`,
+              `then open a pull request into ${targetBranch}; use a merge commit or fast-forward, because a squash loses the signatures`,
             ),
           ]),
       ...(missing === 0
@@ -232,52 +256,59 @@ async function ask(context: CommandContext, compose: Compose): Promise<number> {
   return EXIT.done;
 }
 
-/** Which volumes are meant, as far as this clone can tell: what the engine holds only the controller sees, and a name that is wrong there
- * makes the request wait. */
-function volumesInWords({ stack, volumes }: Purge, declared: DeclaredVolumes | null): readonly string[] {
+/**
+ * Describes the volumes that a purge selects, based on the Compose file. Only the controller sees the engine's volumes,
+ * and it keeps the request pending if a name does not exist there.
+ */
+function describeVolumes({ stack, volumes }: Purge, declared: DeclaredVolumes | null): readonly string[] {
   const { names, isInHead } = declared ?? { names: new Map<string, string>(), isInHead: true };
-  const asked = volumes === 'all' ? [...names.keys()] : volumes;
-  const engine = new Set(names.values());
-  const meant = asked.flatMap((name) => (names.has(name) ? [`${name} is ${names.get(name)} on the engine`] : []));
-  const odd = declared === null ? [] : asked.filter((name) => !names.has(name) && !engine.has(name));
+  const requested = volumes === 'all' ? [...names.keys()] : volumes;
+  const engineNames = new Set(names.values());
+  const mappings = requested.flatMap((name) =>
+    names.has(name) ? [`${name} is ${names.get(name)} on the engine`] : [],
+  );
+  const undeclared = declared === null ? [] : requested.filter((name) => !names.has(name) && !engineNames.has(name));
   return [
-    ...(meant.length === 0 ? [] : [`${meant.join(', ')}; so are older and restored generations of it.`]),
-    ...odd.map(
-      (name) => `The Compose file of ${stack} declares no volume ${name}: if the engine has none either, it waits.`,
+    ...(mappings.length === 0 ? [] : [`${mappings.join(', ')}; older and restored generations are deleted too.`]),
+    ...undeclared.map(
+      (name) =>
+        `The Compose file of ${stack} declares no volume ${name}. If the engine has none either, the request stays pending.`,
     ),
-    ...(isInHead ? [`Remove the stack ${stack} from the fleet first: it waits while a container uses a volume.`] : []),
+    ...(isInHead
+      ? [`Remove the stack ${stack} from the fleet first: the request stays pending while a container uses a volume.`]
+      : []),
   ];
 }
 
-/** A branch to be made; null for the current one. */
-async function branchOf(desk: CloneDesk, authority: CloneAuthority, flags: Flags): Promise<string | null> {
+/** Returns the branch to create, or null to commit on the current branch. */
+async function chooseBranch(service: CloneDesk, authority: CloneAuthority, flags: Flags): Promise<string | null> {
   const name = textFlag(flags, 'branch');
   if (name === undefined) {
-    currentBranch(authority, 'give --branch NAME');
+    currentBranch(authority, 'pass --branch NAME');
     return null;
   }
-  if (!(await desk.clone.canBranch(name)))
-    throw new UsageError(`--branch ${name} is there already, or is no name for a branch`);
+  if (!(await service.clone.canBranch(name)))
+    throw new UsageError(`--branch ${name} already exists or is not a valid branch name`);
   return name;
 }
 
-async function fileOf(
-  desk: CloneDesk,
+async function buildRequestFile(
+  service: CloneDesk,
   authority: CloneAuthority,
-  wanted: Readonly<Record<string, unknown>>,
+  document: Readonly<Record<string, unknown>>,
   flags: Flags,
 ): Promise<{ readonly file: RequestFile; readonly bytes: Uint8Array; readonly rules: RequestRules }> {
-  const nowMs = desk.nowMs();
+  const nowMs = service.nowMs();
   const notBefore = instantFlag(flags, 'not-before', nowMs);
-  const said = instantFlag(flags, 'expires', nowMs);
-  const id = textFlag(flags, 'id') ?? (await defaultId(wanted, nowMs));
+  const explicitExpiryMs = instantFlag(flags, 'expires', nowMs);
+  const id = textFlag(flags, 'id') ?? (await generateRequestId(document, nowMs));
   const path = requestPath(id);
   if (idOfPath(path) === null)
-    throw new UsageError(`--id ${id} is no id: lower-case letters, digits, - and _, at most 63`);
-  const write = (expiresMs: number) => {
+    throw new UsageError(`--id ${id} is not a valid ID: use at most 63 lower-case letters, digits, - and _`);
+  const serialize = (expiresMs: number) => {
     const bytes = Buffer.from(
       stringifyDocument({
-        ...wanted,
+        ...document,
         ...(notBefore === undefined ? {} : { notBefore: formatInstant(notBefore) }),
         expires: formatInstant(expiresMs),
       }),
@@ -286,61 +317,67 @@ async function fileOf(
     if (file === null) throw Object.assign(new Error('the request is not valid'), { diagnostics });
     return { file, bytes, rules: rulesFor(file.request, authority.policy, authority.anchor.maxLifetimeMs) };
   };
-  let made = write(said ?? nowMs + DEFAULT_LIFE_MS);
-  // The default gives way to the policy; what a person said does not.
-  if (said === undefined && made.rules.mostMs < DEFAULT_LIFE_MS && made.rules.mostMs >= 1000)
-    made = write(nowMs + Math.floor(made.rules.mostMs / 1000) * 1000);
-  const isThere = (await desk.clone.file(authority.commit, path)) !== null || (await desk.clone.draft(path)) !== null;
-  if (isThere)
-    throw new UsageError(`${path} is there already; requests are never changed\n  help     give another --id`);
-  // Signatures name bytes: made twice in one second, neither would run.
-  const twin = (await desk.clone.files(authority.commit, 'requests')).find(
-    (file) => idOfPath(file.path) !== null && Buffer.compare(file.bytes, made.bytes) === 0,
+  let draft = serialize(explicitExpiryMs ?? nowMs + DEFAULT_LIFETIME_MS);
+  // The default expiry is shortened to fit the policy. An explicit --expires is never changed.
+  if (explicitExpiryMs === undefined && draft.rules.mostMs < DEFAULT_LIFETIME_MS && draft.rules.mostMs >= 1000)
+    draft = serialize(nowMs + Math.floor(draft.rules.mostMs / 1000) * 1000);
+  const exists =
+    (await service.clone.file(authority.commit, path)) !== null || (await service.clone.draft(path)) !== null;
+  if (exists)
+    throw new UsageError(`${path} already exists, and requests cannot be changed\n  help     choose another --id`);
+  // Signatures identify a request by its content, so of two identical files (created in the same second) neither runs.
+  const duplicate = (await service.clone.files(authority.commit, 'requests')).find(
+    (file) => idOfPath(file.path) !== null && Buffer.compare(file.bytes, draft.bytes) === 0,
   );
-  if (twin !== undefined)
+  if (duplicate !== undefined)
     throw new UsageError(
-      `${twin.path} asks for the same until the same second, and of two files of the same bytes neither runs\n  help     windlass requests ${idOfPath(twin.path)}; where a second one is meant, give another --reason`,
+      `${duplicate.path} has identical content, and neither of two identical requests would run\n  help     see windlass requests ${idOfPath(duplicate.path)}; to create a second request, change --reason`,
     );
-  return made;
+  return draft;
 }
 
-async function defaultId(wanted: Readonly<Record<string, unknown>>, nowMs: number): Promise<string> {
-  const { CloneDesk: Desk } = await import('../../surface/clone-desk.ts');
-  const stack = typeof wanted['stack'] === 'string' ? wanted['stack'] : 'group';
-  const kind = String(wanted['kind']).toLowerCase();
-  const tail = `${new Date(nowMs).toISOString().slice(0, 10).replaceAll('-', '')}-${Desk.shortMark()}`;
+async function generateRequestId(document: Readonly<Record<string, unknown>>, nowMs: number): Promise<string> {
+  const { CloneDesk: Service } = await import('../../surface/clone-desk.ts');
+  const stack = typeof document['stack'] === 'string' ? document['stack'] : 'group';
+  const kind = String(document['kind']).toLowerCase();
+  const suffix = `${new Date(nowMs).toISOString().slice(0, 10).replaceAll('-', '')}-${Service.shortMark()}`;
   return `${kind}-${stack
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, '-')
-    .slice(0, 62 - kind.length - tail.length - 1)}-${tail}`;
+    .slice(0, 62 - kind.length - suffix.length - 1)}-${suffix}`;
 }
 
-function warningsOf(rules: RequestRules, { setUp, principal }: Signer, lifeMs: number): readonly string[] {
-  const slow = rules.holding.filter(({ rule }) => delayMs(rule) >= lifeMs);
+function listWarnings(rules: RequestRules, { setUp, principal }: Signer, lifetimeMs: number): readonly string[] {
+  const tooSlow = rules.holding.filter(({ rule }) => delayMs(rule) >= lifetimeMs);
   return [
-    ...slow.map(
+    ...tooSlow.map(
       ({ index, rule }) =>
-        `rule ${index + 1} waits ${rule.minDelay} after the last approval: longer than this request lives`,
+        `rule ${index + 1} waits ${rule.minDelay} after the last approval, but this request expires before then`,
     ),
-    ...(setUp.fingerprint === null ? [] : warningsOfSigner(rules, principal)),
+    ...(setUp.fingerprint === null ? [] : listSignerWarnings(rules, principal)),
   ];
 }
 
-function warningsOfSigner(rules: RequestRules, principal: string | null): readonly string[] {
-  if (principal === null) return ['the policy names nobody with this key; the request will be refused'];
+function listSignerWarnings(rules: RequestRules, principal: string | null): readonly string[] {
+  if (principal === null) return ['your key is not in the policy; the request will be refused'];
   if (rules.without.length > 0) return [];
   if (!rules.requesters.includes(principal))
-    return [`the rule does not let ${principal} ask; the request will be refused`];
-  const stuck = rules.holding.filter(({ rule }) => {
+    return [`${principal} is not a requester under this rule; the request will be refused`];
+  const unsatisfiable = rules.holding.filter(({ rule }) => {
     const others = (rule.approvers ?? []).filter((name) => rule.requesterMayApprove === true || name !== principal);
     return others.length < (rule.threshold ?? 0);
   });
-  return stuck.map(
-    ({ index }) => `rule ${index + 1} asks for more approvals than there are others; somebody else must ask`,
+  return unsatisfiable.map(
+    ({ index }) =>
+      `rule ${index + 1} requires more approvals than the other approvers can give; another requester must make this request`,
   );
 }
 
-function refuse({ io, json }: CommandContext, reason: 'rule-absent' | 'lifetime-too-long', detail: string): number {
+function reportRefusal(
+  { io, json }: CommandContext,
+  reason: 'rule-absent' | 'lifetime-too-long',
+  detail: string,
+): number {
   const { help } = AUTHORITY[reason];
   if (json) io.json({ refused: reason, detail, help });
   io.words([`${io.inWords.paint('red', `error[${reason}]`)}: ${detail}`, row('help', help)].join('\n'));

@@ -1,4 +1,4 @@
-// `windlass requests`: where each request stands and why it waits: who has signed, who still may. And its evidence, to keep elsewhere.
+// `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
 import { LEFT_BRANCH } from '../../core/request/life.ts';
 import { helpOf, type IgnoredCode } from '../../core/state/trust/authority.ts';
 import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
@@ -11,202 +11,223 @@ import { formatTable, oneLine } from '../views/table.ts';
 
 export const command: Command = {
   words: ['requests'],
-  summary:
-    'list the requests of the fleet, or tell of one why it waits; `--receipt` prints the evidence of one that ran',
+  summary: 'list requests or show the state of one',
+  details: 'With an ID, shows who has signed and why the request is pending.',
   usage: '[ID]',
   example: 'windlass requests purge-shop-2026-12-01-1f2e',
   arity: [0, 1],
   flags: {
-    receipt: { type: 'boolean', help: 'print the evidence as JSON: request, raw statements, policy, tip, outcome' },
+    receipt: {
+      type: 'boolean',
+      help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
+    },
   },
   async run({ io, json, flags, args, surface }) {
     const [id] = args;
     if (flags['receipt'] === true) {
-      if (id === undefined) throw new UsageError('name the request whose receipt is wanted');
+      if (id === undefined) throw new UsageError('--receipt requires a request ID');
       io.json((await surface('state')).receipt(id));
       return EXIT.done;
     }
-    const desk = await surface();
-    const shown = await desk.requests(id);
-    if (id !== undefined && shown.length === 0) {
-      io.words(`there is no request ${id}`);
+    const app = await surface();
+    const requests = await app.requests(id);
+    if (id !== undefined && requests.length === 0) {
+      io.words(`request ${id} not found`);
       return EXIT.usage;
     }
-    const denied = shown.length === 0 ? null : await desk.deniedTip();
+    const denied = requests.length === 0 ? null : await app.deniedTip();
     if (denied !== null) {
-      const { why, help } = deniedInWords(denied, desk.house.trust?.deploy ?? 'none');
+      const { why, help } = deniedInWords(denied, app.house.trust?.deploy ?? 'none');
       io.words(`${io.inWords.paint('red', why)}\n  help     ${help}`);
     }
-    if (json) io.json(id === undefined ? shown : shown[0]);
-    else if (shown.length === 0) io.words('there are no requests');
+    if (json) io.json(id === undefined ? requests : requests[0]);
+    else if (requests.length === 0) io.words('no requests found');
     else if (id === undefined)
-      io.data(formatTable(['ID', 'KIND', 'STATE', 'WHY'], shown.map(rowOf), io.width, undefined, MOST_PADDING));
-    else for (const one of shown) io.data(formatRequest(io, one));
+      io.data(
+        formatTable(['ID', 'KIND', 'STATE', 'WHY'], requests.map(formatRequestRow), io.width, undefined, MAX_PADDING),
+      );
+    else for (const view of requests) io.data(formatRequest(io, view));
     return EXIT.done;
   },
 };
 
-/** Anybody may push a file with a name of 200 letters. */
-const MOST_PADDING = 40;
+/** Limits column padding, because anyone with push access can add a request file with a very long name. */
+const MAX_PADDING = 40;
 
-const OPEN = new Set<string>(['observed', 'verifying', 'awaitingApprovals', 'scheduled']);
-/** It may have done some of it, or all. */
-const OPEN_CLAIMS = new Set<string>(['claimed', 'executing', 'indeterminate']);
+const PENDING_STATES = new Set<string>(['observed', 'verifying', 'awaitingApprovals', 'scheduled']);
+/** In these states, the request may have been executed partly or completely. */
+const UNFINISHED_CLAIM_STATES = new Set<string>(['claimed', 'executing', 'indeterminate']);
 
-/** What is on record once it was claimed; before that, what it is judged now. */
-const standing = ({ snapshot, evaluation }: RequestView): { state: string; reason: string; detail: string } => {
-  const isOver = snapshot !== null && !OPEN.has(snapshot.state);
-  if (!isOver && evaluation === null && snapshot !== null) {
-    const isTold = snapshot.reason === LEFT_BRANCH;
-    const detail = isTold ? snapshot.detail : 'it is not among the requests of the newest commit';
+/** Returns the stored state of a claimed or finished request, and the current evaluation of a pending one. */
+const resolveStatus = ({ snapshot, evaluation }: RequestView): { state: string; reason: string; detail: string } => {
+  const isPastPending = snapshot !== null && !PENDING_STATES.has(snapshot.state);
+  if (!isPastPending && evaluation === null && snapshot !== null) {
+    const isRecorded = snapshot.reason === LEFT_BRANCH;
+    const detail = isRecorded ? snapshot.detail : 'the request file is not in the latest commit';
     return { state: 'gone', reason: LEFT_BRANCH, detail };
   }
-  if (isOver || evaluation === null) return snapshot ?? { state: 'unknown', reason: '', detail: '' };
+  if (isPastPending || evaluation === null) return snapshot ?? { state: 'unknown', reason: '', detail: '' };
   if (snapshot?.reason === 'waits' && evaluation.state === 'ready') return snapshot;
   return evaluation;
 };
 
-/** As it stands in the newest commit, or as it was when it was claimed. */
-const requestOf = ({ evaluation, claimed }: RequestView) => claimed?.request ?? evaluation?.request ?? null;
+/** Returns the request as it was when claimed, or else as it is in the latest commit. */
+const getRequest = ({ evaluation, claimed }: RequestView) => claimed?.request ?? evaluation?.request ?? null;
 
-const rowOf = (one: RequestView): string[] => {
-  const { state, reason, detail } = standing(one);
+const formatRequestRow = (view: RequestView): string[] => {
+  const { state, reason, detail } = resolveStatus(view);
   return [
-    oneLine(one.id),
-    requestOf(one)?.kind ?? '-',
+    oneLine(view.id),
+    getRequest(view)?.kind ?? '-',
     state,
     oneLine([reason, detail].filter((part) => part !== '').join(': ')),
   ];
 };
 
-type Cure = 'sign-again' | 'another-key' | 'key-of-the-policy' | 'mend-list';
+type Remedy = 'sign-again' | 'use-unrevoked-key' | 'use-policy-key' | 'fix-revocation-list';
 
-/** Why statements do not count, where people can do something about it that is not told beside each of them. */
-const CAUSES: readonly {
+/** Reasons for ignoring a statement that have a common remedy, which is printed once per request. */
+const IGNORED_CAUSES: readonly {
   readonly reasons: ReadonlySet<IgnoredCode>;
   readonly key: string;
-  readonly says: string;
-  readonly cure: Cure;
+  readonly message: string;
+  readonly remedy: Remedy;
 }[] = [
   {
     reasons: new Set<IgnoredCode>(['bad-revocation-list']),
-    key: 'unread',
-    says: 'cannot be judged: the list of revoked keys of the controller cannot be read, so no signature counts',
-    cure: 'mend-list',
+    key: 'unverified',
+    message: "cannot be verified: the controller's revocation list is unreadable, so no signature counts",
+    remedy: 'fix-revocation-list',
   },
   {
     reasons: new Set<IgnoredCode>(['revoked', 'revoked-authority', 'revoked-certificate', 'key-retired-since']),
     key: 'revoked',
-    says: 'is signed with a key that is revoked',
-    cure: 'another-key',
+    message: 'is signed with a revoked key',
+    remedy: 'use-unrevoked-key',
   },
   {
     reasons: new Set<IgnoredCode>(['unknown-key', 'unknown-authority', 'signer-unnamed']),
-    key: 'stranger',
-    says: 'is signed with a key that the policy in effect gives to nobody',
-    cure: 'key-of-the-policy',
+    key: 'untrusted',
+    message: 'is signed with a key that is not in the current policy',
+    remedy: 'use-policy-key',
   },
   {
     reasons: new Set<IgnoredCode>(['no-signature']),
-    key: 'lost',
-    says: 'has words about it without a signature: a squash or rebase takes signatures away',
-    cure: 'sign-again',
+    key: 'unsigned',
+    message: 'has an unsigned statement about this request: a squash or rebase drops signatures',
+    remedy: 'sign-again',
   },
   {
     reasons: new Set<IgnoredCode>(['trailers-not-last', 'trailer-duplicated']),
-    key: 'joined',
-    says: 'has words about it that no longer stand as they were written: a squash joins messages, and an edit moves lines',
-    cure: 'sign-again',
+    key: 'altered',
+    message: 'has an altered statement about this request: its commit message was squashed or edited',
+    remedy: 'sign-again',
   },
 ];
 
-const MOST_NAMED = 5;
+const MAX_IDS_SHOWN = 5;
 
-/** What is wrong with those that do not count, each cause with its own cure. None for what may have run already, nor where nothing lacks. */
-function curesOf(id: string, { reason, requester, ignored, missing }: RequestEvaluation): readonly string[] {
+/**
+ * Explains why statements were ignored and how to fix that. Returns nothing if the request has enough signatures or may
+ * already have run.
+ */
+function formatRemedies(id: string, { reason, requester, ignored, missing }: RequestEvaluation): readonly string[] {
   if (reason === 'request-predates-ledger' || (requester !== null && missing === 0)) return [];
-  const word = (key: string, text: string): string => `  ${key.padEnd(10)} ${text}`;
-  const asks = requester === null;
+  const formatRow = (key: string, text: string): string => `  ${key.padEnd(10)} ${text}`;
+  const needsRequester = requester === null;
   const lines: string[] = [];
-  const cures = new Set<Cure>();
-  for (const { reasons, key, says, cure } of CAUSES) {
-    const found = ignored.filter((one) => reasons.has(one.reason));
-    if (found.length === 0) continue;
-    cures.add(cure);
-    const more = found.length > MOST_NAMED ? ` and ${found.length - MOST_NAMED} more` : '';
-    const named = found.slice(0, MOST_NAMED).map(({ oid }) => oid.slice(0, 12));
-    lines.push(word(key, `${named.join(', ')}${more} ${says}`));
+  const remedies = new Set<Remedy>();
+  for (const { reasons, key, message, remedy } of IGNORED_CAUSES) {
+    const statements = ignored.filter((statement) => reasons.has(statement.reason));
+    if (statements.length === 0) continue;
+    remedies.add(remedy);
+    const more = statements.length > MAX_IDS_SHOWN ? ` and ${statements.length - MAX_IDS_SHOWN} more` : '';
+    const ids = statements.slice(0, MAX_IDS_SHOWN).map(({ oid }) => oid.slice(0, 12));
+    lines.push(formatRow(key, `${ids.join(', ')}${more} ${message}`));
   }
-  // Nothing that anybody signs counts before that.
-  if (cures.has('mend-list'))
+  // No new signature can count until the revocation list is readable.
+  if (remedies.has('fix-revocation-list'))
     return [
       ...lines,
-      word('cure', 'mend the file that trust.revokedFile names, on the host of the controller; nobody need sign again'),
+      formatRow('fix', "repair the trust.revokedFile on the controller's host; nobody needs to sign again"),
     ];
-  if (cures.has('sign-again')) {
-    if (asks) lines.push(word('cure', `windlass request sign ${id} --tag, by whoever asked; first of all`));
-    lines.push(word('cure', `git fetch --tags, then windlass approve ${id} --tag, by each who approved`));
+  if (remedies.has('sign-again')) {
+    if (needsRequester)
+      lines.push(formatRow('fix', `windlass request sign ${id} --tag, by the requester, before any approval`));
+    lines.push(formatRow('fix', `git fetch --tags, then windlass approve ${id} --tag, by each approver`));
   }
-  const again = asks ? `windlass request sign ${id} or windlass approve ${id}` : `windlass approve ${id}`;
-  if (cures.has('another-key'))
+  const signCommand = needsRequester
+    ? `windlass request sign ${id} or windlass approve ${id}`
+    : `windlass approve ${id}`;
+  if (remedies.has('use-unrevoked-key'))
     lines.push(
-      word('cure', `${again} with a key of the policy that is not revoked; a new key comes with a new policy version`),
+      formatRow(
+        'fix',
+        `${signCommand} with a policy key that is not revoked; adding a key requires a new policy version`,
+      ),
     );
-  else if (cures.has('key-of-the-policy'))
-    lines.push(word('cure', `${again} with a key that the policy names; a new key comes with a new policy version`));
+  else if (remedies.has('use-policy-key'))
+    lines.push(
+      formatRow('fix', `${signCommand} with a key that is in the policy; adding a key requires a new policy version`),
+    );
   return lines;
 }
 
 function formatRequest(io: Painter, view: RequestView): string {
   const { evaluation, snapshot, claimed } = view;
-  const now = standing(view);
+  const status = resolveStatus(view);
   const lines = [
-    `${io.paint('bold', oneLine(view.id))}  ${requestOf(view)?.kind ?? ''}`,
-    `  state      ${now.state}`,
-    ...(now.reason === '' ? [] : [`  why        ${now.reason}${now.detail === '' ? '' : `: ${oneLine(now.detail)}`}`]),
+    `${io.paint('bold', oneLine(view.id))}  ${getRequest(view)?.kind ?? ''}`,
+    `  state      ${status.state}`,
+    ...(status.reason === ''
+      ? []
+      : [`  why        ${status.reason}${status.detail === '' ? '' : `: ${oneLine(status.detail)}`}`]),
   ];
   const subject = (claimed === null ? evaluation?.subject : null) ?? snapshot?.subject ?? '';
-  const request = requestOf(view);
+  const request = getRequest(view);
   if (subject) lines.push(`  file       sha256:${subject}`);
   if (request) lines.push(`  reason     ${oneLine(request.reason)}`, `  expires    ${request.expires}`);
   if (claimed !== null && evaluation?.subject != null && evaluation.subject !== snapshot?.subject)
     lines.push(
-      `  now        the file holds other words (sha256:${evaluation.subject}), which are not carried out: ask for them under another name`,
+      `  changed    the file was edited (sha256:${evaluation.subject}) and will not run again; create a request with a new ID`,
     );
-  // Once it is claimed, what counted then is what is told.
+  // For a claimed request, show the signatures that counted at the time of the claim.
   for (const { type, principal, oid } of claimed?.signatures ?? [])
-    lines.push(`  ${type === 'request' ? 'asked by ' : 'approved '}  ${principal} (${oid.slice(0, 12)})`);
+    lines.push(`  ${type === 'request' ? 'requester' : 'approved '}  ${principal} (${oid.slice(0, 12)})`);
   if (evaluation && claimed === null) {
     const { requester, approvals, missing, mayStillSign, ignored } = evaluation;
-    if (requester) lines.push(`  asked by   ${requester.principal} (${requester.oid.slice(0, 12)})`);
-    for (const one of approvals) lines.push(`  approved   ${one.principal} (${one.oid.slice(0, 12)})`);
+    if (requester) lines.push(`  requester  ${requester.principal} (${requester.oid.slice(0, 12)})`);
+    for (const approval of approvals) lines.push(`  approved   ${approval.principal} (${approval.oid.slice(0, 12)})`);
     if (missing > 0) lines.push(`  missing    ${missing}, of ${mayStillSign.join(', ')}`);
-    const cures = curesOf(view.id, evaluation);
-    lines.push(...cures);
-    for (const one of ignored)
+    const remedies = formatRemedies(view.id, evaluation);
+    lines.push(...remedies);
+    for (const statement of ignored)
       lines.push(
-        `  ignored    ${one.oid.slice(0, 12)}${one.principal ? ` of ${one.principal}` : ''}: ${one.reason}${one.detail ? `: ${oneLine(one.detail)}` : ''}`,
-        `             ${helpOf(one.reason)}`,
+        `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
+        `             ${helpOf(statement.reason)}`,
       );
-    // That nobody's signature counts is told with its cause where that is known.
-    const isTold = evaluation.reason === 'request-unsigned' && cures.length > 0;
-    if (now === evaluation && evaluation.state === 'refused' && !isTold)
+    // Omit the generic help for an unsigned request if a specific cause was printed above.
+    const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
+    if (status === evaluation && evaluation.state === 'refused' && !isExplained)
       lines.push(`  help       ${helpOf(evaluation.reason)}`);
   }
   for (const { type, principal, oid, reason } of view.said)
     if (type !== 'request' || reason !== request?.reason)
-      lines.push(`  said       ${principal} (${type}, ${oid.slice(0, 12)}): ${oneLine(reason)}`);
-  for (const one of view.discards ?? [])
-    if (claimed === null || OPEN_CLAIMS.has(now.state)) lines.push(`  discards   ${oneLine(formatDiscard(one))}`);
-    else if (now.state === 'succeeded') lines.push(`  discarded  ${oneLine(formatDiscarded(one))}`);
-    // A restore that failed took no data's place; a purge may have come half the way.
-    else if (one.sinceMs === null) lines.push(`  was to go  ${oneLine(formatDiscarded(one))}`);
+      lines.push(`  comment    ${principal} (${type}, ${oid.slice(0, 12)}): ${oneLine(reason)}`);
+  for (const discard of view.discards ?? [])
+    if (claimed === null || UNFINISHED_CLAIM_STATES.has(status.state))
+      lines.push(`  discards   ${oneLine(formatDiscard(discard))}`);
+    else if (status.state === 'succeeded') lines.push(`  discarded  ${oneLine(formatDiscarded(discard))}`);
+    // A failed restore replaced no data, but a failed purge may have deleted some of its volumes.
+    else if (discard.sinceMs === null) lines.push(`  targeted   ${oneLine(formatDiscarded(discard))}`);
   if (view.discards === null && claimed === null && evaluation?.request)
     lines.push(
-      `  discards   cannot be told now, since its ${evaluation.request.kind === 'Purge' ? 'volumes are not to be found' : 'archive cannot be read'}`,
+      `  discards   unknown, because its ${evaluation.request.kind === 'Purge' ? 'volumes cannot be found' : 'archive cannot be read'}`,
     );
   for (const { item, state } of view.items) lines.push(`  item       ${oneLine(item)}: ${oneLine(state)}`);
-  for (const mark of snapshot?.history ?? [])
-    lines.push(`  ${new Date(mark.atMs).toISOString()}  ${mark.state}${mark.reason ? ` (${mark.reason})` : ''}`);
+  for (const transition of snapshot?.history ?? [])
+    lines.push(
+      `  ${new Date(transition.atMs).toISOString()}  ${transition.state}${transition.reason ? ` (${transition.reason})` : ''}`,
+    );
   return lines.join('\n');
 }

@@ -1,18 +1,19 @@
-// `windlass resume`: ends suspend, stop, hold and rollback of a stack.
+// `windlass resume`: clears a stack's suspension, stop, hold or rollback.
 import type { Command } from '../command.ts';
 
 export const command: Command = {
   words: ['resume'],
-  summary: 'end a suspend, a stop, a hold or a rollback',
+  summary: 'let a stack follow git again',
+  details: 'Clears a suspension, stop, hold or rollback.',
   usage: 'STACK',
   example: 'windlass resume shop',
   arity: [1, 1],
   async run({ io, json, args, surface }) {
-    const desk = await surface('state');
+    const app = await surface('state');
     const stack = args[0] ?? '';
-    await desk.statusOf(stack);
-    const lifted = desk.release(stack);
-    await desk.tell(stack);
+    await app.statusOf(stack);
+    const lifted = app.release(stack);
+    await app.tell(stack);
     if (json) io.json({ stack, lifted });
     io.words(
       lifted.length > 0

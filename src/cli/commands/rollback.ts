@@ -1,4 +1,4 @@
-// `windlass rollback`: back to what was deployed before, until git asks for something new.
+// `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
 import { formatStackDiff } from '../../core/plan/format.ts';
 import { type Command, textFlag, UsageError } from '../command.ts';
 import { EXIT, exitOf } from '../exit.ts';
@@ -9,48 +9,53 @@ import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
   words: ['rollback'],
-  summary:
-    'go back to what was deployed last, or before that when the newest is deployed, until the stack changes in git',
+  summary: 'roll a stack back to its previous revision',
+  details:
+    'Returns to the last deployed revision, or to the one before it if the latest commit is deployed. The rollback lasts until the stack changes in git.',
   usage: 'STACK',
   example: 'windlass rollback shop --yes',
   arity: [1, 1],
   drains: true,
   flags: {
-    to: { type: 'string', value: 'COMMIT', help: 'this commit (40 hex) instead' },
-    yes: { type: 'boolean', short: 'y', help: 'do not ask' },
+    to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
+    yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
   },
   async run({ io, json, flags, args, surface, stop, now }) {
     const stack = args[0] ?? '';
-    const said = textFlag(flags, 'to');
-    if (said !== undefined && !/^[0-9a-f]{40}$/.test(said))
-      throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${said}`);
-    const desk = await surface('state');
-    const { from, isUndeployed, at, one, hooks } = await desk.previewRollback(stack, said);
+    const target = textFlag(flags, 'to');
+    if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
+      throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
+    const app = await surface('state');
+    const { from, isUndeployed, at, one, hooks } = await app.previewRollback(stack, target);
     const { commit, subject } = at.revision;
-    const newest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
-    io.words(`from    ${newest}${isUndeployed ? ', which was not deployed: the stack stays as it was before' : ''}`);
+    const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
+    io.words(
+      `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
+    );
     io.words(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
     if (one.kind === 'refused') throw one.fault;
     if (one.kind === 'judged')
       io.words([...paintMarks(io.inWords, formatStackDiff(one.diff)), ...formatPhases(io.inWords, hooks)].join('\n'));
     if (!flags['yes']) {
       if (!io.interactive)
-        throw new UsageError('nobody is there to say yes\n  help     read the preview above, then give --yes');
-      if (!(await io.confirm(`Take ${stack} back?`, stop))) {
+        throw new UsageError(
+          'cannot ask for confirmation: not running in a terminal\n  help     review the preview above, then pass --yes',
+        );
+      if (!(await io.confirm(`Roll back ${stack}?`, stop))) {
         const { DeclinedError } = await import('../../engine/pipeline.ts');
         throw new DeclinedError();
       }
     }
-    await desk.rollback(stack, commit);
-    const after = `it follows git again when it changes there, or after \`windlass resume ${stack}\``;
-    if (await desk.tell(stack)) {
+    await app.rollback(stack, commit);
+    const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\``;
+    if (await app.tell(stack)) {
       if (json) io.json({ stack, to: commit, by: 'controller' });
-      io.words(`the controller takes ${stack} back to ${commit.slice(0, 12)}; ${after}`);
+      io.words(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
       return EXIT.done;
     }
-    const view = await desk.plan([stack]);
-    const progress = await progressOf(io, 'people');
-    const { outcome, failures } = await desk.apply(view, {
+    const view = await app.plan([stack]);
+    const progress = await progressOf(io, 'text');
+    const { outcome, failures } = await app.apply(view, {
       signal: now,
       stop,
       progress,
@@ -65,8 +70,8 @@ export const command: Command = {
     const hold = view.held.get(stack);
     io.words(
       hold
-        ? `${stack} is ${hold.kind}: it goes back to ${commit.slice(0, 12)} after \`windlass resume\``
-        : `${stack} is back at ${commit.slice(0, 12)}; ${after}`,
+        ? `${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``
+        : `${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`,
     );
     return EXIT.done;
   },

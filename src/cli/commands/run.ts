@@ -1,4 +1,4 @@
-// `windlass run`: the controller, until it is told to stop.
+// `windlass run`: runs the controller until it receives a termination signal.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { Fault } from '../../core/fault.ts';
@@ -7,58 +7,61 @@ import { oneLine } from '../views/table.ts';
 
 const POLL_MS = 60_000;
 const INTERVAL_MS = 5 * 60_000;
-const LEAST_MS = 1_000;
+const MIN_INTERVAL_MS = 1_000;
 
-/** How often it is looked whether a burst of work left the heap large. */
+/** How often to check whether a burst of work left the heap oversized. */
 export const HEAP_LOOK_MS = 30_000;
-const SLACK = 1.5;
-const FADE = 0.7;
+const MAX_RSS_GROWTH = 1.5;
+const BASELINE_DECAY = 0.7;
 
 /**
- * By default V8 lets its heap grow by the size of the machine, and keeps what a burst of work took. A controller that runs for months takes
- * what it needs, not what there is.
+ * By default, V8 sizes its heap by the machine's memory and keeps what a burst of work allocated. A controller runs for
+ * months, so this slows heap growth and returns unused memory.
  */
 export function keepHeapSmall(): void {
   setFlagsFromString('--semi-space-growth-factor=1');
   setFlagsFromString('--heap-growing-percent=30');
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as NodeJS.GCFunction;
-  let needed = 0;
+  let baselineBytes = 0;
   setInterval(async () => {
-    // What was needed in the middle of a burst is forgotten little by little.
-    needed *= FADE;
-    // Of all memory: what V8 keeps in its pools, and what lies outside of its heap, is several times the heap after a burst.
-    if (process.memoryUsage.rss() <= needed * SLACK) return;
+    // Decay the baseline, because it may have been measured during a burst.
+    baselineBytes *= BASELINE_DECAY;
+    // Measure RSS: after a burst, V8's pools and off-heap memory are several times the size of the heap.
+    if (process.memoryUsage.rss() <= baselineBytes * MAX_RSS_GROWTH) return;
     await collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
-    needed = process.memoryUsage.rss();
+    baselineBytes = process.memoryUsage.rss();
   }, HEAP_LOOK_MS).unref();
 }
 
 export const command: Command = {
   words: ['run'],
-  summary: 'watch the source and the engine and keep every stack as the newest commit asks',
+  summary: 'run the controller',
+  details: 'Watches the source and the Docker engine, and keeps every stack in sync with the latest commit.',
   usage: '',
   example: 'windlass run --source https://git.example.org/fleet.git',
   arity: [0, 0],
   outputs: [],
   drains: true,
   flags: {
-    poll: { type: 'string', value: '60s', help: 'how often the source is asked' },
-    interval: { type: 'string', value: '5m', help: 'how often everything is compared' },
+    poll: { type: 'string', value: '60s', help: 'how often to fetch the source' },
+    interval: { type: 'string', value: '5m', help: 'how often to resync all stacks' },
   },
   async run({ io, flags, open, stop, now }) {
     for (const name of ['poll', 'interval'])
-      if (durationFlag(flags, name, LEAST_MS) < LEAST_MS) throw new UsageError(`--${name} is at least 1s`);
+      if (durationFlag(flags, name, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
+        throw new UsageError(`--${name} must be at least 1s`);
     keepHeapSmall();
-    const { surface: desk, pollMs = POLL_MS, intervalMs = INTERVAL_MS } = await open();
-    const other = desk.controller();
-    if (other) throw new Fault('LOCK_HELD', `a controller runs on this state directory already: ${other.owner}`);
-    const log = (line: string): void => io.words(`${new Date(desk.house.clock.nowMs()).toISOString()} ${line}`);
-    const controller = desk.newController({
+    const { surface: app, pollMs = POLL_MS, intervalMs = INTERVAL_MS } = await open();
+    const running = app.controller();
+    if (running)
+      throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
+    const log = (line: string): void => io.words(`${new Date(app.house.clock.nowMs()).toISOString()} ${line}`);
+    const controller = app.newController({
       pollMs: durationFlag(flags, 'poll', pollMs),
       intervalMs: durationFlag(flags, 'interval', intervalMs),
       log,
-      // Of a deploy the log tells what its hooks do: that may take long.
+      // Log the progress of hook steps, because they can take a long time.
       progress: (stack) => ({
         onNote: (_phase, _target, step, _slot, line) => {
           if (step.endsWith('-hooks')) log(`${stack}: ${oneLine(line)}`);
@@ -67,16 +70,16 @@ export const command: Command = {
     });
     await controller.start();
     // The first fetch may choose the ref.
-    log(`watching ${desk.house.source.spec.url} ${desk.house.source.spec.ref}`);
+    log(`watching ${app.house.source.spec.url} ${app.house.source.spec.ref}`);
     log('ready');
-    const hurry = (): void => controller.hurry();
-    now.addEventListener('abort', hurry, { once: true });
-    if (now.aborted) hurry();
+    const abortWork = (): void => controller.hurry();
+    now.addEventListener('abort', abortWork, { once: true });
+    if (now.aborted) abortWork();
     if (!stop.aborted)
       await new Promise<void>((resolve) => stop.addEventListener('abort', () => resolve(), { once: true }));
-    log('stopping: what runs is finished; a second signal leaves at once');
+    log('stopping after running work finishes; signal again to stop immediately');
     await controller.stop();
-    log('stopped; `windlass run` goes on where this ended');
+    log('stopped; `windlass run` resumes any unfinished work');
     return 0;
   },
 };

@@ -1,10 +1,10 @@
-// `windlass schema`: the JSON Schema of a kind, for editors.
+// `windlass schema`: prints the JSON Schema of a document kind, for use in editors.
 import type { Kind } from '../../core/spec/kind.ts';
 import { type Command, UsageError } from '../command.ts';
 
 export const command: Command = {
   words: ['schema'],
-  summary: 'print the JSON Schema of a kind',
+  summary: 'print the JSON Schema of a document kind',
   usage: 'KIND',
   example: 'windlass schema Stack > stack.schema.json',
   arity: [1, 1],
@@ -13,13 +13,13 @@ export const command: Command = {
       import('../../core/spec/kind.ts'),
       import('../../core/spec/suggest.ts'),
     ]);
-    const said = args[0] ?? '';
+    const input = args[0] ?? '';
     const kinds = Object.keys(KINDS);
-    const kind = kinds.find((one) => one.toLowerCase() === said.toLowerCase());
+    const kind = kinds.find((name) => name.toLowerCase() === input.toLowerCase());
     if (!kind) {
-      const near = nearest(said, kinds);
+      const suggestion = nearest(input, kinds);
       throw new UsageError(
-        `there is no kind ${said}${near ? `; did you mean ${near}?` : ''}\n  known    ${kinds.join(', ')}`,
+        `unknown kind ${input}${suggestion ? `; did you mean ${suggestion}?` : ''}\n  known    ${kinds.join(', ')}`,
       );
     }
     io.json(schemaOf(kind as Kind));

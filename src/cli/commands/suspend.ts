@@ -1,17 +1,17 @@
-// `windlass suspend`: leave a stack as it is until it is resumed.
+// `windlass suspend`: pauses reconciliation of a stack until it is resumed.
 import { parseDuration } from '../../core/spec/duration.ts';
 import { type Command, textFlag, UsageError } from '../command.ts';
 
-const REASON_LENGTH = 500;
+const MAX_REASON_LENGTH = 500;
 
 export const command: Command = {
   words: ['suspend'],
-  summary: 'leave a stack as it is: no deploy, no heal',
+  summary: 'pause deploys and drift repair for a stack',
   usage: 'STACK',
   example: 'windlass suspend shop --reason "moving house" --until 2h',
   arity: [1, 1],
   flags: {
-    reason: { type: 'string', value: 'TEXT', help: 'shown to everybody who wonders' },
+    reason: { type: 'string', value: 'TEXT', help: "the reason, shown in the stack's status" },
     until: {
       type: 'string',
       value: 'TIME',
@@ -20,26 +20,27 @@ export const command: Command = {
   },
   async run({ io, json, flags, args, surface }) {
     const reason = textFlag(flags, 'reason') ?? '';
-    if (reason.length > REASON_LENGTH) throw new UsageError(`--reason takes at most ${REASON_LENGTH} characters`);
-    const desk = await surface('state');
+    if (reason.length > MAX_REASON_LENGTH)
+      throw new UsageError(`--reason takes at most ${MAX_REASON_LENGTH} characters`);
+    const app = await surface('state');
     const stack = args[0] ?? '';
-    const untilMs = untilOf(textFlag(flags, 'until'), desk.house.clock.nowMs());
-    await desk.statusOf(stack);
-    desk.hold(stack, { kind: 'suspended', reason, untilMs });
-    await desk.tell(stack);
+    const untilMs = parseUntil(textFlag(flags, 'until'), app.house.clock.nowMs());
+    await app.statusOf(stack);
+    app.hold(stack, { kind: 'suspended', reason, untilMs });
+    await app.tell(stack);
     if (json) io.json({ stack, reason, untilMs });
     io.words(`${stack} is suspended${untilMs > 0 ? ` until ${new Date(untilMs).toISOString()}` : ''}`);
-    const underWay = desk.underWay(stack);
-    if (underWay)
+    const activeRun = app.underWay(stack);
+    if (activeRun)
       io.words(
-        `  a ${underWay.operation} of it is under way: while it runs the hooks before its change, these end after their current action, what they scaled is brought back and nothing is changed; later than that, it runs to its end`,
+        `  a ${activeRun.operation} is in progress. If it is still in its pre hooks, it stops after the current action, restores scaled services and changes nothing. Otherwise it runs to completion.`,
       );
     return 0;
   },
 };
 
-/** 0 = without end. A time without a zone is one of this machine. */
-function untilOf(text: string | undefined, nowMs: number): number {
+/** Returns the end time, or 0 for an indefinite suspension. A time without a zone is local time. */
+function parseUntil(text: string | undefined, nowMs: number): number {
   if (text === undefined) return 0;
   const ms = parseDuration(text);
   const untilMs = ms === null ? (/^\d{4}-\d{2}-\d{2}/.test(text) ? Date.parse(text) : Number.NaN) : nowMs + ms;

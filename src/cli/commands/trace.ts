@@ -1,10 +1,10 @@
-// `windlass trace`: from a container back to the commit that asked for it.
+// `windlass trace`: traces a container back to the commit that deployed it.
 import type { Command } from '../command.ts';
 import { formatTable } from '../views/table.ts';
 
 export const command: Command = {
   words: ['trace'],
-  summary: 'container → service → stack → commit → signer',
+  summary: 'trace a container to its stack, commit and signer',
   usage: 'STACK|CONTAINER',
   example: 'windlass trace shop-web-1',
   arity: [1, 1],
@@ -15,15 +15,15 @@ export const command: Command = {
       io.data(
         formatTable(
           ['CONTAINER', 'SERVICE', 'STACK', 'IMAGE', 'COMMIT', 'SIGNER', 'AUTHOR', 'SUBJECT'],
-          traced.map((one) => [
-            one.container,
-            one.service,
-            one.stack || '(not ours)',
-            one.image,
-            one.revision.slice(0, 12) || '-',
-            one.signer ?? '-',
-            one.author || '-',
-            one.subject,
+          traced.map((entry) => [
+            entry.container,
+            entry.service,
+            entry.stack || '(unmanaged)',
+            entry.image,
+            entry.revision.slice(0, 12) || '-',
+            entry.signer ?? '-',
+            entry.author || '-',
+            entry.subject,
           ]),
           io.width,
         ),

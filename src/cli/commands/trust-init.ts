@@ -1,4 +1,4 @@
-// `windlass trust init`: the first policy and the trust anchor of a fleet, made in the clone of a person.
+// `windlass trust init`: creates a fleet's first policy and trust anchor in the user's clone.
 import { readFile } from 'node:fs/promises';
 import {
   ANCHOR_FORM,
@@ -19,12 +19,13 @@ import { EXIT } from '../exit.ts';
 import { currentBranch, deskOf } from '../own-clone.ts';
 import { row } from '../views/approval.ts';
 
-const LARGEST_KEY_BYTES = 256 * 1024;
-const NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
+const MAX_KEY_BYTES = 256 * 1024;
+const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
 
 export const init: Command = {
   words: ['trust', 'init'],
-  summary: 'write and commit the first policy in your clone, and print the trust anchor for the controller',
+  summary: 'create the first trust policy and the trust anchor',
+  details: "Commits the policy in your clone and prints the anchor for the controller's windlass.yaml.",
   usage: '--admin NAME=KEY-FILE…',
   example: 'windlass trust init --admin anna=anna.pub --admin bert=bert.asc --threshold 2 --environment production',
   arity: [0, 0],
@@ -33,48 +34,52 @@ export const init: Command = {
       type: 'string',
       multiple: true,
       value: 'NAME=FILE',
-      help: 'who signs policies, asks and approves, and a public key: SSH or armored OpenPGP; may be repeated',
+      help: 'an admin (signs policies, requests and approves) and their SSH or armored OpenPGP public key; may be repeated',
     },
-    threshold: { type: 'string', value: 'N', help: 'how many must sign or approve; default 2, or 1 with one admin' },
-    environment: { type: 'string', value: 'NAME', help: 'what the fleet is for; default production' },
+    threshold: {
+      type: 'string',
+      value: 'N',
+      help: 'number of signatures or approvals required; default 2, or 1 with one admin',
+    },
+    environment: { type: 'string', value: 'NAME', help: "the fleet's environment name; default production" },
   },
   async run({ io, json, flags, clone }) {
-    const admins = await adminsOf(flags);
+    const admins = await readAdmins(flags);
     const threshold = countFlag(flags, 'threshold', Math.min(2, admins.length));
     if (threshold < 1 || threshold > admins.length)
       throw new UsageError(`--threshold takes 1 to ${admins.length}, the number of admins, not ${threshold}`);
     const environment = textFlag(flags, 'environment') ?? 'production';
-    const said = textFlag(flags, 'ref') ?? 'main';
-    let ref = said.startsWith('refs/') ? said : `refs/heads/${said}`;
-    if (!ANCHOR_FORM.ref.test(ref)) throw new UsageError(`--ref ${said} is no branch`);
+    const refName = textFlag(flags, 'ref') ?? 'main';
+    let ref = refName.startsWith('refs/') ? refName : `refs/heads/${refName}`;
+    if (!ANCHOR_FORM.ref.test(ref)) throw new UsageError(`--ref ${refName} is not a valid branch`);
     if (!ANCHOR_FORM.environment.test(environment))
-      throw new UsageError('--environment takes 1 to 100 printed characters');
+      throw new UsageError('--environment takes 1 to 100 printable characters');
 
-    const desk = await deskOf({ ...(clone ? { clone } : {}) });
-    const head = await desk.settledHead();
+    const service = await deskOf({ ...(clone ? { clone } : {}) });
+    const head = await service.settledHead();
     currentBranch(head, 'git switch -c BRANCH');
-    const hasBranch = async (name: string): Promise<boolean> => !(await desk.clone.canBranch(name));
+    const hasBranch = async (name: string): Promise<boolean> => !(await service.clone.canBranch(name));
     if (flags['ref'] === undefined && !(await hasBranch('main')) && (await hasBranch('master')))
       ref = 'refs/heads/master';
     const path = policyPath(1);
-    const inHead = await desk.clone.files(head.commit, 'trust/policy');
-    const [first] = inHead.map((file) => file.path);
+    const policyFiles = await service.clone.files(head.commit, 'trust/policy');
+    const [first] = policyFiles.map((file) => file.path);
     if (first !== undefined)
       throw new UsageError(
-        `${first} is there already: the fleet has a policy\n  help     change it with: windlass trust policy new`,
+        `the fleet already has a policy: ${first}\n  help     change it with: windlass trust policy new`,
       );
-    const unclean = await desk.clone.changed(['trust']);
-    if (unclean.length > 0)
-      throw new UsageError(`${unclean.join(', ')} differs from HEAD\n  help     commit or remove it first`);
+    const uncommitted = await service.clone.changed(['trust']);
+    if (uncommitted.length > 0)
+      throw new UsageError(`${uncommitted.join(', ')} differs from HEAD\n  help     commit or remove it first`);
 
     const fleet = (await import('../../surface/clone-desk.ts')).CloneDesk.fleetId();
     const text = Buffer.from(starterPolicy({ fleet, admins, threshold }));
     const { version, diagnostics } = readPolicy({ path, bytes: text });
     if (version === null) throw Object.assign(new Error('the policy would not be valid'), { diagnostics });
     const hint: AnchorHint = { fleet, ref, environment, genesis: head.commit, policy: version.sha256 };
-    const setUp = await desk.clone.signing();
-    const sign = setUp.isWanted && setUp.hasKey && (setUp.format === 'ssh' || setUp.format === 'openpgp');
-    const commit = await desk.clone.commit({
+    const signing = await service.clone.signing();
+    const sign = signing.isWanted && signing.hasKey && (signing.format === 'ssh' || signing.format === 'openpgp');
+    const commit = await service.clone.commit({
       message: `Begin the trust policy\n\nVersion 1 has the SHA-256 ${version.sha256}.\n`,
       files: [
         { path, bytes: text },
@@ -87,18 +92,18 @@ export const init: Command = {
     else io.data(formatAnchorBlock(hint).trimEnd());
     io.words(`${path} and ${ANCHOR_PATH} are committed as ${commit.slice(0, 12)}${sign ? ', signed' : ', not signed'}`);
     if (mustApproveOwn(admins.length, threshold))
-      io.words('with so few admins whoever asks may also approve; name more of them to end that');
+      io.words('with this few admins, requesters may approve their own requests; add more admins to prevent that');
     io.words(
       [
-        row('next', `read ${path}, then push`),
+        row('next', `review ${path}, then push`),
+        row('then', "add the block above to windlass.yaml on the controller's host, never to this repository"),
         row(
-          'then',
-          'put the block above into the windlass.yaml on the host of the controller, never into this repository',
+          '',
+          'start the controller before the first request: signatures made before it accepts a commit do not count',
         ),
-        row('', 'and start it before the first request: what is signed before it accepts a commit counts for nothing'),
         row(
           'why',
-          'the controller believes only what it was given there; trust/anchor.yaml is a hint for people’s tools',
+          'the controller trusts only the anchor in its own configuration; trust/anchor.yaml is a hint for the CLI',
         ),
       ].join('\n'),
     );
@@ -106,31 +111,31 @@ export const init: Command = {
   },
 };
 
-async function adminsOf(flags: Flags): Promise<readonly StarterAdmin[]> {
+async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
   const admins = new Map<string, StarterAdmin>();
-  for (const said of listFlag(flags, 'admin')) {
-    const [, name = '', file = ''] = /^([^=]*)=(.+)$/.exec(said) ?? [];
-    if (!NAME.test(name))
-      throw new UsageError(`--admin takes NAME=KEY-FILE with a name such as anna or anna@example.org, not ${said}`);
+  for (const input of listFlag(flags, 'admin')) {
+    const [, name = '', file = ''] = /^([^=]*)=(.+)$/.exec(input) ?? [];
+    if (!ADMIN_NAME.test(name))
+      throw new UsageError(`--admin takes NAME=KEY-FILE with a name such as anna or anna@example.org, not ${input}`);
     let text: string;
     try {
       const bytes = await readFile(file);
-      if (bytes.length > LARGEST_KEY_BYTES) throw new UsageError(`${file} is larger than a public key`);
+      if (bytes.length > MAX_KEY_BYTES) throw new UsageError(`${file} is too large for a public key`);
       text = bytes.toString('utf8');
     } catch (error) {
       if (error instanceof UsageError) throw error;
       throw new UsageError(`${file} cannot be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`);
     }
-    const read = publicKeyOf(text);
-    if ('wrong' in read)
+    const parsed = publicKeyOf(text);
+    if ('wrong' in parsed)
       throw new UsageError(
-        `${file} is no public key: ${read.wrong}\n  help     SSH: the .pub file; OpenPGP: gpg --armor --export FINGERPRINT > ${name}.asc`,
+        `${file} is not a public key: ${parsed.wrong}\n  help     SSH: the .pub file; OpenPGP: gpg --armor --export FINGERPRINT > ${name}.asc`,
       );
-    admins.set(name, { name, keys: [...(admins.get(name)?.keys ?? []), read.key] });
+    admins.set(name, { name, keys: [...(admins.get(name)?.keys ?? []), parsed.key] });
   }
   if (admins.size === 0)
     throw new UsageError(
-      'name at least one admin\n  example  windlass trust init --admin anna=anna.pub --admin bert=bert.pub --threshold 2',
+      'specify at least one admin\n  example  windlass trust init --admin anna=anna.pub --admin bert=bert.pub --threshold 2',
     );
   return [...admins.values()];
 }

@@ -1,23 +1,24 @@
-// `windlass trust status`: what the controller trusts: its anchor, the policy in effect, what drifts from it.
+// `windlass trust status`: shows the controller's trust anchor, effective policy and policy drift.
 import { helpOf } from '../../core/state/trust/authority.ts';
 import type { Command } from '../command.ts';
 import { EXIT } from '../exit.ts';
 
 export const status: Command = {
   words: ['trust', 'status'],
-  summary: 'tell the trust anchor, the policy in effect and what a newer version of it still lacks',
+  summary: 'show the trust anchor and the policy in effect',
+  details: 'If a newer policy version exists, also shows why it is not in effect yet.',
   usage: '',
   example: 'windlass trust status',
   arity: [0, 0],
   async run({ io, json, surface }) {
-    const desk = await surface();
-    const { anchor, chain, ledger, tip, requests } = await desk.trustStatus();
-    const { revoked, ...shown } = anchor;
+    const app = await surface();
+    const { anchor, chain, ledger, tip, requests } = await app.trustStatus();
+    const { revoked, ...anchorFields } = anchor;
     const { effective, drift } = chain;
     if (json) {
       io.json({
-        anchor: shown,
-        deploy: desk.house.trust?.deploy ?? 'none',
+        anchor: anchorFields,
+        deploy: app.house.trust?.deploy ?? 'none',
         tip,
         acceptedTip: ledger.acceptedTip(),
         policy: effective && { version: effective.version, sha256: effective.sha256, admins: effective.policy.admins },
@@ -34,12 +35,12 @@ export const status: Command = {
         `environment  ${anchor.environment}`,
         `ref          ${anchor.ref}`,
         `genesis      ${anchor.genesis}`,
-        `deploys      trust.deploy: ${desk.house.trust?.deploy ?? 'none'}`,
+        `deploys      trust.deploy: ${app.house.trust?.deploy ?? 'none'}`,
         `accepted     ${ledger.acceptedTip() ?? 'no commit yet'}`,
         effective
           ? `policy       version ${effective.version}, sha256:${effective.sha256}\nadmins       ${effective.policy.admins.threshold} of ${effective.policy.admins.members.join(', ')}`
           : 'policy       none in effect: nothing is authorised',
-        ...(revoked === null ? ['revoked      the list cannot be read: everything is refused'] : []),
+        ...(revoked === null ? ['revoked      the revocation list cannot be read, so every signature is refused'] : []),
         ...(drift
           ? [
               `drift        version ${drift.version}: ${drift.reason}${drift.detail ? `: ${drift.detail}` : ''}`,
@@ -51,7 +52,7 @@ export const status: Command = {
               `             ${helpOf(drift.reason)}`,
             ]
           : []),
-        `requests     ${requests.length} in the tree, ${ledger.claims().length} claimed ever`,
+        `requests     ${requests.length} in git, ${ledger.claims().length} claimed in total`,
       ].join('\n'),
     );
     return effective ? EXIT.done : EXIT.refused;

@@ -1,5 +1,4 @@
-// `windlass trust verify`: judges signed commits and tags of any repository, offline, one line each.
-// It reads the trust roots and hands them to the core; it decides nothing itself.
+// `windlass trust verify`: reads the trusted keys and prints one signature verdict per commit or tag.
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
@@ -8,43 +7,56 @@ import { type Command, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
 
-const LARGEST_ROOT_BYTES = 64 * 1024 * 1024;
+const MAX_KEY_FILE_BYTES = 64 * 1024 * 1024;
 
 export const verify: Command = {
   words: ['trust', 'verify'],
-  summary: 'judge the signatures of commits and tags, offline, in any repository',
+  summary: 'verify the signatures of commits and tags',
+  details: 'Works offline, in any git repository.',
   usage: 'REV...',
   example: 'windlass trust verify --git-dir .git --allowed-signers allowed_signers --revoked revoked HEAD v1.2.0',
   flags: {
-    'git-dir': { type: 'string', value: 'DIR', help: 'the repository: bare, .git or a work tree; default: here' },
-    'allowed-signers': { type: 'string', value: 'FILE', help: 'SSH keys that may sign, as ssh-keygen(1) describes' },
+    'git-dir': {
+      type: 'string',
+      value: 'DIR',
+      help: 'a bare repository, .git directory or work tree; default: the current directory',
+    },
+    'allowed-signers': { type: 'string', value: 'FILE', help: 'trusted SSH keys, in the format of ssh-keygen(1)' },
     keyring: { type: 'string', value: 'FILE', help: 'OpenPGP public keys, armored or binary' },
-    revoked: { type: 'string', value: 'FILE', help: 'keys and fingerprints, or a KRL; a missing file refuses all' },
-    at: { type: 'string', value: 'TIME', help: 'the time to judge by: 2026-01-31T12:00:00Z or seconds; default: now' },
-    strict: { type: 'boolean', help: 'the profile of statements: single parent, exact form' },
-    json: { type: 'boolean', help: 'one JSON object a line; also -o json' },
+    revoked: {
+      type: 'string',
+      value: 'FILE',
+      help: 'revoked keys and fingerprints, or a KRL; if unreadable, every signature is refused',
+    },
+    at: {
+      type: 'string',
+      value: 'TIME',
+      help: 'verify as of this time: 2026-01-31T12:00:00Z or Unix seconds; default: now',
+    },
+    strict: { type: 'boolean', help: 'apply the rules for signed statements: a single parent and the exact format' },
+    json: { type: 'boolean', help: 'print one JSON object per line; same as -o json' },
   },
   arity: [1, Number.MAX_SAFE_INTEGER],
   async run({ io, flags, args, json, rawObjects, stop }) {
-    if (!rawObjects) throw new Error('no reader of raw objects was given');
-    const at = readTime(textFlag(flags, 'at'));
+    if (!rawObjects) throw new Error('trust verify needs a git object reader');
+    const time = parseTime(textFlag(flags, 'at'));
     const { formatRevJudgement, verifyRevs } = await import('../../core/state/trust/verify-revs.ts');
     const { REASONS } = await import('../../core/state/trust/reason.ts');
     const signersFile = textFlag(flags, 'allowed-signers');
     const keyringFile = textFlag(flags, 'keyring');
     const revokedFile = textFlag(flags, 'revoked');
-    const signers = await readRoot('allowed-signers', signersFile);
-    const keyring = await readRoot('keyring', keyringFile);
+    const signers = await readKeyFile('allowed-signers', signersFile);
+    const keyring = await readKeyFile('keyring', keyringFile);
     let allValid = true;
-    const judgements = verifyRevs({
+    const results = verifyRevs({
       gitDir: textFlag(flags, 'git-dir') ?? '.',
       revs: args,
-      at,
+      at: time,
       strict: flags['strict'] === true,
       allowedSigners: signers?.toString('utf8'),
       keyring,
       revoked: await readRevoked(io, revokedFile),
-      offsetMinutes: localOffset,
+      offsetMinutes: getLocalOffset,
       names: {
         allowedSigners: signersFile ?? '',
         keyring: keyringFile ?? '',
@@ -56,40 +68,40 @@ export const verify: Command = {
           io.words(`${io.inWords.paint('yellow', 'warning')}: ${place}: ${message}`);
       },
     });
-    for await (const judgement of judgements) {
-      // Everything else here happens at once: without a pause no signal would be heard.
+    for await (const result of results) {
+      // Yield to the event loop, so that signal handlers can run between verifications.
       await setImmediate();
       stop.throwIfAborted();
-      allValid &&= judgement.verdict === 'valid';
+      allValid &&= result.verdict === 'valid';
       io.data(
         json || flags['json'] === true
-          ? formatRevJudgement(judgement)
-          : formatLine(io, judgement, REASONS[judgement.reason].help),
+          ? formatRevJudgement(result)
+          : formatLine(io, result, REASONS[result.reason].help),
       );
     }
     return allValid ? EXIT.done : EXIT.refused;
   },
 };
 
-/** Regular files only: a pipe would wait for ever, and a device never ends. What grows while it is read is cut off at the limit. */
-async function readRoot(flag: string, file: string | undefined): Promise<Buffer | undefined> {
+/** Reads regular files only, because a pipe or device could block forever. Data appended meanwhile is ignored. */
+async function readKeyFile(flag: string, file: string | undefined): Promise<Buffer | undefined> {
   if (file === undefined) return undefined;
   try {
-    return await readRegular(file, LARGEST_ROOT_BYTES);
+    return await readRegularFile(file, MAX_KEY_FILE_BYTES);
   } catch (error) {
-    const why = (error as NodeJS.ErrnoException).code ?? (error instanceof Error ? error.message : String(error));
-    throw new UsageError(`--${flag} ${file} cannot be read: ${why}`);
+    const reason = (error as NodeJS.ErrnoException).code ?? (error instanceof Error ? error.message : String(error));
+    throw new UsageError(`--${flag} ${file} cannot be read: ${reason}`);
   }
 }
 
-async function readRegular(file: string, mostBytes: number): Promise<Buffer> {
-  // Without O_NONBLOCK the opening of a pipe waits for its writer.
+async function readRegularFile(file: string, maxBytes: number): Promise<Buffer> {
+  // Without O_NONBLOCK, opening a pipe blocks until it has a writer.
   const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
-    const facts = await handle.stat();
-    if (!facts.isFile()) throw new Error('it is no regular file');
-    if (facts.size > mostBytes) throw new Error(`it is larger than ${mostBytes / 1024 / 1024} MiB`);
-    const content = Buffer.alloc(facts.size);
+    const stats = await handle.stat();
+    if (!stats.isFile()) throw new Error('not a regular file');
+    if (stats.size > maxBytes) throw new Error(`larger than ${maxBytes / 1024 / 1024} MiB`);
+    const content = Buffer.alloc(stats.size);
     let length = 0;
     while (length < content.length) {
       const { bytesRead } = await handle.read(content, length, content.length - length, length);
@@ -102,31 +114,31 @@ async function readRegular(file: string, mostBytes: number): Promise<Buffer> {
   }
 }
 
-/** Null refuses everything: a list that was named and is not there must not count as an empty one. */
+/** Returns null for an unreadable list, which refuses every signature. It must never count as an empty list. */
 async function readRevoked(io: Io, file: string | undefined): Promise<Buffer | null | undefined> {
   try {
-    return await readRoot('revoked', file);
+    return await readKeyFile('revoked', file);
   } catch (error) {
-    io.words(`${io.inWords.paint('red', 'error')}: ${(error as Error).message}; nothing is accepted without it`);
+    io.words(`${io.inWords.paint('red', 'error')}: ${(error as Error).message}; every signature is refused`);
     return null;
   }
 }
 
-/** A date with a zone, a date alone (UTC midnight), or seconds since the epoch. */
-function readTime(text: string | undefined): Date {
+/** Accepts a time with a zone, a date (midnight UTC) or seconds since the epoch. */
+function parseTime(text: string | undefined): Date {
   if (text === undefined) return new Date();
   if (/^@?\d{1,11}$/.test(text)) return new Date(Number(text.replace('@', '')) * 1000);
   const match = /^(\d{4}-\d{2}-\d{2})(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,9})?)?(?:Z|[+-]\d{2}:?\d{2}))?$/.exec(text);
   const time = new Date(match ? text.replace(' ', 'T') : Number.NaN);
   const day = match ? new Date(match[1]!) : time;
-  // The parser of dates takes 30 February for 1 March.
+  // `Date` rolls 30 February over into March, so check that the day is unchanged.
   if (Number.isNaN(time.getTime()) || Number.isNaN(day.getTime()) || day.toISOString().slice(0, 10) !== match?.[1])
     throw new UsageError(`--at takes a time such as 2026-01-31T12:00:00Z or seconds since 1970, not ${text}`);
   return time;
 }
 
-/** allowed_signers times without a zone are local times of this machine, also across a change of the clocks. */
-function localOffset(wallMs: number): number {
+/** Returns the local UTC offset in minutes on the given date. Times without a zone in allowed_signers are local. */
+function getLocalOffset(wallMs: number): number {
   const wall = new Date(wallMs);
   const local = new Date(
     wall.getUTCFullYear(),
@@ -146,7 +158,7 @@ function formatLine(
 ): string {
   const style = verdict === 'valid' ? 'green' : verdict === 'invalid' ? 'red' : 'yellow';
   const name = oid === null || oid.startsWith(rev) ? rev : `${rev} (${oid.slice(0, 12)})`;
-  const who = [principal, format === 'none' ? null : format, fingerprint].filter((part) => part !== null).join(' ');
-  const why = verdict === 'valid' ? [] : [`${reason}: ${help}`, ...(detail === '' ? [] : [`(${detail})`])];
-  return [`${io.paint(style, verdict)} ${name}`, ...(who === '' ? [] : [who]), ...why].join('  ');
+  const signer = [principal, format === 'none' ? null : format, fingerprint].filter((part) => part !== null).join(' ');
+  const explanation = verdict === 'valid' ? [] : [`${reason}: ${help}`, ...(detail === '' ? [] : [`(${detail})`])];
+  return [`${io.paint(style, verdict)} ${name}`, ...(signer === '' ? [] : [signer]), ...explanation].join('  ');
 }

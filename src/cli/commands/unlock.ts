@@ -1,28 +1,29 @@
-// `windlass unlock`: breaks leases whose owner is gone.
+// `windlass unlock`: lists leases, or breaks one whose process has exited.
 import { type Command, UsageError } from '../command.ts';
 import { formatTable } from '../views/table.ts';
 
 export const command: Command = {
   words: ['unlock'],
-  summary: 'list the leases, or break the one of a stack whose owner is gone',
+  summary: "list locks, or release a stack's stale lock",
   usage: '[STACK]',
   example: 'windlass unlock shop',
   arity: [0, 1],
-  flags: { force: { type: 'boolean', help: 'also when its owner may still be at work' } },
+  flags: { force: { type: 'boolean', help: 'release the lock even if its process may still be running' } },
   async run({ io, json, flags, args, surface }) {
     const [stack] = args;
-    if (stack === undefined && flags['force']) throw new UsageError('--force is for one stack: name it');
-    const desk = await surface('state');
+    if (stack === undefined && flags['force']) throw new UsageError('--force requires a stack name');
+    const app = await surface('state');
     if (stack !== undefined) {
-      const broken = desk.unlock(stack, flags['force'] === true);
-      if (json) io.json({ stack, unlocked: broken });
-      io.words(broken ? `${stack} is unlocked` : `${stack} was not locked`);
+      const unlocked = app.unlock(stack, flags['force'] === true);
+      if (json) io.json({ stack, unlocked });
+      io.words(unlocked ? `${stack} is unlocked` : `${stack} was not locked`);
       return 0;
     }
-    const { store, clock, settings } = desk.house;
-    const leases = store.leases().map((one) => ({
-      ...one,
-      state: one.expiresAtMs <= clock.nowMs() ? 'expired' : settings.hasEnded(one.owner) ? 'owner has ended' : 'held',
+    const { store, clock, settings } = app.house;
+    const leases = store.leases().map((lease) => ({
+      ...lease,
+      state:
+        lease.expiresAtMs <= clock.nowMs() ? 'expired' : settings.hasEnded(lease.owner) ? 'owner has ended' : 'held',
     }));
     if (json) io.json(leases);
     else if (leases.length === 0) io.words('nothing is locked');
@@ -30,7 +31,7 @@ export const command: Command = {
       io.data(
         formatTable(
           ['LEASE', 'OWNER', 'STATE'],
-          leases.map((one) => [one.name, one.owner, one.state]),
+          leases.map((lease) => [lease.name, lease.owner, lease.state]),
           io.width,
         ),
       );

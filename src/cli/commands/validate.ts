@@ -1,4 +1,4 @@
-// `windlass validate`: every mistake of the newest commit, with its place and its cure. Touches no state of a controller.
+// `windlass validate`: reports every validation error in the latest commit, without touching a controller's state.
 import { Fault } from '../../core/fault.ts';
 import type { Surface } from '../../surface.ts';
 import { type Command, textFlag, UsageError } from '../command.ts';
@@ -22,14 +22,14 @@ export const command: Command = {
   async run({ io, json, flags, args, open }) {
     const [path] = args;
     const source = textFlag(flags, 'source');
-    if (path !== undefined && source !== undefined) throw new UsageError('either a PATH or --source, not both');
+    if (path !== undefined && source !== undefined) throw new UsageError('specify either PATH or --source, not both');
     const worktree = flags['worktree'] === true;
-    if (worktree && flags['ref'] !== undefined) throw new UsageError('either --worktree or --ref, not both');
-    const instead = path === undefined ? {} : { source: path, ref: textFlag(flags, 'ref') ?? 'HEAD' };
-    const { surface: desk } = await open('snapshot', instead);
+    if (worktree && flags['ref'] !== undefined) throw new UsageError('specify either --worktree or --ref, not both');
+    const overrides = path === undefined ? {} : { source: path, ref: textFlag(flags, 'ref') ?? 'HEAD' };
+    const { surface: app } = await open('snapshot', overrides);
     // Before validating, so that the hint also appears in a repository that has no commit yet.
-    const ignored = worktree ? [] : await warnAboutUncommitted(io, desk);
-    const { at, diagnostics, faults } = await desk.validate();
+    const ignored = worktree ? [] : await warnAboutUncommitted(io, app);
+    const { at, diagnostics, faults } = await app.validate();
     const sorted = inReadingOrder(diagnostics);
     if (json)
       io.json({
@@ -40,14 +40,14 @@ export const command: Command = {
         diagnostics: sorted,
         faults: faults.map(({ code, message, help }) => ({ code, message, help })),
       });
-    else for (const one of sorted) io.data(`${formatDiagnostic(io, one)}\n`);
-    // The same refusal of the world (no engine, no Compose) is said once, not once a stack.
-    const said = new Map(faults.map((one) => [`${one.code} ${one.message}`, one]));
-    for (const one of said.values()) io.words(formatFault(io.inWords, one));
+    else for (const diagnostic of sorted) io.data(`${formatDiagnostic(io, diagnostic)}\n`);
+    // Print a fault that affects every stack, such as a missing Compose plugin, only once.
+    const uniqueFaults = new Map(faults.map((fault) => [`${fault.code} ${fault.message}`, fault]));
+    for (const fault of uniqueFaults.values()) io.words(formatFault(io.inWords, fault));
     io.words(
       `${plural(at.fleet.stacks.size + at.fleet.broken.size, 'stack')}: ${countDiagnostics(diagnostics)}${faults.length > 0 ? `, ${faults.length} could not be checked` : ''}`,
     );
-    if (diagnostics.some((one) => one.severity === 'error')) return EXIT.usage;
+    if (diagnostics.some((diagnostic) => diagnostic.severity === 'error')) return EXIT.usage;
     const [first] = faults;
     return first ? exitOf(first) : EXIT.done;
   },

@@ -1,4 +1,4 @@
-// `windlass vault get|list|rm|key`: what is in the vault. A value is shown only to who asks for it by `--reveal`.
+// `windlass vault get|list|rm|key`: inspect and remove secrets. A value is printed only with `--reveal`.
 import { formatAge } from '../../core/status/format-condition.ts';
 import type { SecretName } from '../../surface.ts';
 import { type Command, type Flag, type Flags, textFlag, UsageError } from '../command.ts';
@@ -9,44 +9,44 @@ type Scope = SecretName['scope'];
 
 export const SCOPE_FLAG: Flag = { type: 'string', value: 'SCOPE', help: 'stack/NAME, group/NAME or fleet' };
 
-/** Throws UsageError. `fallback` null = it must be said. */
+/** Reads --scope, which is required if `fallback` is null. Throws UsageError. */
 export function scopeOf(flags: Flags, fallback: Scope | null): Scope {
-  const said = textFlag(flags, 'scope');
-  if (said === undefined) {
+  const scope = textFlag(flags, 'scope');
+  if (scope === undefined) {
     if (fallback === null)
       throw new UsageError(
-        'whose secret is meant?\n  help     name its scope: --scope stack/NAME, --scope group/NAME or --scope fleet',
+        '--scope is missing\n  help     pass --scope stack/NAME, --scope group/NAME or --scope fleet',
       );
     return fallback;
   }
-  if (said !== 'fleet' && !/^(stack|group)\/[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/.test(said))
-    throw new UsageError(`--scope takes stack/NAME, group/NAME or fleet, not ${said}`);
-  return said as Scope;
+  if (scope !== 'fleet' && !/^(stack|group)\/[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/.test(scope))
+    throw new UsageError(`--scope takes stack/NAME, group/NAME or fleet, not ${scope}`);
+  return scope as Scope;
 }
 
 export const get: Command = {
   words: ['vault', 'get'],
-  summary: 'tell whether a secret is there, or show it',
+  summary: "show a secret's metadata, or its value with --reveal",
   usage: 'KEY',
   example: 'windlass vault get smtp-password --scope fleet --reveal',
   arity: [1, 1],
   flags: {
     scope: { ...SCOPE_FLAG, help: `${SCOPE_FLAG.help}; default: fleet` },
-    reveal: { type: 'boolean', help: 'print the value itself, and nothing else, to stdout' },
+    reveal: { type: 'boolean', help: "print only the secret's value to stdout" },
   },
   async run({ io, json, flags, args, surface }) {
     const name = { key: args[0] ?? '', scope: scopeOf(flags, 'fleet') };
-    const desk = await surface('state');
+    const app = await surface('state');
     if (flags['reveal']) {
-      const value = await desk.vault.reveal(name);
+      const value = await app.vault.reveal(name);
       io.reveal(json ? JSON.stringify({ ...name, value }, null, 2) : value);
       return EXIT.done;
     }
-    const about = await desk.vault.about(name);
-    if (json) io.json(about);
+    const metadata = await app.vault.about(name);
+    if (json) io.json(metadata);
     else {
-      const age = formatAge(desk.house.clock.nowMs() - about.updatedAtMs);
-      io.data(`${name.key} of ${name.scope} is there: set ${age} ago, ${about.length}`);
+      const age = formatAge(app.house.clock.nowMs() - metadata.updatedAtMs);
+      io.data(`secret ${name.key} in ${name.scope}: set ${age} ago, ${metadata.length}`);
     }
     return EXIT.done;
   },
@@ -58,19 +58,19 @@ export const list: Command = {
   usage: '',
   example: 'windlass vault list',
   arity: [0, 0],
-  flags: { scope: { ...SCOPE_FLAG, help: `only those of ${SCOPE_FLAG.help}` } },
+  flags: { scope: { ...SCOPE_FLAG, help: `list only this scope: ${SCOPE_FLAG.help}` } },
   async run({ io, json, flags, surface }) {
     const scope = flags['scope'] === undefined ? null : scopeOf(flags, null);
-    const desk = await surface('state');
-    const secrets = (await desk.vault.list()).filter((one) => scope === null || one.scope === scope);
-    const now = desk.house.clock.nowMs();
+    const app = await surface('state');
+    const secrets = (await app.vault.list()).filter((secret) => scope === null || secret.scope === scope);
+    const now = app.house.clock.nowMs();
     if (json) io.json(secrets);
-    else if (secrets.length === 0) io.words('the vault holds no secret');
+    else if (secrets.length === 0) io.words('no secrets found');
     else
       io.data(
         formatTable(
           ['SCOPE', 'KEY', 'SET'],
-          secrets.map((one) => [one.scope, one.key, `${formatAge(now - one.updatedAtMs)} ago`]),
+          secrets.map((secret) => [secret.scope, secret.key, `${formatAge(now - secret.updatedAtMs)} ago`]),
           io.width,
         ),
       );
@@ -80,33 +80,37 @@ export const list: Command = {
 
 export const rm: Command = {
   words: ['vault', 'rm'],
-  summary: 'remove a secret for good',
+  summary: 'permanently remove a secret',
   usage: 'KEY',
   example: 'windlass vault rm smtp-password --scope fleet --yes',
   arity: [1, 1],
-  flags: { scope: SCOPE_FLAG, yes: { type: 'boolean', short: 'y', help: 'do not ask' } },
+  flags: { scope: SCOPE_FLAG, yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' } },
   async run({ io, json, flags, args, surface, stop }) {
     const name = { key: args[0] ?? '', scope: scopeOf(flags, null) };
-    const desk = await surface('state');
+    const app = await surface('state');
     if (!flags['yes']) {
-      await desk.vault.about(name);
+      await app.vault.about(name);
       if (!io.interactive)
-        throw new UsageError('nobody is there to say yes\n  help     a removed secret does not come back; give --yes');
-      if (!(await io.confirm(`Remove ${name.key} of ${name.scope} for good?`, stop))) {
+        throw new UsageError(
+          'cannot ask for confirmation: not running in a terminal\n  help     pass --yes to remove the secret permanently',
+        );
+      if (!(await io.confirm(`Permanently remove secret ${name.key} in ${name.scope}?`, stop))) {
         const { DeclinedError } = await import('../../engine/pipeline.ts');
         throw new DeclinedError();
       }
     }
-    await desk.vault.remove(name);
+    await app.vault.remove(name);
     if (json) io.json({ ...name, removed: true });
-    io.words(`${name.key} of ${name.scope} is removed; a stack that has it minted gets a new one with its next deploy`);
+    io.words(
+      `removed secret ${name.key} in ${name.scope}; if a stack generates it, the next deploy creates a new value`,
+    );
     return EXIT.done;
   },
 };
 
 export const key: Command = {
   words: ['vault', 'key'],
-  summary: 'print the age recipient of this controller, to encrypt for it',
+  summary: "print this controller's age recipient (public key)",
   usage: '',
   example: 'windlass vault key',
   arity: [0, 0],

@@ -1,4 +1,4 @@
-// `windlass wait`: until a condition of a stack is true.
+// `windlass wait`: blocks until a condition of a stack is true.
 import { CONDITION_TYPES } from '../../core/status/condition.ts';
 import { type Command, durationFlag, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
@@ -7,43 +7,44 @@ import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
   words: ['wait'],
-  summary: 'wait until a condition of a stack is true; exits with 1 at the end of the time',
+  summary: 'wait until a condition of a stack is true',
+  details: 'Exits with 1 on timeout.',
   usage: 'STACK',
   example: 'windlass wait shop --for Ready --timeout 2m',
   arity: [1, 1],
   flags: {
     for: { type: 'string', value: 'CONDITION', help: `one of ${CONDITION_TYPES.join(', ')}; default Ready` },
-    timeout: { type: 'string', value: '5m', help: 'how long at most' },
+    timeout: { type: 'string', value: '5m', help: 'how long to wait' },
     revision: {
       type: 'string',
       value: 'COMMIT',
-      help: 'and the condition speaks of this commit; `head` = the newest one',
+      help: 'require the condition at this commit; `head` is the latest commit',
     },
   },
   async run({ io, json, flags, args, surface, stop }) {
-    const said = textFlag(flags, 'for') ?? 'Ready';
-    const type = CONDITION_TYPES.find((one) => one.toLowerCase() === said.toLowerCase());
-    if (!type) throw new UsageError(`--for takes one of ${CONDITION_TYPES.join(', ')}, not ${said}`);
-    const wanted = textFlag(flags, 'revision');
-    if (wanted !== undefined && !/^(head|[0-9a-f]{4,40})$/.test(wanted))
-      throw new UsageError(`--revision takes a commit id or \`head\`, not ${wanted}`);
+    const input = textFlag(flags, 'for') ?? 'Ready';
+    const type = CONDITION_TYPES.find((candidate) => candidate.toLowerCase() === input.toLowerCase());
+    if (!type) throw new UsageError(`--for takes one of ${CONDITION_TYPES.join(', ')}, not ${input}`);
+    const revisionFlag = textFlag(flags, 'revision');
+    if (revisionFlag !== undefined && !/^(head|[0-9a-f]{4,40})$/.test(revisionFlag))
+      throw new UsageError(`--revision takes a commit id or \`head\`, not ${revisionFlag}`);
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
     const stack = args[0] ?? '';
-    const desk = await surface('state');
-    // A name that nobody knows would be waited for in vain.
-    await desk.statusOf(stack);
-    if (!desk.controller()) io.words('no controller runs on this state directory (yet)');
-    const revision = wanted === 'head' ? (await desk.fleet()).revision.commit : (wanted ?? null);
-    const found = await desk.wait(stack, type, timeoutMs, revision, stop, (line) => io.words(oneLine(line)));
-    if (found) {
-      if (json) io.json(found);
-      else io.data(`${stack}: ${type} ${found.reason}`);
+    const app = await surface('state');
+    // Fail now on an unknown stack instead of waiting for the timeout.
+    await app.statusOf(stack);
+    if (!app.controller()) io.words('no controller is running on this state directory yet');
+    const revision = revisionFlag === 'head' ? (await app.fleet()).revision.commit : (revisionFlag ?? null);
+    const condition = await app.wait(stack, type, timeoutMs, revision, stop, (line) => io.words(oneLine(line)));
+    if (condition) {
+      if (json) io.json(condition);
+      else io.data(`${stack}: ${type} ${condition.reason}`);
       return EXIT.done;
     }
-    const status = await desk.statusOf(stack);
-    if (json) io.json(status.conditions.find((one) => one.type === type) ?? null);
+    const status = await app.statusOf(stack);
+    if (json) io.json(status.conditions.find((candidate) => candidate.type === type) ?? null);
     io.words(`${stack} is not ${type}`);
-    io.words(formatStatus(io.inWords, status, desk.history(stack, 1)[0], desk.house.clock.nowMs()));
+    io.words(formatStatus(io.inWords, status, app.history(stack, 1)[0], app.house.clock.nowMs()));
     return EXIT.failed;
   },
 };

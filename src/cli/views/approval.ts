@@ -1,4 +1,4 @@
-// View of requests and statements for the people who ask and approve: what would be lost, who decides, what a statement is worth.
+// Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
 import { formatInstant, type Request } from '../../core/spec/request.ts';
 import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
 import { ruleInWords } from '../../core/state/trust/policy-words.ts';
@@ -10,51 +10,51 @@ import { KEY } from './fault.ts';
 
 export const row = (key: string, text: string): string => `  ${key.padEnd(KEY)} ${text}`;
 
-const short = (archive: string): string => archive.slice(0, 12);
+const shortenId = (archive: string): string => archive.slice(0, 12);
 
-/** What an operation takes away for good, in whole sentences. */
+/** Describes what the operation would permanently delete or replace. */
 export function lossInWords(request: Request): readonly string[] {
   switch (request.kind) {
     case 'Purge':
       return [
         request.volumes === 'all'
-          ? `Every volume of ${request.stack} is removed with all data in it, for good.`
-          : `The volumes ${request.volumes.join(', ')} of ${request.stack} are removed with all data in them, for good.`,
-        'No archive is made first: what no archive holds cannot be brought back.',
+          ? `Every volume of ${request.stack} is permanently deleted, with all its data.`
+          : `The volumes ${request.volumes.join(', ')} of ${request.stack} are permanently deleted, with all their data.`,
+        'No backup is taken first: data that is not in an existing archive cannot be recovered.',
       ];
     case 'Restore':
       return [
-        `The data of ${request.target ?? request.stack} is replaced by that of archive ${short(request.archive)}; what was written since is not in it.`,
+        `The data of ${request.target ?? request.stack} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
         request.safety === 'none'
-          ? 'No archive of the live data is made first (safety: none): it is lost for good.'
-          : 'An archive of the live data is made first, so that it can be brought back.',
+          ? 'The live data is not backed up first (safety: none) and is permanently lost.'
+          : 'The live data is backed up first, so it can be restored.',
         ...(request.then === 'follow-git'
           ? []
-          : [`${request.target ?? request.stack} then stays as restored until it is resumed.`]),
+          : [`${request.target ?? request.stack} is then held at the restored state until it is resumed.`]),
       ];
     case 'Recover': {
       const names = request.stacks.map((stack) => request.rename?.[stack] ?? stack);
       return [
-        `The data of ${names.join(', ')} is replaced by that of archive ${short(request.archive)}, in the order of their dependencies.`,
+        `The data of ${names.join(', ')} is replaced with archive ${shortenId(request.archive)}, in dependency order.`,
         request.safety === 'none'
-          ? 'No archive of the live data is made first (safety: none): it is lost for good.'
-          : 'An archive of the live data is made first, so that it can be brought back.',
+          ? 'The live data is not backed up first (safety: none) and is permanently lost.'
+          : 'The live data is backed up first, so it can be restored.',
       ];
     }
     case 'Clone':
       return [
         `${request.stack} is copied to ${request.target}; ${request.stack} itself loses nothing.`,
         request.secrets === 'copy'
-          ? `Its secrets are copied: ${request.target} can do with them what ${request.stack} can.`
-          : `${request.target} gets secrets of its own.`,
+          ? `Its secrets are copied, so ${request.target} gets the same access as ${request.stack}.`
+          : `${request.target} gets newly generated secrets.`,
       ];
     case 'Move':
       return [
-        `${request.stack} moves to ${[request.target, request.node && `node ${request.node}`].filter(Boolean).join(' on ')}; it is stopped until that is ready, and started again if that fails.`,
+        `${request.stack} moves to ${[request.target, request.node && `node ${request.node}`].filter(Boolean).join(' on ')}; it is stopped during the move and restarted if the move fails.`,
         request.archive === undefined
-          ? 'An archive of all of its volumes is made once it is stopped: what it took until then goes along. Paths in `backup.exclude` of the stack do not.'
-          : `It moves as archive ${short(request.archive)} holds it: what was written since stays behind.`,
-        'What stays behind at the old place is removed only by a later purge.',
+          ? 'All its volumes are archived after it stops, so all data is moved except the paths in `backup.exclude`.'
+          : `The data comes from archive ${shortenId(request.archive)}; anything written since that backup is not moved.`,
+        'The data at the old location is kept until you purge it.',
       ];
   }
 }
@@ -70,48 +70,48 @@ export function formatDeciders(
       : [
           row(
             '',
-            `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}: compare it with trust.anchor of the controller`,
+            `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}; compare it with the controller's trust.anchor`,
           ),
         ]),
     row('policy', `version ${policy.version}, sha256:${policy.sha256}`),
     ...(drift === null
       ? []
-      : [row('', `version ${drift.version} has no effect: ${drift.reason} ${drift.detail}`.trimEnd())]),
+      : [row('', `version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd())]),
     ...rules.holding.map(({ index, rule }) => row(`rule ${index + 1}`, ruleInWords(rule))),
   ];
 }
 
-/** Where the request stands as far as this clone can tell. */
+/** Formats the requester and the approvals that this clone can see. */
 export function formatStanding(evaluation: RequestEvaluation): readonly string[] {
   const { requester, approvals, missing, mayStillSign } = evaluation;
   return [
-    row('asked by', requester?.principal ?? 'nobody whose signature counts'),
+    row('from', requester?.principal ?? 'no requester with a valid signature'),
     row('approved', approvals.map(({ principal }) => principal).join(', ') || 'by nobody yet'),
     ...(missing === 0 ? [] : [row('missing', `${missing} of ${mayStillSign.join(', ') || 'nobody'}`)]),
   ];
 }
 
-/** What a statement is worth that was just made. */
+/** Reports whether a newly signed statement counts and, if not, how to fix or undo it. */
 export function formatMade(io: Painter, { oid, tag, principal, lacks, again }: Made): readonly string[] {
-  const what = tag === null ? `commit ${oid.slice(0, 12)}` : `tag ${tag}`;
-  if (lacks === null && again !== undefined) return [`${what} is signed by ${principal}: ${again}`];
-  if (lacks === null) return [`${what} is signed by ${principal} and counts`];
+  const label = tag === null ? `commit ${oid.slice(0, 12)}` : `tag ${tag}`;
+  if (lacks === null && again !== undefined) return [`${label} is signed by ${principal}: ${again}`];
+  if (lacks === null) return [`${label} is signed by ${principal} and counts`];
   if (lacks.untilMs !== undefined) {
     const until = formatInstant(lacks.untilMs);
     return [
-      `${io.paint('yellow', `${what} is signed by ${principal} and does not count yet`)}: ${lacks.reason}`,
-      row('help', `it counts as soon as whoever asks has signed, if that is dated ${until} at the latest;`),
-      row('', `of a later request it is no approval: approve that anew. ${lacks.help}`),
+      `${io.paint('yellow', `${label} is signed by ${principal} and does not count yet`)}: ${lacks.reason}`,
+      row('help', `it counts once the requester signs, provided that signature is dated ${until} at the latest;`),
+      row('', `if the request is signed later, approve it again. ${lacks.help}`),
     ];
   }
   return [
-    `${io.paint('red', `${what} will not count`)}: ${lacks.reason}${lacks.detail === '' ? '' : ` (${lacks.detail})`}`,
+    `${io.paint('red', `${label} will not count`)}: ${lacks.reason}${lacks.detail === '' ? '' : ` (${lacks.detail})`}`,
     row('help', lacks.help),
     row('undo', tag === null ? 'git reset --keep HEAD~1' : `git tag -d ${tag}`),
   ];
 }
 
-/** The text of a file; what nobody would see, or what would turn its neighbours around, is written out. */
+/** Quotes the text of a file, escaping invisible and bidirectional control characters. */
 export const indented = (text: string): string =>
   text
     .trimEnd()

@@ -1,28 +1,27 @@
-// View of a newest commit that is not accepted: what that stops, and what its people can do about it.
+// Explains why the latest commit was not accepted, what that blocks and how to fix it.
 import type { Fault } from '../../core/fault.ts';
 import { AUTHORITY, helpOf } from '../../core/state/trust/authority.ts';
 import { inOneLine } from '../../core/state/trust/unseen.ts';
 
-const TELLING: Readonly<Record<string, string>> = {
+const CONDITION_REASONS: Readonly<Record<string, string>> = {
   HISTORY_REWRITTEN: 'HistoryRewritten',
   NOT_VERIFIED: 'NotVerified',
 };
 
-/** `why` says which commit and ends with what does not happen. */
 export function deniedInWords(denied: Fault, deploy: string): { readonly why: string; readonly help: string } {
   return {
-    why: `the newest commit is not accepted (${TELLING[denied.code] ?? denied.code}: ${inOneLine(denied.message)}); nothing of it is deployed and no request runs until it is`,
-    help: cureOf(denied, deploy),
+    why: `the latest commit is not accepted (${CONDITION_REASONS[denied.code] ?? denied.code}: ${inOneLine(denied.message)}); it is not deployed and no request runs until it is accepted`,
+    help: chooseHelp(denied, deploy),
   };
 }
 
-function cureOf({ code, help, data }: Fault, deploy: string): string {
+function chooseHelp({ code, help, data }: Fault, deploy: string): string {
   if (code !== 'NOT_VERIFIED') return help;
   const reason = String(data['reason'] ?? '');
-  // What is wrong with the policy, or with the repository, no signature under a commit mends.
+  // Signing the commit cannot fix a problem with the policy or the repository.
   if (Object.hasOwn(AUTHORITY, reason) && reason !== 'not-a-deployer') return helpOf(reason as keyof typeof AUTHORITY);
-  const who = 'somebody whom a `deploy` rule of the policy names';
+  const deployer = 'a signer listed in a `deploy` rule of the policy';
   return deploy === 'all'
-    ? `every commit must be signed by ${who}: take the branch back to the accepted one and push signed commits`
-    : `${who} puts a signed commit on top: git commit -S --allow-empty -m "Accept" && git push`;
+    ? `every commit must be signed by ${deployer}: reset the branch to the last accepted commit and push signed commits`
+    : `${deployer} must add a signed commit on top: git commit -S --allow-empty -m "Accept" && git push`;
 }

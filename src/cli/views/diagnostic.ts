@@ -1,4 +1,4 @@
-// View of diagnostics: the form of a compiler's message. What it names is of others, and is written out where nobody would see it.
+// Formats diagnostics like compiler errors. They quote untrusted text, so invisible characters are escaped.
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import { writtenOut } from '../../core/state/trust/unseen.ts';
 import type { Painter } from '../io.ts';
@@ -7,25 +7,25 @@ import { KEY } from './fault.ts';
 export const formatPlace = ({ file, line, column }: Place): string =>
   line > 0 ? `${writtenOut(file)}:${line}:${column}` : writtenOut(file);
 
-export function formatDiagnostic(io: Painter, one: Diagnostic): string {
-  const lines = (text: string): string =>
+export function formatDiagnostic(io: Painter, diagnostic: Diagnostic): string {
+  const formatLines = (text: string): string =>
     text
       .trimEnd()
       .split('\n')
       .map((line) => writtenOut(line.replaceAll('\t', '  ')))
       .join(`\n${' '.repeat(KEY + 3)}`);
   const row = (key: string, text: string | undefined): string[] =>
-    text ? [`  ${key.padEnd(KEY)} ${lines(text)}`] : [];
+    text ? [`  ${key.padEnd(KEY)} ${formatLines(text)}`] : [];
   return [
-    `${io.paint(one.severity === 'error' ? 'red' : 'yellow', `${one.severity}[${one.code}]`)}: ${lines(one.summary)}`,
-    ...row('at', one.place && formatPlace(one.place)),
-    ...row('stack', one.stack),
-    ...row('detail', one.detail),
-    ...row('help', one.help),
+    `${io.paint(diagnostic.severity === 'error' ? 'red' : 'yellow', `${diagnostic.severity}[${diagnostic.code}]`)}: ${formatLines(diagnostic.summary)}`,
+    ...row('at', diagnostic.place && formatPlace(diagnostic.place)),
+    ...row('stack', diagnostic.stack),
+    ...row('detail', diagnostic.detail),
+    ...row('help', diagnostic.help),
   ].join('\n');
 }
 
-/** In the order of a reader: by file, line and column; what has no place comes first. */
+/** Sorts by file, line and column. Diagnostics without a position come first. */
 export function inReadingOrder(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   return [...diagnostics].sort(
     (a, b) =>
@@ -37,9 +37,9 @@ export function inReadingOrder(diagnostics: readonly Diagnostic[]): readonly Dia
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
-/** `2 errors, 1 warning` */
+/** Returns a summary such as `2 errors, 1 warning`. */
 export function countDiagnostics(diagnostics: readonly Diagnostic[]): string {
-  const errors = diagnostics.filter((one) => one.severity === 'error').length;
+  const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error').length;
   return `${plural(errors, 'error')}, ${plural(diagnostics.length - errors, 'warning')}`;
 }
 

@@ -1,13 +1,13 @@
-// View of a fault: code and summary, what it is about, the last lines of what failed, the cure.
+// Formats a fault: its code and message, data fields, last log lines and help.
 import type { Fault } from '../../core/fault.ts';
 import type { Painter } from '../io.ts';
 
-/** Key lines of an error stand in one column. */
+/** The width of the label column in an error's detail rows. */
 export const KEY = 8;
 
-export function formatFault(io: Painter, fault: Fault, about: Readonly<Record<string, string>> = {}): string {
+export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {
   const { log, ...data } = fault.data;
-  const rows = Object.entries({ ...about, ...data }).filter(([, value]) => value !== '' && value !== null);
+  const rows = Object.entries({ ...extraFields, ...data }).filter(([, value]) => value !== '' && value !== null);
   return [
     `${io.paint('red', `error[${fault.code}]`)}: ${fault.message.trimEnd()}`,
     ...rows.map(([key, value]) => `  ${key.padEnd(KEY)} ${Array.isArray(value) ? value.join(', ') : String(value)}`),

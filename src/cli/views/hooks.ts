@@ -1,4 +1,4 @@
-// View of hooks: the sequence of each phase as it would run, closed secrets as their refs.
+// Formats hook sequences and the results of hook runs. Secrets appear as their references.
 import { describe, flattened, type HookAction } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { replaceTokens } from '../../core/render/token.ts';
@@ -12,12 +12,12 @@ export interface Sequence {
   readonly actions: readonly HookAction[];
 }
 
-/** Plain data with every closed secret written as its ref. */
+/** Returns a deep copy in which every secret placeholder is replaced by its reference. */
 export function told<T>(value: T): T {
   if (typeof value === 'string') return replaceTokens(value, (ref) => ref) as T;
   if (Array.isArray(value)) return value.map(told) as T;
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, told(one)])) as T;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, told(item)])) as T;
 }
 
 export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly Sequence[]): string {
@@ -25,68 +25,71 @@ export function formatSequences(io: Painter & { readonly width: number }, sequen
     .map(({ phase, actions }) => {
       const rows = flattened(told(actions)).map((action) => [
         action.id,
-        whatOf(action),
+        formatActionName(action),
         formatDuration(action.timeoutMs),
-        oddities(action).join(', '),
+        listActionNotes(action).join(', '),
       ]);
       return `${io.paint('bold', phase)}\n${formatTable(['#', 'ACTION', 'TIMEOUT', ''], rows, io.width)}`;
     })
     .join('\n\n');
 }
 
-/** How one phase of a run ended, in one cell. */
+/** Summarises the outcome of one hook phase for a table cell. */
 export const formatHook = ({ phase, outcome, message, changed }: HookRecord): string =>
   [
     `${phase} ${outcome}${outcome === 'succeeded' && message !== '' ? ` (${message})` : ''}`,
-    ...(changed ?? []).map((one) => `${phase}: ${one}`),
+    ...(changed ?? []).map((change) => `${phase}: ${change}`),
   ].join('; ');
 
 const TAIL_LINES = 5;
 
-/** Below the runs of a stack: the last lines of each action that failed, '' when none did. The kept log is of a phase's newest run only. */
+/**
+ * Formats the last output lines of each failed action, or returns '' if none failed. Only the latest run of a phase has
+ * a stored log, so only that run points to `hooks log`.
+ */
 export function formatFailedHooks(io: Painter, stack: string, runs: readonly RunRecord[]): string {
   const lines: string[] = [];
-  const told = new Set<string>();
+  const seenPhases = new Set<string>();
   for (const run of runs)
     for (const hook of run.hooks ?? []) {
-      const isNewest = !told.has(hook.phase);
-      told.add(hook.phase);
-      const failed = hook.actions.filter((one) => one.result === 'failed');
+      const isNewest = !seenPhases.has(hook.phase);
+      seenPhases.add(hook.phase);
+      const failed = hook.actions.filter((action) => action.result === 'failed');
       if (failed.length === 0) continue;
       lines.push('', `${new Date(hook.startedAtMs).toISOString().slice(0, 19)} ${io.paint('bold', hook.phase)}`);
-      for (const one of failed) {
-        lines.push(`  ${oneLine(one.name)}: ${oneLine(one.message)}`);
-        for (const line of one.tail.slice(-TAIL_LINES)) lines.push(`  ${io.paint('dim', '|')} ${oneLine(line)}`);
+      for (const action of failed) {
+        lines.push(`  ${oneLine(action.name)}: ${oneLine(action.message)}`);
+        for (const line of action.tail.slice(-TAIL_LINES)) lines.push(`  ${io.paint('dim', '|')} ${oneLine(line)}`);
       }
-      if (isNewest) lines.push(`  all of it: windlass hooks log ${stack} ${hook.phase}`);
+      if (isNewest) lines.push(`  full log: windlass hooks log ${stack} ${hook.phase}`);
     }
   return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
 }
 
-/** Its given name first when it has one of its own. */
-function whatOf(action: HookAction): string {
-  const does = describe(action);
-  return action.name === does ? does : `${action.name}: ${does}`;
+/** Describes the action, prefixed with its custom name if it has one. */
+function formatActionName(action: HookAction): string {
+  const description = describe(action);
+  return action.name === description ? description : `${action.name}: ${description}`;
 }
 
-/** Where it differs from what an action is by default. */
-function oddities(action: HookAction): readonly string[] {
+/** Lists where a job runs and the action's non-default settings. */
+function listActionNotes(action: HookAction): readonly string[] {
   return [
-    ...(action.kind === 'job' ? [whereOf(action.job)] : []),
+    ...(action.kind === 'job' ? [describeJobContext(action.job)] : []),
     ...(action.weight === 0 ? [] : [`weight ${action.weight}`]),
     ...(action.retries === 0 ? [] : [action.retries === 1 ? '1 retry' : `${action.retries} retries`]),
-    ...(action.onFailure === 'continue' ? ['goes on after a failure'] : []),
-    ...(action.once === null ? [] : ['once for each desired state']),
+    ...(action.onFailure === 'continue' ? ['continues on failure'] : []),
+    ...(action.once === null ? [] : ['once per desired state']),
   ];
 }
 
-function whereOf(job: Extract<HookAction, { kind: 'job' }>['job']): string {
+function describeJobContext(job: Extract<HookAction, { kind: 'job' }>['job']): string {
   switch (job.context) {
     case 'http':
       return `${job.call.method} ${job.call.url}`;
     case 'exec':
       return `in ${job.service}`;
     case 'container':
-      return job.service === null ? `container of ${job.image}` : `container like ${job.service}`;
+      return job.service === null ? `container from image ${job.image}` : `container based on ${job.service}`;
   }
 }

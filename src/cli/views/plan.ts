@@ -1,4 +1,4 @@
-// View of a plan: what would happen to each stack, unchanged ones as a count, a summary and the digest.
+// Formats a plan as text: the changes to each stack, a count of unchanged stacks, a summary and the digest.
 import type { Change } from '../../core/diff/change.ts';
 import { formatStackDiff } from '../../core/plan/format.ts';
 import type { Hold } from '../../core/state/applied.ts';
@@ -11,7 +11,7 @@ import { formatDiagnostic, inReadingOrder, plural } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
 import { oneLine } from './table.ts';
 
-const WORDS = [
+const CHANGE_VERBS = [
   'create',
   'recreate',
   'start',
@@ -25,127 +25,127 @@ const WORDS = [
   'uninstall',
 ];
 
-const wordOf = (change: Change): string =>
+const toChangeVerb = (change: Change): string =>
   change.repair === 'remove-network'
     ? 'remove'
     : change.repair === 'connect' || change.repair === 'disconnect'
       ? 'reconnect'
       : change.repair;
 
-/** Word of a change → how many of them; in the order in which they are shown. */
+/** Counts the plan's changes by verb, in display order. */
 export function countChanges(view: PlanView): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
-  const add = (word: string, count: number): void => {
-    if (count > 0) counts.set(word, (counts.get(word) ?? 0) + count);
+  const add = (verb: string, count: number): void => {
+    if (count > 0) counts.set(verb, (counts.get(verb) ?? 0) + count);
   };
-  for (const one of view.work) for (const change of one.diff.changes) add(wordOf(change), 1);
-  const stays = view.successions.filter(({ by }) => !isWork(view, by)).length;
-  add('uninstall', view.gone.guard === null ? view.gone.removable.length - stays : 0);
-  return new Map([...counts].sort(([a], [b]) => WORDS.indexOf(a) - WORDS.indexOf(b)));
+  for (const stack of view.work) for (const change of stack.diff.changes) add(toChangeVerb(change), 1);
+  const postponed = view.successions.filter(({ by }) => !willDeploy(view, by)).length;
+  add('uninstall', view.gone.guard === null ? view.gone.removable.length - postponed : 0);
+  return new Map([...counts].sort(([a], [b]) => CHANGE_VERBS.indexOf(a) - CHANGE_VERBS.indexOf(b)));
 }
 
-const isWork = ({ work }: PlanView, stack: string): boolean => work.some(({ name }) => name === stack);
+const willDeploy = ({ work }: PlanView, stack: string): boolean => work.some(({ name }) => name === stack);
 
-/** Changes something that runs; without it a plan has at most things to remember. */
+/** Returns true if the plan changes anything on the engine, as opposed to only recording deploys. */
 export function hasChanges(view: PlanView): boolean {
   return countChanges(view).size > 0 || view.left.size > 0;
 }
 
-/** The exit code of what a plan cannot do: 0 when it can do all. A mistake in a declaration comes before a refusal of the world. */
+/** Returns the exit code for the plan's errors, or 0 if it has none. An invalid spec outranks a stack's fault. */
 export function errorExit(view: PlanView): number {
   if (view.denied) return exitOf(view.denied);
   if (isInvalid(view)) return EXIT.usage;
-  const refused = view.surveyed.find((one) => one.kind === 'refused');
+  const refused = view.surveyed.find((stack) => stack.kind === 'refused');
   return refused?.kind === 'refused' ? exitOf(refused.fault) : EXIT.done;
 }
 
-/** The same after an apply: it did the rest, so a stack that it had to leave out is a failure like any other. */
+/** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */
 export function leftOutExit(view: PlanView): number {
   return isInvalid(view) ? EXIT.failed : errorExit(view);
 }
 
 const isInvalid = (view: PlanView): boolean =>
-  view.surveyed.some((one) => one.kind === 'invalid') ||
-  view.at.fleet.diagnostics.some((one) => one.severity === 'error');
+  view.surveyed.some((stack) => stack.kind === 'invalid') ||
+  view.at.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');
 
 export function formatPlan(io: Painter, view: PlanView): string {
   const lines: string[] = [`revision ${formatRevision(view.at.revision)}  ${oneLine(view.at.revision.subject)}`, ''];
-  for (const one of inReadingOrder(view.at.fleet.diagnostics)) lines.push(formatDiagnostic(io, one), '');
-  let same = 0;
-  for (const one of [...view.surveyed].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-    const hold = view.held.get(one.name);
-    if (one.kind === 'invalid')
-      for (const diagnostic of inReadingOrder(one.diagnostics)) lines.push(formatDiagnostic(io, diagnostic), '');
-    else if (one.kind === 'refused') {
-      if (one.judged) lines.push(...paintMarks(io, formatStackDiff(one.judged.diff)));
-      lines.push(formatFault(io, one.fault, { stack: one.name }), '');
-    } else if (one.diff.changes.length === 0 && one.diff.warnings.length === 0) {
-      same++;
-      if (view.work.includes(one) && one.attempt)
+  for (const diagnostic of inReadingOrder(view.at.fleet.diagnostics)) lines.push(formatDiagnostic(io, diagnostic), '');
+  let inSync = 0;
+  for (const stack of [...view.surveyed].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    const hold = view.held.get(stack.name);
+    if (stack.kind === 'invalid')
+      for (const diagnostic of inReadingOrder(stack.diagnostics)) lines.push(formatDiagnostic(io, diagnostic), '');
+    else if (stack.kind === 'refused') {
+      if (stack.judged) lines.push(...paintMarks(io, formatStackDiff(stack.judged.diff)));
+      lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
+    } else if (stack.diff.changes.length === 0 && stack.diff.warnings.length === 0) {
+      inSync++;
+      if (view.work.includes(stack) && stack.attempt)
         lines.push(
-          `${io.paint('bold', one.name)}: finish the last deploy (wait until it is stable)`,
-          ...formatHooks(io, view, one.name),
+          `${io.paint('bold', stack.name)}: finish the last deploy (wait until it is stable)`,
+          ...formatHooks(io, view, stack.name),
           '',
         );
     } else
       lines.push(
-        ...paintMarks(io, formatStackDiff(one.diff)),
-        ...formatHooks(io, view, one.name),
-        ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; it is left as it is`] : []),
+        ...paintMarks(io, formatStackDiff(stack.diff)),
+        ...formatHooks(io, view, stack.name),
+        ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; these changes are not applied`] : []),
         '',
       );
   }
-  for (const [stack, what] of view.left)
+  for (const [stack, interrupted] of view.left)
     lines.push(
-      `${io.paint('bold', stack)}: ${what.join(', ')}`,
-      `    ${io.paint('cyan', 'first')} this is brought to its end, and every service back to its count`,
+      `${io.paint('bold', stack)}: ${interrupted.join(', ')}`,
+      `    ${io.paint('cyan', 'first')} finish this interrupted work and restore the replica count of every service`,
       '',
     );
-  for (const one of view.gone.removable)
+  for (const candidate of view.gone.removable)
     lines.push(
-      `${io.paint('bold', one.stack)}: left the fleet`,
+      `${io.paint('bold', candidate.stack)}: removed from git`,
       view.gone.guard === null
-        ? `  ${io.paint('red', '-')} uninstall: containers and networks; volumes stay${formatSuccession(view, one.stack)}`
-        : '    waits for a word: see below',
-      ...formatHooks(io, view, one.stack),
-      ...formatLost(io, view.lostHooks.get(one.stack)),
+        ? `  ${io.paint('red', '-')} uninstall: containers and networks; volumes are kept${formatHandover(view, candidate.stack)}`
+        : '    needs confirmation: see below',
+      ...formatHooks(io, view, candidate.stack),
+      ...formatLost(io, view.lostHooks.get(candidate.stack)),
       '',
     );
-  for (const one of view.gone.kept) lines.push(formatStays(one.stack, view.byRequest), '');
+  for (const candidate of view.gone.kept) lines.push(formatStays(candidate.stack, view.byRequest), '');
   if (view.gone.guard)
     lines.push(
-      io.paint('yellow', `prune waits: ${view.gone.guard}; \`windlass prune --confirm ${view.gone.digest}\``),
+      io.paint('yellow', `prune is blocked: ${view.gone.guard}; \`windlass prune --confirm ${view.gone.digest}\``),
       '',
     );
   if (view.denied) lines.push(formatFault(io, view.denied), '');
   if (view.surveyed.length === 0 && view.gone.removable.length === 0)
     lines.push(
-      'no stack was found: a Compose file at the root, in a folder of it, or in stacks/*, services/*, apps/* would be one',
+      'no stacks found: expected a Compose file in the repository root, a top-level folder, stacks/*, services/* or apps/*',
       '',
     );
-  if (same > 0) lines.push(`${same} in sync`);
+  if (inSync > 0) lines.push(`${inSync} in sync`);
   lines.push(formatSummary(view));
   return lines.join('\n');
 }
 
-/** When it goes, where that is not at the end. */
-function formatSuccession(view: PlanView, stack: string): string {
-  const one = view.successions.find(({ leaver }) => leaver.stack === stack);
-  if (one === undefined) return '';
-  return isWork(view, one.by)
-    ? `; right before ${one.by} comes, which takes its ${one.what} over`
-    : `; not before ${one.by} can be deployed, which takes its ${one.what} over`;
+/** States when a stack is uninstalled if another stack takes over from it. Other uninstalls run last. */
+function formatHandover(view: PlanView, stack: string): string {
+  const handover = view.successions.find(({ leaver }) => leaver.stack === stack);
+  if (handover === undefined) return '';
+  return willDeploy(view, handover.by)
+    ? `; right before deploying ${handover.by}, which takes over its ${handover.what}`
+    : `; postponed until ${handover.by}, which takes over its ${handover.what}, can be deployed`;
 }
 
 export const formatStays = (stack: string, byRequest: readonly string[]): string =>
   byRequest.includes(stack)
-    ? `${stack}: lives by a request, git does not declare it; stays until \`windlass prune ${stack}\` takes its containers away`
-    : `${stack}: left the fleet; stays because of prune: false, until \`windlass prune ${stack}\` takes its containers away`;
+    ? `${stack}: created by a request and not declared in git; kept until you run \`windlass prune ${stack}\``
+    : `${stack}: removed from git; kept because of prune: false until you run \`windlass prune ${stack}\``;
 
 export const formatKept = ({ leaver, by, what }: Succession): string =>
-  `left ${leaver.stack} running: ${by}, which takes its ${what} over, was not deployed`;
+  `left ${leaver.stack} running: ${by}, which takes over its ${what}, was not deployed`;
 
-/** In the order in which they run, around the change. */
+/** Lists the hook phases before and after a change, in execution order. */
 export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanView['hooks']['get']>>): string[] =>
   hooks.flatMap(({ phase, when, actions }) => [
     `    ${io.paint('cyan', `hook ${phase}`)} ${when} the change`,
@@ -159,30 +159,30 @@ export const formatLost = (io: Painter, lost: string | undefined): string[] =>
   lost === undefined ? [] : [`    ${io.paint('yellow', oneLine(lost))}`];
 
 export const formatRemoved = ({ stack, message }: RunRecord): string =>
-  `uninstalled ${stack}; its volumes stay${message === '' ? '' : `; ${oneLine(message)}`}`;
+  `uninstalled ${stack}; its volumes are kept${message === '' ? '' : `; ${oneLine(message)}`}`;
 
 function formatSummary(view: PlanView): string {
-  const parts = [...countChanges(view)].map(([word, count]) => `${count} to ${word}`);
+  const parts = [...countChanges(view)].map(([verb, count]) => `${count} to ${verb}`);
   if (view.left.size > 0) parts.push(`${plural(view.left.size, 'interrupted stack')} to finish`);
-  const quiet = view.work.filter((one) => one.diff.changes.length === 0);
-  const finish = quiet.filter((one) => one.attempt !== null).length;
-  if (finish > 0) parts.push(`${plural(finish, 'deploy')} to finish`);
-  if (quiet.length > finish) parts.push(`${plural(quiet.length - finish, 'stack')} to remember`);
-  const held = view.surveyed.filter((one) => one.kind === 'judged' && view.held.has(one.name)).length;
+  const unchanged = view.work.filter((stack) => stack.diff.changes.length === 0);
+  const toFinish = unchanged.filter((stack) => stack.attempt !== null).length;
+  if (toFinish > 0) parts.push(`${plural(toFinish, 'deploy')} to finish`);
+  if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);
+  const held = view.surveyed.filter((stack) => stack.kind === 'judged' && view.held.has(stack.name)).length;
   if (held > 0) parts.push(`${held} held`);
-  const stopped = view.surveyed.filter((one) => one.kind !== 'judged').length;
-  if (stopped > 0) parts.push(`${stopped} with errors`);
+  const withErrors = view.surveyed.filter((stack) => stack.kind !== 'judged').length;
+  if (withErrors > 0) parts.push(`${withErrors} with errors`);
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }
 
-/** Stack → why it was not even tried. */
+/** Maps each stack that an apply skipped to the error that caused it. */
 export function leftOutJson(view: PlanView): Record<string, unknown> {
   return Object.fromEntries(
-    view.surveyed.flatMap((one): [string, unknown][] =>
-      one.kind === 'invalid'
-        ? [[one.name, { code: 'INVALID_SPEC', diagnostics: one.diagnostics }]]
-        : one.kind === 'refused'
-          ? [[one.name, { code: one.fault.code, message: one.fault.message }]]
+    view.surveyed.flatMap((stack): [string, unknown][] =>
+      stack.kind === 'invalid'
+        ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
+        : stack.kind === 'refused'
+          ? [[stack.name, { code: stack.fault.code, message: stack.fault.message }]]
           : [],
     ),
   );
@@ -193,7 +193,7 @@ export function formatHold(hold: Hold): string {
   return `${hold.kind}${until}${hold.reason ? `: ${oneLine(hold.reason)}` : ''}`;
 }
 
-/** The stack's name in bold, marks in their colours. */
+/** Makes the stack name in a diff bold and colours the change markers. */
 export function paintMarks(io: Painter, lines: readonly string[]): string[] {
   return lines.map((line, index) => {
     const text = line.replaceAll(/[\u0000-\u0008\u000a-\u001f\u007f-\u009f]/g, ' ');
@@ -208,35 +208,35 @@ export function paintMarks(io: Painter, lines: readonly string[]): string[] {
   });
 }
 
-/** For machines: no secrets, stable names. */
+/** Builds the output of `plan -o json`. Its field names are a stable interface, and it contains no secrets. */
 export function planJson(view: PlanView): unknown {
-  const names = new Set(view.gone.removable.map((one) => one.stack));
+  const names = new Set(view.gone.removable.map((candidate) => candidate.stack));
   return {
     windlass: 'plan-view',
     version: 1,
     revision: view.at.revision.commit,
     digest: view.digest,
     counts: Object.fromEntries(countChanges(view)),
-    stacks: view.surveyed.map((one) => {
-      if (one.kind === 'invalid') return { stack: one.name, state: 'invalid', diagnostics: one.diagnostics };
-      if (one.kind === 'refused')
+    stacks: view.surveyed.map((stack) => {
+      if (stack.kind === 'invalid') return { stack: stack.name, state: 'invalid', diagnostics: stack.diagnostics };
+      if (stack.kind === 'refused')
         return {
-          stack: one.name,
+          stack: stack.name,
           state: 'refused',
-          code: one.fault.code,
-          message: one.fault.message,
-          changes: one.judged?.diff.changes ?? [],
+          code: stack.fault.code,
+          message: stack.fault.message,
+          changes: stack.judged?.diff.changes ?? [],
         };
-      const { situation, changes, untouched, warnings } = one.diff;
-      const hold = view.held.get(one.name);
+      const { situation, changes, untouched, warnings } = stack.diff;
+      const hold = view.held.get(stack.name);
       return {
-        stack: one.name,
+        stack: stack.name,
         state: situation,
         changes,
         untouched,
         warnings,
-        desired: one.resolved.desired.digest,
-        hooks: view.hooks.get(one.name) ?? [],
+        desired: stack.resolved.desired.digest,
+        hooks: view.hooks.get(stack.name) ?? [],
         ...(hold ? { held: hold } : {}),
       };
     }),
@@ -247,7 +247,7 @@ export function planJson(view: PlanView): unknown {
     ),
     uninstallHooks: Object.fromEntries([...names].map((stack) => [stack, view.hooks.get(stack) ?? []])),
     lostHooks: Object.fromEntries([...view.lostHooks].filter(([stack]) => names.has(stack))),
-    kept: view.gone.kept.map((one) => one.stack),
+    kept: view.gone.kept.map((candidate) => candidate.stack),
     byRequest: view.byRequest,
     guard: view.gone.guard,
     pruneDigest: view.gone.digest,

@@ -1,4 +1,4 @@
-// View of stacks: one row each, or one stack in full.
+// Formats stack status: a table of all stacks, or the details of one.
 
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import type { RunRecord } from '../../core/status/event.ts';
@@ -9,10 +9,10 @@ import { formatHold } from './plan.ts';
 import { formatSize } from './size.ts';
 import { formatTable, oneLine } from './table.ts';
 
-const of = (status: StackStatus, type: ConditionType): Condition | undefined =>
-  status.conditions.find((one) => one.type === type);
+const findCondition = (status: StackStatus, type: ConditionType): Condition | undefined =>
+  status.conditions.find((condition) => condition.type === type);
 
-const READY = 1;
+const READY_COLUMN = 1;
 const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
 
 export function formatStatuses(
@@ -20,15 +20,15 @@ export function formatStatuses(
   statuses: readonly StackStatus[],
   nowMs: number,
 ): string {
-  const rows = statuses.map((one) => {
-    const ready = of(one, 'Ready');
+  const rows = statuses.map((status) => {
+    const ready = findCondition(status, 'Ready');
     return [
-      one.name,
+      status.name,
       ready?.status ?? 'Unknown',
       ready?.reason ?? 'Unknown',
-      one.applied?.revision.slice(0, 7) ?? '-',
-      of(one, 'Healthy')?.status ?? '-',
-      of(one, 'Drifted')?.status ?? '-',
+      status.applied?.revision.slice(0, 7) ?? '-',
+      findCondition(status, 'Healthy')?.status ?? '-',
+      findCondition(status, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
       ready?.message ?? '',
     ];
@@ -38,33 +38,33 @@ export function formatStatuses(
     rows,
     io.width,
     (cell, column, row) =>
-      column === READY ? io.paint(STYLES[row[READY] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
+      column === READY_COLUMN ? io.paint(STYLES[row[READY_COLUMN] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
   );
 }
 
-export function formatStatus(io: Painter, one: StackStatus, lastRun: RunRecord | undefined, nowMs: number): string {
-  const rows: [string, string][] = [['stack', io.paint('bold', one.name)]];
-  if (one.applied) {
-    rows.push(['deployed', `${one.applied.revision.slice(0, 12)}, ${formatAge(nowMs - one.applied.atMs)} ago`]);
-    for (const service of one.applied.desired.services)
+export function formatStatus(io: Painter, status: StackStatus, lastRun: RunRecord | undefined, nowMs: number): string {
+  const rows: [string, string][] = [['stack', io.paint('bold', status.name)]];
+  if (status.applied) {
+    rows.push(['deployed', `${status.applied.revision.slice(0, 12)}, ${formatAge(nowMs - status.applied.atMs)} ago`]);
+    for (const service of status.applied.desired.services)
       rows.push([
         'service',
-        // What is deployed, not how it is: that is for the conditions below.
-        `${service.name}  ${service.image}  ×${service.replicas}${one.applied.roles[service.name] === 'completed' ? '  one-shot' : ''}`,
+        // This row shows the deployed spec. The conditions below show the live state.
+        `${service.name}  ${service.image}  ×${service.replicas}${status.applied.roles[service.name] === 'completed' ? '  one-shot' : ''}`,
       ]);
   } else rows.push(['deployed', 'never']);
-  if (one.attempt) {
-    const { count, revision, lastFault } = one.attempt;
+  if (status.attempt) {
+    const { count, revision, lastFault } = status.attempt;
     rows.push([
       'attempt',
       `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(lastFault.message)}` : ''}`,
     ]);
   }
-  for (const { path, change } of one.serviceFiles ?? [])
+  for (const { path, change } of status.serviceFiles ?? [])
     rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
-  if (one.backup) rows.push(...formatBackup(io, one.backup, nowMs));
-  if (one.drill) rows.push(...formatDrill(io, one.drill, nowMs));
-  for (const hold of one.holds) rows.push(['hold', formatHold(hold)]);
+  if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
+  if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
+  for (const hold of status.holds) rows.push(['hold', formatHold(hold)]);
   if (lastRun)
     rows.push([
       'last run',
@@ -72,7 +72,7 @@ export function formatStatus(io: Painter, one: StackStatus, lastRun: RunRecord |
     ]);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
-    ...(one.conditions.length > 0 ? ['', formatConditions(one.conditions, nowMs)] : []),
+    ...(status.conditions.length > 0 ? ['', formatConditions(status.conditions, nowMs)] : []),
   ].join('\n');
 }
 
@@ -107,7 +107,7 @@ function formatBackup(
   if (last)
     rows.push([
       'backup',
-      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)}, took ${formatTook(last.durationMs)}, ${last.readAtMs === null ? '' : `read again ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
+      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)}, took ${formatTook(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
     ]);
   else rows.push(['backup', io.paint('yellow', 'none yet')]);
   if (schedule !== null)
@@ -120,7 +120,7 @@ function formatBackup(
       'failing',
       io.paint(
         'red',
-        `${failing.failures} tr${failing.failures === 1 ? 'y' : 'ies'} for ${formatAge(nowMs - failing.sinceMs)}: ${failing.code} ${oneLine(failing.message)}`,
+        `${failing.failures} attempt${failing.failures === 1 ? '' : 's'} in ${formatAge(nowMs - failing.sinceMs)}: ${failing.code} ${oneLine(failing.message)}`,
       ),
     ]);
   return rows;
