@@ -1,4 +1,4 @@
-// Canonical JSON (RFC 8785): one value has exactly one text, so that its SHA-256 is its identity. Refuses what JSON cannot hold exactly.
+// Serializes canonical JSON (RFC 8785). Each value has exactly one encoding, so its SHA-256 identifies it.
 import { createHash } from 'node:crypto';
 
 export type Json =
@@ -11,29 +11,33 @@ export type Json =
       readonly [key: string]: Json;
     };
 
-/** Nothing of ours is nested deeper; a hostile text must not exhaust the stack. */
+/** Windlass never nests deeper than this. The limit keeps malicious input from overflowing the call stack. */
 export const MAX_DEPTH = 64;
 
-/** Keys in the order of their UTF-16 units, no white space. Throws a plain error for what is no JSON: undefined, NaN, a lone surrogate. */
+/**
+ * Sorts keys by UTF-16 code unit and emits no whitespace. Throws on values that JSON cannot represent exactly, such as
+ * undefined, NaN or a lone surrogate.
+ */
 export function canonicalText(value: unknown, depth = 0): string {
-  if (depth > MAX_DEPTH) throw new Error(`nested deeper than ${MAX_DEPTH}`);
+  if (depth > MAX_DEPTH) throw new Error(`the value is nested deeper than ${MAX_DEPTH} levels`);
   if (value === null || typeof value === 'boolean') return String(value);
   if (typeof value === 'number') {
-    if (!Number.isFinite(value)) throw new Error(`${value} is no JSON`);
-    if (Number.isInteger(value) && !Number.isSafeInteger(value)) throw new Error(`${value} is not exact`);
+    if (!Number.isFinite(value)) throw new Error(`${value} cannot be represented in JSON`);
+    if (Number.isInteger(value) && !Number.isSafeInteger(value))
+      throw new Error(`${value} is outside the safe integer range`);
     return JSON.stringify(value);
   }
-  if (typeof value === 'string') return textOf(value);
+  if (typeof value === 'string') return quoteString(value);
   if (Array.isArray(value)) return `[${value.map((item) => canonicalText(item, depth + 1)).join(',')}]`;
   if (typeof value === 'object') {
     const fields = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
-    return `{${fields.map(([key, item]) => `${textOf(key)}:${canonicalText(item, depth + 1)}`).join(',')}}`;
+    return `{${fields.map(([key, item]) => `${quoteString(key)}:${canonicalText(item, depth + 1)}`).join(',')}}`;
   }
-  throw new Error(`${typeof value} is no JSON`);
+  throw new Error(`a value of type ${typeof value} cannot be represented in JSON`);
 }
 
-function textOf(text: string): string {
-  if (!text.isWellFormed()) throw new Error('a text with half a surrogate pair has no UTF-8');
+function quoteString(text: string): string {
+  if (!text.isWellFormed()) throw new Error('a string with a lone surrogate cannot be encoded as UTF-8');
   return JSON.stringify(text);
 }
 
@@ -41,7 +45,7 @@ export const canonicalBytes = (value: unknown): Uint8Array => Buffer.from(canoni
 
 export const sha256Hex = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-/** How deep the brackets of a JSON text are nested, found without building anything. */
+/** Returns the maximum nesting depth of a JSON text without parsing it. */
 export function depthOf(text: string): number {
   let depth = 0;
   let deepest = 0;

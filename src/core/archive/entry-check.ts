@@ -1,19 +1,18 @@
-// Entry check: may the entries of a tar stream be written below a fresh folder. Archives are hostile input: this is asked before anything
-// is written. It looks at names, kinds, links and sizes, one entry after the other; it never reads or writes a file.
+// Validates the names, types, links and sizes of untrusted tar entries before anything is extracted.
 import { pathMistake, plainPath } from './safe-path.ts';
 
-const WRITTEN = ['file', 'directory', 'symlink', 'hardlink', 'fifo'] as const;
-type WrittenType = (typeof WRITTEN)[number];
+const EXTRACTABLE_TYPES = ['file', 'directory', 'symlink', 'hardlink', 'fifo'] as const;
+type ExtractableType = (typeof EXTRACTABLE_TYPES)[number];
 
-/** What is asked of an entry; a `TarEntry` is one. */
+/** The fields of a `TarEntry` that validation needs. */
 export interface ArchiveEntry {
-  /** As it stands in the stream. */
+  /** The path as it appears in the stream, before normalization. */
   readonly path: string;
-  /** file, directory, symlink, hardlink, fifo; everything else is refused. */
+  /** Only file, directory, symlink, hardlink and fifo are accepted. */
   readonly type: string;
-  /** Bytes of a file as it will lie on the disk; 0 otherwise. */
+  /** The extracted size of a file in bytes, or 0 for other types. */
   readonly size: number;
-  /** Of a symlink or hard link; null otherwise. */
+  /** The target of a symlink or hard link, or null for other types. */
   readonly linkTarget: string | null;
 }
 
@@ -22,8 +21,9 @@ export interface EntryLimits {
   readonly maxFileBytes: number;
   readonly maxTotalBytes: number;
   /**
-   * `leaf`: a symlink may point anywhere, because nothing is ever written or read through it (data of a container rightly holds links that
-   * mean something only there). `inside`: it must stay below the folder, for trees that this host itself reads.
+   * `leaf` allows any symlink target, because extraction never follows links and container data often has links that
+   * only resolve inside the container. `inside` requires targets to stay in the tree; use it for trees that the host
+   * reads.
    */
   readonly symlinks: 'leaf' | 'inside';
 }
@@ -38,31 +38,31 @@ export const ENTRY_LIMITS: EntryLimits = {
 export const ENTRY_CODES = {
   ENTRY_NAME_EMPTY: 'has no name',
   ENTRY_NAME_NUL: 'has a NUL in its name or target',
-  ENTRY_NAME_LONG: 'has a name that is longer than a file system takes',
+  ENTRY_NAME_LONG: 'has a name that is too long for the file system',
   ENTRY_ABSOLUTE: 'has an absolute path',
   ENTRY_PARENT: 'has `..` in its path',
   ENTRY_DEVICE: 'is a device node',
-  ENTRY_TYPE_UNKNOWN: 'is of a kind that is never written',
-  ENTRY_DUPLICATE: 'is there twice',
-  ENTRY_BELOW_FILE: 'lies below something that is no folder',
-  ENTRY_THROUGH_LINK: 'lies below a symlink',
-  ENTRY_LINK_ESCAPE: 'is a link that leads out of its tree',
-  ENTRY_LINK_DANGLING: 'is a hard link to no file before it',
-  ENTRY_SIZE_INVALID: 'has a size that is no size',
-  ENTRY_TOO_LARGE: 'is larger than allowed',
-  ENTRIES_TOO_MANY: 'is one entry more than allowed',
-  ENTRIES_TOO_LARGE: 'makes the whole larger than allowed',
+  ENTRY_TYPE_UNKNOWN: 'has an unsupported type',
+  ENTRY_DUPLICATE: 'appears twice',
+  ENTRY_BELOW_FILE: 'has a parent that is not a directory',
+  ENTRY_THROUGH_LINK: 'has a parent that is a symlink',
+  ENTRY_LINK_ESCAPE: 'is a link that points outside the extracted tree',
+  ENTRY_LINK_DANGLING: 'is a link with an empty target, or a hard link that matches no earlier file',
+  ENTRY_SIZE_INVALID: 'has an invalid size',
+  ENTRY_TOO_LARGE: 'exceeds the file size limit',
+  ENTRIES_TOO_MANY: 'exceeds the limit on the number of entries',
+  ENTRIES_TOO_LARGE: 'exceeds the total size limit',
 } as const;
 export type EntryCode = keyof typeof ENTRY_CODES;
 
 export interface EntryMistake {
   readonly code: EntryCode;
-  /** Cut when long; control characters escaped. */
+  /** The path for display: it is truncated, and control characters are escaped. */
   readonly path: string;
   readonly summary: string;
 }
 
-const BY_PATH = {
+const PATH_ERROR_CODES = {
   empty: 'ENTRY_NAME_EMPTY',
   nul: 'ENTRY_NAME_NUL',
   absolute: 'ENTRY_ABSOLUTE',
@@ -73,10 +73,10 @@ const BY_PATH = {
 /** Checks a stream entry by entry. Memory grows with the number of names, never with their content. */
 export class EntryCheck {
   readonly #limits: EntryLimits;
-  /** Every path seen → what it is; folders that are only implied are `directory` too. */
-  readonly #kinds = new Map<string, WrittenType>();
-  /** Paths that were named themselves, not only implied. */
-  readonly #named = new Set<string>();
+  /** The type of every path seen so far. Implied parent directories are included. */
+  readonly #kinds = new Map<string, ExtractableType>();
+  /** The paths that had an entry of their own, as opposed to implied parents. */
+  readonly #explicitPaths = new Set<string>();
   #count = 0;
   #bytes = 0;
 
@@ -84,15 +84,15 @@ export class EntryCheck {
     this.#limits = limits;
   }
 
-  /** Null when the entry may be written. After a mistake the rest of the stream is not judged. */
+  /** Returns null if the entry is safe to extract. The caller must stop at the first error. */
   add(entry: ArchiveEntry): EntryMistake | null {
-    const code = this.#mistake(entry);
+    const code = this.#findError(entry);
     if (code === null) return null;
-    const path = shownPath(entry.path);
+    const path = formatPath(entry.path);
     return { code, path, summary: `${path} ${ENTRY_CODES[code]}` };
   }
 
-  #mistake(entry: ArchiveEntry): EntryCode | null {
+  #findError(entry: ArchiveEntry): EntryCode | null {
     const { path, type, size, linkTarget: target } = entry;
     if (++this.#count > this.#limits.maxEntries) return 'ENTRIES_TOO_MANY';
     if (!Number.isSafeInteger(size) || size < 0) return 'ENTRY_SIZE_INVALID';
@@ -101,66 +101,66 @@ export class EntryCheck {
     if (this.#bytes > this.#limits.maxTotalBytes) return 'ENTRIES_TOO_LARGE';
     if (target?.includes('\0')) return 'ENTRY_NAME_NUL';
     if (type.endsWith('-device')) return 'ENTRY_DEVICE';
-    const kind = WRITTEN.find((one) => one === type);
+    const kind = EXTRACTABLE_TYPES.find((allowed) => allowed === type);
     if (kind === undefined) return 'ENTRY_TYPE_UNKNOWN';
     const isRoot = kind === 'directory' && /^\.(\/+\.?)*$/.test(path);
-    const wrong = isRoot ? null : pathMistake(path);
-    if (wrong !== null) return BY_PATH[wrong];
-    const plain = plainPath(path);
-    if (this.#named.has(plain)) return 'ENTRY_DUPLICATE';
-    const above = this.#blockedBy(plain);
-    if (above !== null) return above;
-    const known = this.#kinds.get(plain);
-    // Something was already put below it, so it is a folder.
+    const pathError = isRoot ? null : pathMistake(path);
+    if (pathError !== null) return PATH_ERROR_CODES[pathError];
+    const normalized = plainPath(path);
+    if (this.#explicitPaths.has(normalized)) return 'ENTRY_DUPLICATE';
+    const parentError = this.#checkParents(normalized);
+    if (parentError !== null) return parentError;
+    const known = this.#kinds.get(normalized);
+    // An earlier entry is inside this path, so the path must be a directory.
     if (known === 'directory' && kind !== 'directory') return 'ENTRY_DUPLICATE';
-    const link = this.#linkMistake(plain, kind, target);
-    if (link !== null) return link;
-    this.#named.add(plain);
-    this.#kinds.set(plain, kind);
-    this.#implyFolders(plain);
+    const linkError = this.#checkLink(normalized, kind, target);
+    if (linkError !== null) return linkError;
+    this.#explicitPaths.add(normalized);
+    this.#kinds.set(normalized, kind);
+    this.#addImpliedParents(normalized);
     return null;
   }
 
-  #blockedBy(plain: string): EntryCode | null {
-    for (let cut = plain.indexOf('/'); cut >= 0; cut = plain.indexOf('/', cut + 1)) {
-      const kind = this.#kinds.get(plain.slice(0, cut));
+  #checkParents(normalized: string): EntryCode | null {
+    for (let slash = normalized.indexOf('/'); slash >= 0; slash = normalized.indexOf('/', slash + 1)) {
+      const kind = this.#kinds.get(normalized.slice(0, slash));
       if (kind === 'symlink') return 'ENTRY_THROUGH_LINK';
       if (kind !== undefined && kind !== 'directory') return 'ENTRY_BELOW_FILE';
     }
     return null;
   }
 
-  #implyFolders(plain: string): void {
-    for (let cut = plain.lastIndexOf('/'); cut > 0; cut = plain.lastIndexOf('/', cut - 1)) {
-      const folder = plain.slice(0, cut);
+  #addImpliedParents(normalized: string): void {
+    for (let slash = normalized.lastIndexOf('/'); slash > 0; slash = normalized.lastIndexOf('/', slash - 1)) {
+      const folder = normalized.slice(0, slash);
       if (this.#kinds.has(folder)) return;
       this.#kinds.set(folder, 'directory');
     }
   }
 
-  #linkMistake(plain: string, kind: WrittenType, target: string | null): EntryCode | null {
+  #checkLink(normalized: string, kind: ExtractableType, target: string | null): EntryCode | null {
     if (kind === 'hardlink') {
-      const wrong = pathMistake(target ?? '');
-      if (wrong === 'absolute' || wrong === 'parent') return 'ENTRY_LINK_ESCAPE';
-      if (wrong !== null) return 'ENTRY_LINK_DANGLING';
-      // Named before, itself and not through a link: else it could reach a file of the host.
+      const pathError = pathMistake(target ?? '');
+      if (pathError === 'absolute' || pathError === 'parent') return 'ENTRY_LINK_ESCAPE';
+      if (pathError !== null) return 'ENTRY_LINK_DANGLING';
+      // The target must be an earlier entry. A path through a symlink could reach a file on the host.
       const linked = plainPath(target!);
-      const to = this.#named.has(linked) ? this.#kinds.get(linked) : undefined;
-      return to === undefined || to === 'directory' ? 'ENTRY_LINK_DANGLING' : null;
+      const targetType = this.#explicitPaths.has(linked) ? this.#kinds.get(linked) : undefined;
+      return targetType === undefined || targetType === 'directory' ? 'ENTRY_LINK_DANGLING' : null;
     }
     if (kind !== 'symlink') return null;
     if (target === null || target === '') return 'ENTRY_LINK_DANGLING';
     if (this.#limits.symlinks === 'leaf') return null;
-    return leadsOut(plain, target) ? 'ENTRY_LINK_ESCAPE' : null;
+    return escapesRoot(normalized, target) ? 'ENTRY_LINK_ESCAPE' : null;
   }
 }
 
-/** Of a symlink that `inside` refuses. */
+/** Returns true for a symlink that the `inside` policy rejects. */
 export const leavesTree = ({ path, type, linkTarget }: ArchiveEntry): boolean =>
-  type === 'symlink' && linkTarget !== null && leadsOut(plainPath(path), linkTarget);
+  type === 'symlink' && linkTarget !== null && escapesRoot(plainPath(path), linkTarget);
 
-/** Read by words alone: a target that goes up through another link is out as well, since every step up is counted. */
-function leadsOut(link: string, target: string): boolean {
+/** Checks the target lexically by counting `..` segments. Other links are not resolved. */
+function escapesRoot(link: string, target: string): boolean {
   if (target.startsWith('/')) return true;
   let depth = link.split('/').length - 1;
   for (const part of target.split('/')) {
@@ -171,18 +171,18 @@ function leadsOut(link: string, target: string): boolean {
   return false;
 }
 
-// A name of an archive must not move the cursor of a terminal.
-const shownPath = (path: string): string => {
+// Escape control characters so that an entry name cannot inject terminal sequences.
+const formatPath = (path: string): string => {
   const text = JSON.stringify(path).slice(1, -1);
   return text.length > 200 ? `${text.slice(0, 199)}…` : text;
 };
 
-/** The first mistake of a whole list, or null. */
+/** Returns the first validation error, or null if all entries are safe. */
 export function checkEntries(entries: Iterable<ArchiveEntry>, limits: EntryLimits = ENTRY_LIMITS): EntryMistake | null {
   const check = new EntryCheck(limits);
   for (const entry of entries) {
-    const mistake = check.add(entry);
-    if (mistake !== null) return mistake;
+    const error = check.add(entry);
+    if (error !== null) return error;
   }
   return null;
 }

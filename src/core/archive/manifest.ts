@@ -1,5 +1,4 @@
-// Manifest: everything that reconstructs one stack, as one canonical JSON text whose SHA-256 is the archive's id. Made from what was
-// captured; read as hostile input. It names payloads by digest and holds no secret: values lie in a blob that is sealed with age.
+// Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
 import { type Static, type TSchema, Type } from 'typebox';
 import { Fault } from '../fault.ts';
 import { BOOTS } from '../spec/backup.ts';
@@ -12,9 +11,9 @@ import { mistakeOf } from './schema-check.ts';
 
 export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
-/** 2: payloads in a restic repository. 3: `requestedPorts`. A manifest has the lowest version that can say what it says. */
+/** Version 2 adds restic payloads and version 3 adds `requestedPorts`. A backup writes the lowest version that fits. */
 export const MANIFEST_VERSION = 3;
-/** More is none of ours: payloads and files are blobs, not text of the manifest. */
+/** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
 const Digest = Type.String({ pattern: '^[0-9a-f]{64}$' });
@@ -33,7 +32,7 @@ const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()
 const Blob = Type.Object({ digest: Digest, sizeBytes: Bytes }, strict);
 export type BlobRef = Static<typeof Blob>;
 
-/** A small file that lies in the store as it is: its blob's digest is the SHA-256 of its content; of a link, of its target. */
+/** A small file that is stored uncompressed. The blob holds its content, or the target if it is a symlink. */
 const FileRecord = Type.Object({ path: Path, mode: oneOf(['100644', '100755', '120000']), blob: Blob }, strict);
 export type FileRecord = Static<typeof FileRecord>;
 
@@ -56,15 +55,15 @@ const Payload = Type.Object(
 
 const Var = Type.Union([
   Type.Object({ kind: Type.Literal('plain'), value: Type.Unknown() }, strict),
-  /** Its value is in the sealed blob under this scope and key. */
+  /** The value is in the age-encrypted vault blob under this scope and key. A manifest never contains a secret. */
   Type.Object({ kind: Type.Literal('secret'), scope: Line, key: Line }, strict),
-  /** A ref that is opened anew: its value is kept elsewhere. */
+  /** A reference to an external secret, which a restore resolves again. */
   Type.Object({ kind: Type.Literal('ref'), ref: Line }, strict),
 ]);
 export type ManifestVar = Static<typeof Var>;
 
-/** Fields without which an archive is none. */
-const identity = {
+/** The fields that every manifest must have. */
+const requiredFields = {
   format: Type.Literal(ARCHIVE_FORMAT),
   version: Type.Integer({ minimum: 1, maximum: MANIFEST_VERSION }),
   madeAtMs: AtMs,
@@ -72,10 +71,10 @@ const identity = {
   payloads: Type.Array(Payload, { maxItems: 100_000 }),
 };
 
-/** Fields that an older manifest may lack; what each is taken for then is in `EMPTY`. */
-const inputs = {
+/** The fields that an older manifest may lack. `FIELD_DEFAULTS` has their fallback values. */
+const derivableFields = {
   purpose: oneOf(['backup', 'safety']),
-  /** Compose project. */
+  /** The Compose project name. */
   project: Name,
   group: orNull(Name),
   node: Line,
@@ -83,7 +82,7 @@ const inputs = {
   revision: orNull(Type.Object({ source: Line, ref: Line, commit: Line }, strict)),
   /** The stack's own document with the fleet's defaults applied. */
   spec: mapOf({ type: 'string' }, Type.Unknown(), 'the resolved stack'),
-  /** How Compose reads it: files of the project in order, or the template of the packaged app. */
+  /** The source of the Compose model: an ordered list of project files, or the template of a packaged app. */
   layout: Type.Union([
     Type.Object(
       {
@@ -101,21 +100,21 @@ const inputs = {
       {
         name: Name,
         version: Line,
-        /** Where the catalog has it, so that the restored stack stays upgradeable. */
+        /** The app's location in the catalog, so that the restored stack can still be upgraded. */
         catalog: orNull(Type.Object({ origin: oneOf(['fleet', 'bundled']), directory: Path }, strict)),
-        /** The packaged source: everything below the app's folder. */
+        /** Every file in the app's directory. */
         source: Type.Array(FileRecord, { maxItems: 100_000 }),
       },
       strict,
     ),
   ),
   vars: mapOf({ type: 'string' }, Var, 'variables of the app'),
-  ports: mapOf(Service, Type.Array(Line, { maxItems: 10_000 }), 'service → further published ports'),
-  replicas: mapOf(Service, Count, 'service → replica count'),
+  ports: mapOf(Service, Type.Array(Line, { maxItems: 10_000 }), 'additional published ports, by service'),
+  replicas: mapOf(Service, Count, 'replica counts, by service'),
   integrate: mapOf(
     { type: 'string' },
     Type.Object({ provider: Name, app: orNull(Name) }, strict),
-    'plug → provider, and the app that it is an instance of',
+    'the provider stack and its app, by plug',
   ),
   /** Project files from git, by their path in the project folder. */
   files: Type.Array(FileRecord, { maxItems: 100_000 }),
@@ -126,27 +125,27 @@ const inputs = {
   volumes: Type.Array(
     Type.Object(
       {
-        /** In the Compose file. */
+        /** The volume's key in the Compose file. */
         key: Line,
-        /** In the engine. */
+        /** The Docker volume name. */
         name: Line,
         external: Type.Boolean(),
         driver: Line,
-        driverOpts: mapOf({ type: 'string' }, Text, 'options of the driver'),
+        driverOpts: mapOf({ type: 'string' }, Text, 'volume driver options'),
         labels: mapOf({ type: 'string' }, Text, 'labels'),
-        /** Name of the payload of kind `volume` that holds its data; null when it was not captured. */
+        /** The name of the payload that holds the volume's data, or null if the volume was not backed up. */
         payload: orNull(Path),
       },
       strict,
     ),
     { maxItems: 10_000 },
   ),
-  /** Declared ownership: `:perm:uid:gid`. */
+  /** The volume ownership declared with `:perm:uid:gid`. */
   owners: Type.Array(Type.Object({ volume: Line, mode: Text, uid: Id, gid: Id }, strict), { maxItems: 10_000 }),
   vault: Type.Object(
     {
       keys: Type.Array(Type.Object({ scope: Line, key: Line }, strict), { maxItems: 100_000 }),
-      /** Values of those keys, sealed with age to `recipients`; null when there are none. */
+      /** The values of `keys`, encrypted with age to `recipients`. Null if there are no keys. */
       sealed: orNull(Blob),
       recipients: Type.Array(Line, { maxItems: 1_000 }),
     },
@@ -156,34 +155,36 @@ const inputs = {
   /** Jobs of the packaged app that rebuild data from its dumps, in this order. */
   restoreJobs: Type.Array(Name, { maxItems: 100 }),
   quiesced: Type.Array(Type.Object({ service: Service, how: oneOf(QUIESCE) }, strict), { maxItems: 10_000 }),
-  /** What no payload holds although it is part of the stack's state, in words. */
+  /** Describes each part of the stack's state that the archive does not include. */
   notCaptured: Type.Array(Text, { maxItems: 100_000 }),
   engine: Type.Object({ version: Line, apiVersion: Line, composeVersion: Line }, strict),
-  /** Version that made it. */
+  /** The Windlass version that created the archive. */
   windlass: Line,
 };
 
-/** Fields that only some archives have; where one is absent nothing is derived. */
-const rare = {
+/** Optional fields. Unlike the fields above, they have no fallback value. */
+const optionalFields = {
   requestedPorts: Type.Optional(
     mapOf(
       Service,
       Type.Array(Port, { maxItems: 10_000 }),
-      'service → what a request had it publish in the place of its own ports',
+      'the ports that a request published instead of the declared ones, by service',
     ),
   ),
 };
 
-const Manifest = Type.Object({ ...identity, ...inputs, ...rare }, strict);
+const Manifest = Type.Object({ ...requiredFields, ...derivableFields, ...optionalFields }, strict);
 export type Manifest = Readonly<Omit<Static<typeof Manifest>, 'payloads'>> & {
   readonly payloads: readonly PayloadRecord[];
 };
 
-export type DerivedField = keyof typeof inputs;
+export type DerivedField = keyof typeof derivableFields;
 
-/** What a missing field is taken for until whoever reads it derives it anew; `project` is that of the stack, and `volumes` are those whose
- * data the archive holds. */
-const EMPTY: Readonly<Record<Exclude<DerivedField, 'project' | 'volumes'>, unknown>> = {
+/**
+ * Fallbacks for missing fields, which the restore planner may replace. `project` is derived from the stack name and
+ * `volumes` from the payloads.
+ */
+const FIELD_DEFAULTS: Readonly<Record<Exclude<DerivedField, 'project' | 'volumes'>, unknown>> = {
   purpose: 'backup',
   group: null,
   node: 'local',
@@ -200,7 +201,8 @@ const EMPTY: Readonly<Record<Exclude<DerivedField, 'project' | 'volumes'>, unkno
   images: [],
   owners: [],
   vault: { keys: [], sealed: null, recipients: [] },
-  // In doubt twice: a database that is replayed from its dump needs it.
+  // Two boots are the safe default: loading a database dump needs them. `why` is hashed into restore digests, so its
+  // text must not change.
   boot: { kind: 'double', why: 'the archive does not say, and in doubt it is booted twice' },
   restoreJobs: [],
   quiesced: [],
@@ -216,9 +218,9 @@ const Group = Type.Object(
     version: Type.Integer({ minimum: 1, maximum: MANIFEST_VERSION }),
     madeAtMs: AtMs,
     group: Name,
-    /** Stack → the id of its archive. */
+    /** The archive ID of each stack in the group. */
     members: Type.Array(Type.Object({ stack: Name, archive: Digest }, strict), { minItems: 1, maxItems: 10_000 }),
-    /** Who integrates whom; a provider may be outside of the group. */
+    /** The integrations between stacks. A provider may be outside the group. */
     edges: Type.Array(Edge, { maxItems: 100_000 }),
     windlass: Line,
   },
@@ -226,12 +228,12 @@ const Group = Type.Object(
 );
 export type GroupManifest = Readonly<Static<typeof Group>>;
 
-const Read = Type.Object(
+const StoredManifest = Type.Object(
   {
-    ...identity,
-    ...rare,
+    ...requiredFields,
+    ...optionalFields,
     ...(Object.fromEntries(
-      Object.entries(inputs).map(([key, schema]) => [key, Type.Optional(schema as TSchema)]),
+      Object.entries(derivableFields).map(([key, schema]) => [key, Type.Optional(schema as TSchema)]),
     ) as Record<string, TSchema>),
   },
   strict,
@@ -241,7 +243,7 @@ export interface ReadArchive {
   readonly kind: 'archive';
   readonly id: string;
   readonly manifest: Manifest;
-  /** Fields that the archive lacks, because an older version made it: the plan derives each anew and says so. */
+  /** The fields that an older archive lacks. The restore plan derives and reports each one. */
   readonly derived: readonly DerivedField[];
 }
 
@@ -252,69 +254,72 @@ export interface ReadGroup {
 }
 
 export interface Encoded {
-  /** SHA-256 of `bytes`, 64 hex digits: what a request pins. */
+  /** The SHA-256 of `bytes` in hex. Requests refer to an archive by this ID. */
   readonly id: string;
   readonly bytes: Uint8Array;
 }
 
 export const archiveIdOf = (bytes: Uint8Array): string => sha256Hex(bytes);
 
-/** Throws a plain error for a manifest that could not be read again: that is a mistake of ours. */
+/** Throws a plain Error if the manifest is invalid, because that is a bug in Windlass. */
 export function encodeManifest(manifest: Manifest): Encoded {
-  return encode(manifest, Manifest, archiveMistake);
+  return encode(manifest, Manifest, findArchiveError);
 }
 
 export function encodeGroup(manifest: GroupManifest): Encoded {
-  return encode(manifest, Group, groupMistake);
+  return encode(manifest, Group, findGroupError);
 }
 
-function encode<T>(manifest: T, schema: TSchema, mistake: (manifest: T) => string | null): Encoded {
-  const wrong = mistakeOf(schema, manifest) ?? mistake(manifest);
-  if (wrong !== null) throw new Error(`a manifest that could not be read again: ${wrong}`);
+function encode<T>(manifest: T, schema: TSchema, findError: (manifest: T) => string | null): Encoded {
+  const error = mistakeOf(schema, manifest) ?? findError(manifest);
+  if (error !== null) throw new Error(`cannot encode an invalid manifest: ${error}`);
   const bytes = canonicalBytes(manifest);
-  if (bytes.length > MAX_MANIFEST_BYTES) throw new Error(`a manifest of ${bytes.length} bytes`);
+  if (bytes.length > MAX_MANIFEST_BYTES) throw new Error(`the manifest is too large: ${bytes.length} bytes`);
   return { id: archiveIdOf(bytes), bytes };
 }
 
 /**
- * Reads the manifest of an archive or of a group. Throws ARCHIVE_INVALID for what is none, ARCHIVE_TOO_NEW for what a newer version made,
- * ARCHIVE_HOSTILE for what no version would make.
+ * Parses a stack or group manifest. Throws ARCHIVE_INVALID if it is malformed, ARCHIVE_TOO_NEW if its version is
+ * unsupported, and ARCHIVE_HOSTILE if it is unsafe or inconsistent.
  */
 export function readManifest(bytes: Uint8Array): ReadArchive | ReadGroup {
-  const value = parse(bytes);
+  const value = parseCanonicalJson(bytes);
   const { format, version } = value as { format?: unknown; version?: unknown };
   if (format !== ARCHIVE_FORMAT && format !== GROUP_FORMAT)
-    throw new Fault('ARCHIVE_INVALID', 'this is not the manifest of an archive');
+    throw new Fault('ARCHIVE_INVALID', 'not a Windlass archive manifest: unknown `format`');
   if (typeof version === 'number' && Number.isSafeInteger(version) && version > MANIFEST_VERSION)
     throw new Fault(
       'ARCHIVE_TOO_NEW',
-      `the archive has version ${version}; this Windlass reads up to ${MANIFEST_VERSION}`,
+      `the archive has format version ${version}, but this Windlass supports only versions up to ${MANIFEST_VERSION}`,
     );
   const id = archiveIdOf(bytes);
-  const wrong = mistakeOf(format === GROUP_FORMAT ? Group : Read, value);
-  if (wrong !== null)
-    throw new Fault('ARCHIVE_INVALID', `the manifest is malformed: ${wrong}`, { data: { archive: id } });
+  const error = mistakeOf(format === GROUP_FORMAT ? Group : StoredManifest, value);
+  if (error !== null)
+    throw new Fault('ARCHIVE_INVALID', `the manifest is malformed: ${error}`, { data: { archive: id } });
   if (format === GROUP_FORMAT) {
     const manifest = value as GroupManifest;
-    refuse(groupMistake(manifest), id);
+    throwIfHostile(findGroupError(manifest), id);
     return { kind: 'group', id, manifest };
   }
-  const found = value as Partial<Manifest> & Pick<Manifest, 'stack' | 'payloads'>;
-  const derived = (Object.keys(inputs) as DerivedField[]).filter((field) => !Object.hasOwn(found, field));
-  const project = found.project ?? found.stack;
+  const stored = value as Partial<Manifest> & Pick<Manifest, 'stack' | 'payloads'>;
+  const derived = (Object.keys(derivableFields) as DerivedField[]).filter((field) => !Object.hasOwn(stored, field));
+  const project = stored.project ?? stored.stack;
   const filled = Object.fromEntries(
     derived.map((field) => {
       if (field === 'project') return [field, project];
-      return [field, field === 'volumes' ? volumesOf(project, found.payloads) : structuredClone(EMPTY[field])];
+      return [
+        field,
+        field === 'volumes' ? deriveVolumes(project, stored.payloads) : structuredClone(FIELD_DEFAULTS[field]),
+      ];
     }),
   );
-  const manifest = { ...found, ...filled } as Manifest;
-  refuse(archiveMistake(manifest), id);
+  const manifest = { ...stored, ...filled } as Manifest;
+  throwIfHostile(findArchiveError(manifest), id);
   return { kind: 'archive', id, manifest, derived };
 }
 
-/** A payload bears the key of its volume; of one that is not captured nothing is known. */
-const volumesOf = (project: string, payloads: Manifest['payloads']): Manifest['volumes'][number][] =>
+/** Volume payloads are named after their volume key. Volumes without a payload cannot be derived. */
+const deriveVolumes = (project: string, payloads: Manifest['payloads']): Manifest['volumes'][number][] =>
   payloads
     .filter(({ kind }) => kind === 'volume')
     .map(({ name }) => ({
@@ -327,117 +332,119 @@ const volumesOf = (project: string, payloads: Manifest['payloads']): Manifest['v
       payload: name,
     }));
 
-function refuse(mistake: string | null, archive: string): void {
-  if (mistake !== null) throw new Fault('ARCHIVE_HOSTILE', `the manifest ${mistake}`, { data: { archive } });
+function throwIfHostile(error: string | null, archive: string): void {
+  if (error !== null) throw new Fault('ARCHIVE_HOSTILE', `the manifest ${error}`, { data: { archive } });
 }
 
-function parse(bytes: Uint8Array): object {
+function parseCanonicalJson(bytes: Uint8Array): object {
   if (bytes.length > MAX_MANIFEST_BYTES)
-    throw new Fault('ARCHIVE_INVALID', `the manifest has ${bytes.length} bytes; ${MAX_MANIFEST_BYTES} are read`);
+    throw new Fault(
+      'ARCHIVE_INVALID',
+      `the manifest is too large: ${bytes.length} bytes (limit: ${MAX_MANIFEST_BYTES})`,
+    );
   let value: unknown;
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     if (depthOf(text) > MAX_DEPTH) throw new Error('nested too deep');
     value = JSON.parse(text);
-    // One meaning, one text: a key that stands twice, or another spelling of the same, would let two readers disagree under one id.
+    // Duplicate keys or alternative encodings would let two parsers read different content from one archive ID.
     if (!Buffer.from(canonicalBytes(value)).equals(bytes)) throw new Error('not in canonical form');
   } catch (error) {
     throw new Fault('ARCHIVE_INVALID', `the manifest is not canonical JSON: ${(error as Error).message.slice(0, 200)}`);
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new Fault('ARCHIVE_INVALID', 'this is not the manifest of an archive');
+    throw new Fault('ARCHIVE_INVALID', 'not a Windlass archive manifest: expected a JSON object');
   return value;
 }
 
-/** Every blob that a manifest names, each once, in the order of their digests. */
-export function blobsOf(read: ReadArchive | ReadGroup): readonly BlobRef[] {
-  if (read.kind === 'group') return [];
-  const byDigest = new Map(mentions(read.manifest).map((blob) => [blob.digest, blob]));
+/** Returns the distinct blobs that a manifest references, sorted by digest. */
+export function blobsOf(parsed: ReadArchive | ReadGroup): readonly BlobRef[] {
+  if (parsed.kind === 'group') return [];
+  const byDigest = new Map(listBlobRefs(parsed.manifest).map((blob) => [blob.digest, blob]));
   return [...byDigest.values()].sort((a, b) => (a.digest < b.digest ? -1 : 1));
 }
 
-/** Where a blob lies when it need not lie in the store; null when only the store can hold it. */
-export function placeOf(read: ReadArchive | ReadGroup, digest: string): InRepository | null {
-  if (read.kind === 'group') return null;
-  const { payloads, files, app, vault } = read.manifest;
-  const small = [...files, ...(app?.source ?? [])].map(({ blob }) => blob.digest);
-  if (small.includes(digest) || vault.sealed?.digest === digest) return null;
-  const those = payloads.filter(({ blob }) => blob.digest === digest);
-  return those.every(({ restic }) => restic !== undefined) ? (those[0]?.restic ?? null) : null;
+/** Returns the blob's restic snapshot, or null if the blob must be in the archive store itself. */
+export function placeOf(parsed: ReadArchive | ReadGroup, digest: string): InRepository | null {
+  if (parsed.kind === 'group') return null;
+  const { payloads, files, app, vault } = parsed.manifest;
+  const fileDigests = [...files, ...(app?.source ?? [])].map(({ blob }) => blob.digest);
+  if (fileDigests.includes(digest) || vault.sealed?.digest === digest) return null;
+  const matching = payloads.filter(({ blob }) => blob.digest === digest);
+  return matching.every(({ restic }) => restic !== undefined) ? (matching[0]?.restic ?? null) : null;
 }
 
-const mentions = (manifest: Manifest): readonly BlobRef[] => [
+const listBlobRefs = (manifest: Manifest): readonly BlobRef[] => [
   ...manifest.payloads.map((payload) => payload.blob),
   ...manifest.files.map((file) => file.blob),
   ...(manifest.app?.source ?? []).map((file) => file.blob),
   ...(manifest.vault.sealed === null ? [] : [manifest.vault.sealed]),
 ];
 
-/** What a schema cannot say of an archive. */
-function archiveMistake(manifest: Manifest): string | null {
+/** Checks the consistency rules that the schema cannot express. */
+function findArchiveError(manifest: Manifest): string | null {
   const sizes = new Map<string, number>();
-  for (const { digest, sizeBytes } of mentions(manifest)) {
+  for (const { digest, sizeBytes } of listBlobRefs(manifest)) {
     const known = sizes.get(digest);
-    if (known !== undefined && known !== sizeBytes) return `gives one blob two sizes: ${digest}`;
+    if (known !== undefined && known !== sizeBytes) return `lists two sizes for blob ${digest}`;
     sizes.set(digest, sizeBytes);
   }
   const names = new Set<string>();
   for (const { kind, name, format, blob, plainDigest, plainBytes, restic } of manifest.payloads) {
-    if (names.has(`${kind} ${name}`)) return `names the payload ${JSON.stringify(name)} twice`;
+    if (names.has(`${kind} ${name}`)) return `lists payload ${JSON.stringify(name)} twice`;
     names.add(`${kind} ${name}`);
     // `.` is the project folder itself.
     if (kind !== 'volume' && name !== '.' && pathMistake(name) !== null)
       return `has a payload with an unsafe path: ${JSON.stringify(name)}`;
     if (format === 'tar' && manifest.version < 2)
-      return `has a payload that its version does not know: ${JSON.stringify(name)}`;
+      return `has a payload format that its version does not support: ${JSON.stringify(name)}`;
     if (format === 'tar' && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
-      return `has a plain payload whose blob is another one: ${JSON.stringify(name)}`;
+      return `has an uncompressed payload that does not match its blob: ${JSON.stringify(name)}`;
     if (restic !== undefined && format !== 'tar')
       return `has a compressed payload in a restic repository: ${JSON.stringify(name)}`;
   }
   for (const { key, payload } of manifest.volumes)
     if (payload !== null && !names.has(`volume ${payload}`))
-      return `names a payload for the volume ${JSON.stringify(key)} that it does not hold`;
-  const held = new Set(manifest.volumes.map(({ payload }) => payload));
+      return `references a missing payload for volume ${JSON.stringify(key)}`;
+  const referenced = new Set(manifest.volumes.map(({ payload }) => payload));
   for (const { kind, name } of manifest.payloads)
-    if (kind === 'volume' && !held.has(name))
-      return `has the payload ${JSON.stringify(name)} for a volume that it does not name`;
+    if (kind === 'volume' && !referenced.has(name)) return `has payload ${JSON.stringify(name)} for an unlisted volume`;
   for (const files of [manifest.files, manifest.app?.source ?? []]) {
-    const wrong = filesMistake(files);
-    if (wrong !== null) return wrong;
+    const error = findFileError(files);
+    if (error !== null) return error;
   }
   if (manifest.layout.kind === 'compose')
     for (const path of manifest.layout.files)
       if (pathMistake(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
-  if (manifest.vault.keys.length > 0 && manifest.vault.sealed === null) return 'names vault keys without their values';
+  if (manifest.vault.keys.length > 0 && manifest.vault.sealed === null) return 'lists vault keys without their values';
   return null;
 }
 
-function filesMistake(files: readonly FileRecord[]): string | null {
+function findFileError(files: readonly FileRecord[]): string | null {
   const paths = new Set<string>();
   for (const { path } of files) {
-    // Only the plain spelling, so that one file has one name.
-    const isPlain = path.split('/').every((part) => part !== '' && part !== '.');
-    if (!isPlain || pathMistake(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
-    if (paths.has(path)) return `names the file ${JSON.stringify(path)} twice`;
+    // Accept only normalized paths, so that a file cannot appear under two names.
+    const isNormalized = path.split('/').every((part) => part !== '' && part !== '.');
+    if (!isNormalized || pathMistake(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
+    if (paths.has(path)) return `lists file ${JSON.stringify(path)} twice`;
     paths.add(path);
   }
   for (const path of paths)
-    for (let cut = path.indexOf('/'); cut >= 0; cut = path.indexOf('/', cut + 1))
-      if (paths.has(path.slice(0, cut))) return `has a file below a file: ${JSON.stringify(path)}`;
+    for (let slash = path.indexOf('/'); slash >= 0; slash = path.indexOf('/', slash + 1))
+      if (paths.has(path.slice(0, slash))) return `has a file whose parent is also a file: ${JSON.stringify(path)}`;
   return null;
 }
 
-function groupMistake(manifest: GroupManifest): string | null {
+function findGroupError(manifest: GroupManifest): string | null {
   const stacks = new Set<string>();
   const archives = new Set<string>();
   for (const { stack, archive } of manifest.members) {
-    if (stacks.has(stack)) return `names the stack ${stack} twice`;
-    if (archives.has(archive)) return `names the archive ${archive} twice`;
+    if (stacks.has(stack)) return `lists stack ${stack} twice`;
+    if (archives.has(archive)) return `lists archive ${archive} twice`;
     stacks.add(stack);
     archives.add(archive);
   }
   for (const { consumer } of manifest.edges)
-    if (!stacks.has(consumer)) return `has an edge of ${consumer}, which is no member`;
+    if (!stacks.has(consumer)) return `lists an integration of stack ${consumer}, which is not a member of the group`;
   return null;
 }

@@ -1,9 +1,8 @@
-// Payload record: what one captured tree or file is once it lies in an archive, as its writer and every reader agree on it.
-// Never the bytes themselves, and never how they are moved.
+// The manifest record of one backed-up volume, directory or file.
 
-/** One snapshot that holds one blob. What pins the bytes is the blob's own digest. */
+/** The restic snapshot that holds one blob. Integrity is checked against the blob's own digest. */
 export interface InRepository {
-  /** Each of them 64 hex digits: a shorter id may come to name another one. */
+  /** All three IDs have the full 64 hex digits, because a short ID can become ambiguous. */
   readonly repository: string;
   readonly snapshot: string;
   readonly tree: string;
@@ -12,21 +11,21 @@ export interface InRepository {
 export interface PayloadRecord {
   readonly kind: 'volume' | 'bind' | 'file';
   readonly name: string;
-  /** Format of the blob; `tar` is the plain stream itself. */
+  /** The blob's format. `tar` is uncompressed. */
   readonly format: 'tar+zstd' | 'raw+zstd' | 'tar';
-  /** SHA-256 of the plain tar stream, 64 hex digits. */
+  /** The SHA-256 of the uncompressed tar stream, in hex. */
   readonly plainDigest: string;
   readonly plainBytes: number;
-  /** The stored bytes: SHA-256 as 64 hex digits. */
+  /** The SHA-256 and size of the stored bytes. */
   readonly blob: { readonly digest: string; readonly sizeBytes: number };
-  /** Where the blob lies when it lies in a restic repository; of a `tar` only. A store that has it as well needs no repository. */
+  /** Set if a `tar` blob is in a restic repository. A store that has its own copy does not need the repository. */
   readonly restic?: InRepository;
-  /** The canonical list of entries: how many, and its SHA-256. */
+  /** The length and SHA-256 of the canonical entry list. */
   readonly entries: { readonly count: number; readonly digest: string };
-  /** Owner and mode of the tree's own folder; null for what has none. */
+  /** The owner and mode of the root directory, or null if the payload has no root entry. */
   readonly root: { readonly uid: number; readonly gid: number; readonly mode: string } | null;
-  /** How the bytes were read. */
+  /** The transport that read the data. */
   readonly way: 'host-path' | 'helper-container' | 'engine-api' | 'memory';
-  /** What that way could not see (setuid bits, xattrs); empty = everything was captured. */
+  /** What the transport could not read, such as setuid bits or xattrs. Empty if the payload is complete. */
   readonly notCaptured: readonly string[];
 }

@@ -1,5 +1,4 @@
-// Recover order: which stacks of a group are recovered under which names, from which archives, and in which order: providers before their
-// consumers. Pure; what is not of the group is left to whoever plans.
+// Orders the stacks of a group recovery, providers first. The planner handles providers outside the group.
 import { Fault } from '../fault.ts';
 import { formatCycle, layersOf } from '../render/integrate.ts';
 
@@ -12,7 +11,7 @@ export interface RecoverEdge {
 export interface RecoverInput {
   readonly members: readonly { readonly stack: string; readonly archive: string }[];
   readonly edges: readonly RecoverEdge[];
-  /** Those of the members that are wanted. */
+  /** The members to recover. */
   readonly stacks: readonly string[];
   readonly rename?: Readonly<Record<string, string>>;
   /** Plugs that stay unconnected in the whole group. */
@@ -21,26 +20,29 @@ export interface RecoverInput {
 
 export interface RecoverNode {
   readonly stack: string;
-  /** The name under which it is recovered. */
+  /** The name of the recovered stack. */
   readonly target: string;
   readonly archive: string;
-  /** Plug → target of the provider that is recovered with it. Other plugs stay as the archive says. */
+  /** Maps each plug whose provider is also recovered to that provider's new name. Other plugs are unchanged. */
   readonly integrate: Readonly<Record<string, string>>;
-  /** Targets that must be there before it. Sorted, each once. */
+  /** The targets that must be recovered first, sorted and without duplicates. */
   readonly needs: readonly string[];
 }
 
-/** Layers in the order of work, each sorted by target. Throws NOT_FOUND, USAGE, or ARCHIVE_INVALID for a cycle. */
+/**
+ * Returns layers in dependency order, each sorted by target. Throws NOT_FOUND, USAGE, or ARCHIVE_INVALID on a cycle.
+ */
 export function recoverOrder(input: RecoverInput): readonly (readonly RecoverNode[])[] {
   const { rename = {}, skipIntegration = [], stacks } = input;
   const archives = new Map(input.members.map(({ stack, archive }) => [stack, archive]));
   const wanted = new Set(stacks);
   const target = (stack: string): string => (Object.hasOwn(rename, stack) ? (rename[stack] ?? stack) : stack);
   for (const stack of stacks)
-    if (!archives.has(stack)) throw new Fault('NOT_FOUND', `the archive holds no stack ${stack}`, { data: { stack } });
+    if (!archives.has(stack))
+      throw new Fault('NOT_FOUND', `the archive does not contain stack ${stack}`, { data: { stack } });
   for (const stack of Object.keys(rename))
     if (!wanted.has(stack))
-      throw new Fault('USAGE', `\`rename\` names the stack ${stack}, which is not recovered`, { data: { stack } });
+      throw new Fault('USAGE', `cannot rename stack ${stack}: it is not being recovered`, { data: { stack } });
   const targets = new Map<string, string>();
   for (const stack of stacks) {
     const other = targets.get(target(stack));
@@ -51,15 +53,15 @@ export function recoverOrder(input: RecoverInput): readonly (readonly RecoverNod
 
   const nodes = new Map<string, RecoverNode>();
   for (const stack of stacks) {
-    const inside = input.edges.filter(
+    const internalEdges = input.edges.filter(
       (edge) => edge.consumer === stack && wanted.has(edge.provider) && !skipIntegration.includes(edge.plug),
     );
     nodes.set(target(stack), {
       stack,
       target: target(stack),
       archive: archives.get(stack) ?? '',
-      integrate: Object.fromEntries(inside.map(({ plug, provider }) => [plug, target(provider)])),
-      needs: [...new Set(inside.map(({ provider }) => target(provider)))].sort(),
+      integrate: Object.fromEntries(internalEdges.map(({ plug, provider }) => [plug, target(provider)])),
+      needs: [...new Set(internalEdges.map(({ provider }) => target(provider)))].sort(),
     });
   }
   const { layers, cycles } = layersOf(new Map([...nodes].map(([name, { needs }]) => [name, needs])));
@@ -67,7 +69,7 @@ export function recoverOrder(input: RecoverInput): readonly (readonly RecoverNod
   if (cycle)
     throw new Fault(
       'ARCHIVE_INVALID',
-      `the stacks integrate each other in a circle, so none can be the first: ${formatCycle(cycle)}; leave a plug out with \`skipIntegration\``,
+      `cannot order the recovery: integration cycle ${formatCycle(cycle)}; break it with \`skipIntegration\``,
       { data: { cycle: [...cycle] } },
     );
   return layers.map((layer) => layer.flatMap((name) => nodes.get(name) ?? []));

@@ -1,5 +1,4 @@
-// Retention: which archives of one stack are kept, and why. Pure; what it does not keep may be removed by whoever asked, nothing is removed
-// here. In doubt an archive is kept.
+// Decides which archives of a stack the retention policy keeps, and why. Doubtful cases are kept.
 
 export interface Keep {
   readonly last?: number;
@@ -11,38 +10,38 @@ export interface Keep {
 export interface Retained {
   readonly id: string;
   readonly madeAtMs: number;
-  /** `safety`: taken before a restore, kept by its request and for a time of its own; never counted. */
+  /** A `safety` archive is taken before a restore. It has its own retention period and does not count toward `keep`. */
   readonly purpose: 'backup' | 'safety';
-  /** When a drill last found it right; null = never. */
+  /** When the archive last passed a drill, or null if it never has. */
   readonly verifiedAtMs: number | null;
-  /** When `backups verify` last read it and found every digest right; absent or null = never. */
+  /** When the archive last passed `backups verify`, if ever. */
   readonly readAtMs?: number | null;
-  /** It was found wrong since: it takes no good one's place. */
+  /** A damaged archive does not count toward `keep`, so it cannot displace an intact one. */
   readonly isDamaged?: boolean;
 }
 
 export interface RetentionInput {
   readonly archives: readonly Retained[];
-  /** Null = everything is kept. */
+  /** Null keeps every backup. */
   readonly keep: Keep | null;
-  /** Id → who needs it (an open request, a drill, a group archive): never collected. */
+  /** Maps archive IDs to the request, drill or group archive that needs them. Pinned archives are always kept. */
   readonly pins: ReadonlyMap<string, string>;
   readonly nowMs: number;
-  /** How long a safety archive is kept when nobody pins it. */
+  /** How long an unpinned safety archive is kept. */
   readonly safetyMs?: number;
 }
 
 export interface Verdict {
   readonly id: string;
   readonly isKept: boolean;
-  /** Every reason that speaks for it; of one that goes, the one reason why. */
+  /** Every reason to keep the archive, or the single reason to remove it. */
   readonly why: readonly string[];
 }
 
 const DAY_MS = 86_400_000;
 export const SAFETY_MS = 7 * DAY_MS;
 
-/** In UTC, so that a bucket never changes with the zone of whoever looks. */
+/** Buckets use UTC, so that retention does not depend on the local time zone. */
 const BUCKETS = {
   daily: (ms: number) => String(Math.floor(ms / DAY_MS)),
   // Day 0 was a Thursday; weeks begin on Monday.
@@ -53,42 +52,43 @@ const BUCKETS = {
 const newestFirst = (a: Retained, b: Retained): number =>
   b.madeAtMs - a.madeAtMs || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 
-/** One verdict for each archive, newest first. */
+/** Returns one decision per archive, newest first. */
 export function retain(input: RetentionInput): readonly Verdict[] {
   const { keep, pins, nowMs } = input;
   const archives = [...input.archives].sort(newestFirst);
   const reasons = new Map<string, string[]>(archives.map(({ id }) => [id, []]));
-  const say = (id: string, why: string) => reasons.get(id)?.push(why);
+  const addReason = (id: string, reason: string) => reasons.get(id)?.push(reason);
 
-  const counted = archives.filter((one) => one.purpose === 'backup' && one.isDamaged !== true);
-  // What can still be read of it may be all there is, and a disk that comes back mends it.
-  for (const one of archives)
-    if (one.isDamaged === true) say(one.id, 'DAMAGED, and counted for none; `windlass backups remove` takes it away');
-  if (keep === null) for (const one of counted) say(one.id, 'no `keep` is set');
+  const counted = archives.filter((archive) => archive.purpose === 'backup' && archive.isDamaged !== true);
+  // A damaged archive may be the only copy of some data, and remounting a disk may make it readable again.
+  for (const archive of archives)
+    if (archive.isDamaged === true)
+      addReason(archive.id, 'DAMAGED, does not count toward `keep`; delete it with `windlass backups remove`');
+  if (keep === null) for (const archive of counted) addReason(archive.id, 'no `keep` is set');
   else {
-    for (const one of counted.slice(0, keep.last ?? 0)) say(one.id, `one of the last ${keep.last}`);
-    for (const [name, bucketOf] of Object.entries(BUCKETS) as [keyof typeof BUCKETS, (ms: number) => string][]) {
-      const wanted = keep[name] ?? 0;
+    for (const archive of counted.slice(0, keep.last ?? 0)) addReason(archive.id, `one of the last ${keep.last}`);
+    for (const [name, toBucket] of Object.entries(BUCKETS) as [keyof typeof BUCKETS, (ms: number) => string][]) {
+      const limit = keep[name] ?? 0;
       const filled = new Set<string>();
-      for (const one of counted) {
-        const bucket = bucketOf(one.madeAtMs);
-        if (filled.has(bucket) || filled.size >= wanted) continue;
+      for (const archive of counted) {
+        const bucket = toBucket(archive.madeAtMs);
+        if (filled.has(bucket) || filled.size >= limit) continue;
         filled.add(bucket);
-        say(one.id, `${name} ${filled.size} of ${wanted}`);
+        addReason(archive.id, `${name} ${filled.size} of ${limit}`);
       }
     }
   }
-  // Counts of zero everywhere must not take the only copy away.
-  if (counted[0]) say(counted[0].id, 'the newest');
-  const verified = archives.filter((one) => one.verifiedAtMs !== null).sort((a, b) => newestFirst(a, b))[0];
-  if (verified) say(verified.id, 'the last verified one');
-  const read = archives.find((one) => typeof one.readAtMs === 'number');
-  if (read) say(read.id, 'the last one that was read again and found right');
-  for (const one of archives) {
-    const pin = pins.get(one.id);
-    if (pin !== undefined) say(one.id, `pinned by ${pin}`);
-    if (one.purpose === 'safety' && nowMs - one.madeAtMs < (input.safetyMs ?? SAFETY_MS))
-      say(one.id, 'a safety archive of the last days');
+  // Keep the newest archive even if every count is zero.
+  if (counted[0]) addReason(counted[0].id, 'the newest');
+  const lastDrilled = archives.filter((archive) => archive.verifiedAtMs !== null).sort((a, b) => newestFirst(a, b))[0];
+  if (lastDrilled) addReason(lastDrilled.id, 'the newest that passed a drill');
+  const lastVerified = archives.find((archive) => typeof archive.readAtMs === 'number');
+  if (lastVerified) addReason(lastVerified.id, 'the newest that passed verification');
+  for (const archive of archives) {
+    const pin = pins.get(archive.id);
+    if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
+    if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < (input.safetyMs ?? SAFETY_MS))
+      addReason(archive.id, 'recent safety archive');
   }
   return archives.map(({ id, purpose }) => {
     const why = reasons.get(id)!;
@@ -97,7 +97,7 @@ export function retain(input: RetentionInput): readonly Verdict[] {
       : {
           id,
           isKept: false,
-          why: [purpose === 'safety' ? 'a safety archive that nobody needs any more' : 'beyond `keep`'],
+          why: [purpose === 'safety' ? 'expired safety archive' : 'beyond `keep`'],
         };
   });
 }

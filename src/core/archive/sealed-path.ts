@@ -1,7 +1,7 @@
 // Where an archive keeps host files. They are ordinary file records below a reserved folder, so the manifest format is unchanged.
 import { join } from 'node:path';
 
-/** In a manifest: the rest of the path is a repository path, and the blob is age ciphertext. */
+/** Marks a manifest file whose blob is age ciphertext. The rest of its path is a repository path. */
 export const SEALED_PREFIX = '.windlass-sealed/';
 
 /** The repository path that a restored stack has in place of an absolute host path. */

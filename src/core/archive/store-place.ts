@@ -1,6 +1,6 @@
-// Store place: where an archive store lies, from what windlass.yaml says of it. It reads nothing: files are paths, secrets stay closed refs.
+// Validates the archive store settings of windlass.yaml. It reads no files and resolves no secret references.
 
-/** As windlass.yaml has it, of the main store or of a replica. */
+/** The settings of the primary store or of a replica, as written in windlass.yaml. */
 export interface SaidStore {
   readonly kind?: 'dir' | 's3' | 'sftp';
   readonly directory?: string;
@@ -22,14 +22,14 @@ export interface SaidStore {
 
 export interface S3Store {
   readonly kind: 's3';
-  /** Null: AWS. */
+  /** Null selects AWS. */
   readonly endpoint: string | null;
   readonly bucket: string;
   readonly region: string;
   readonly prefix: string;
   readonly pathStyle: boolean;
   readonly caFile: string | null;
-  /** `env`: the two variables that every S3 client knows. */
+  /** `env` reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. */
   readonly credentials:
     | { readonly kind: 'file'; readonly path: string }
     | { readonly kind: 'refs'; readonly accessKey: string; readonly secretKey: string }
@@ -52,48 +52,48 @@ export interface SftpStore {
 
 export type StorePlace = { readonly kind: 'dir'; readonly directory: string | null } | S3Store | SftpStore;
 
-const OF_KIND = {
+const KEYS_BY_KIND = {
   dir: ['directory'],
   s3: ['url', 'bucket', 'prefix', 'region', 'pathStyle', 'caFile', 'credentialsFile', 'accessKey', 'secretKey'],
   sftp: ['url', 'sshKeyFile', 'passphrase', 'password', 'knownHostsFile', 'hostKey'],
 } as const satisfies Record<NonNullable<SaidStore['kind']>, readonly (keyof SaidStore)[]>;
 
-const ALL = [...new Set(Object.values(OF_KIND).flat())];
+const ALL_KEYS = [...new Set(Object.values(KEYS_BY_KIND).flat())];
 
-/** `field` names it in messages. A mistake is said in words for people, and never repeats a URL, which may hold a password. */
-export function storePlaceOf(said: SaidStore, field: string): StorePlace | { readonly wrong: string } {
-  const kind = said.kind ?? 'dir';
-  const known: readonly string[] = OF_KIND[kind];
-  const strange = ALL.find((key) => said[key] !== undefined && !known.includes(key));
-  if (strange !== undefined) return { wrong: `${field}.${strange} means nothing to a store of kind ${kind}` };
-  if (kind === 'dir') return { kind, directory: said.directory ?? null };
-  return kind === 's3' ? s3Of(said, field) : sftpOf(said, field);
+/** `field` is the settings path used in error messages. Errors never include a URL, which may contain a password. */
+export function storePlaceOf(config: SaidStore, field: string): StorePlace | { readonly wrong: string } {
+  const kind = config.kind ?? 'dir';
+  const known: readonly string[] = KEYS_BY_KIND[kind];
+  const unsupported = ALL_KEYS.find((key) => config[key] !== undefined && !known.includes(key));
+  if (unsupported !== undefined) return { wrong: `${field}.${unsupported} does not apply to a store of kind ${kind}` };
+  if (kind === 'dir') return { kind, directory: config.directory ?? null };
+  return kind === 's3' ? parseS3Config(config, field) : parseSftpConfig(config, field);
 }
 
-function s3Of(said: SaidStore, field: string): S3Store | { readonly wrong: string } {
-  const { url, bucket, region, prefix = '', credentialsFile, accessKey, secretKey } = said;
+function parseS3Config(config: SaidStore, field: string): S3Store | { readonly wrong: string } {
+  const { url, bucket, region, prefix = '', credentialsFile, accessKey, secretKey } = config;
   if (prefix.split('/').some((part) => part === '.' || part === '..'))
-    return { wrong: `${field}.prefix is no folder of a bucket` };
-  if (bucket === undefined) return { wrong: `${field}.bucket is missing: name the bucket` };
+    return { wrong: `${field}.prefix must not contain "." or ".." segments` };
+  if (bucket === undefined) return { wrong: `${field}.bucket is required` };
   if (url === undefined && region === undefined)
-    return { wrong: `${field} names neither url (of your S3 server) nor region (of AWS)` };
+    return { wrong: `${field} needs either url (for an S3-compatible server) or region (for AWS)` };
   if (url !== undefined) {
-    const parsed = urlOf(url, ['http:', 'https:']);
+    const parsed = parseUrl(url, ['http:', 'https:']);
     if (parsed === null)
-      return { wrong: `${field}.url takes an http or https URL without a user, a query and a fragment` };
+      return { wrong: `${field}.url must be an http or https URL without credentials, query or fragment` };
   }
   if ((accessKey === undefined) !== (secretKey === undefined))
-    return { wrong: `${field}.accessKey and ${field}.secretKey go together` };
+    return { wrong: `${field}.accessKey and ${field}.secretKey must be set together` };
   if (accessKey !== undefined && credentialsFile !== undefined)
-    return { wrong: `${field} names both credentialsFile and accessKey: one of them is enough` };
+    return { wrong: `${field} sets both credentialsFile and accessKey: remove one` };
   return {
     kind: 's3',
     endpoint: url ?? null,
     bucket,
     region: region ?? 'us-east-1',
     prefix: prefix.replace(/^\/+|\/+$/g, ''),
-    pathStyle: said.pathStyle ?? url !== undefined,
-    caFile: said.caFile ?? null,
+    pathStyle: config.pathStyle ?? url !== undefined,
+    caFile: config.caFile ?? null,
     credentials:
       credentialsFile !== undefined
         ? { kind: 'file', path: credentialsFile }
@@ -103,21 +103,21 @@ function s3Of(said: SaidStore, field: string): S3Store | { readonly wrong: strin
   };
 }
 
-function sftpOf(said: SaidStore, field: string): SftpStore | { readonly wrong: string } {
-  const parsed = said.url === undefined ? null : urlOf(said.url, ['sftp:'], true);
+function parseSftpConfig(config: SaidStore, field: string): SftpStore | { readonly wrong: string } {
+  const parsed = config.url === undefined ? null : parseUrl(config.url, ['sftp:'], true);
   if (parsed === null || parsed.hostname === '' || parsed.username === '')
-    return { wrong: `${field}.url takes sftp://USER@HOST[:PORT]/PATH, without a password` };
-  // `~` is the home folder, where a store may lie by a path of its own.
+    return { wrong: `${field}.url must have the form sftp://USER@HOST[:PORT]/PATH, without a password` };
+  // A leading `/~/` makes the path relative to the user's home directory.
   const path = decodeURIComponent(parsed.pathname)
     .replace(/^\/~\//, '')
     .replace(/(?<=.)\/+$/, '');
   if (path === '' || path === '/' || path === '/~' || /[\u0000-\u001f]/.test(path) || path.split('/').includes('..'))
-    return { wrong: `${field}.url names no folder for the store` };
-  const { hostKey, knownHostsFile, sshKeyFile, passphrase, password } = said;
+    return { wrong: `${field}.url must name a directory below / or /~, without ".." or control characters` };
+  const { hostKey, knownHostsFile, sshKeyFile, passphrase, password } = config;
   if (hostKey === undefined && knownHostsFile === undefined)
-    return { wrong: `${field} says nothing of the server's key: set hostKey (SHA256:…) or knownHostsFile` };
+    return { wrong: `${field} has no host key for the server: set hostKey (SHA256:…) or knownHostsFile` };
   if (sshKeyFile === undefined && password === undefined)
-    return { wrong: `${field} says nothing to log in with: set sshKeyFile or password` };
+    return { wrong: `${field} has no credentials: set sshKeyFile or password` };
   return {
     kind: 'sftp',
     host: parsed.hostname.replace(/^\[|\]$/g, ''),
@@ -132,7 +132,7 @@ function sftpOf(said: SaidStore, field: string): SftpStore | { readonly wrong: s
   };
 }
 
-function urlOf(text: string, protocols: readonly string[], mayNameUser = false): URL | null {
+function parseUrl(text: string, protocols: readonly string[], allowUsername = false): URL | null {
   let url: URL;
   try {
     url = new URL(text);
@@ -140,6 +140,6 @@ function urlOf(text: string, protocols: readonly string[], mayNameUser = false):
   } catch {
     return null;
   }
-  const isPlain = url.password === '' && url.search === '' && url.hash === '' && (mayNameUser || url.username === '');
+  const isPlain = url.password === '' && url.search === '' && url.hash === '' && (allowUsername || url.username === '');
   return isPlain && protocols.includes(url.protocol) ? url : null;
 }

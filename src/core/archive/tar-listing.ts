@@ -1,6 +1,4 @@
-// Tar listing: reads a plain tar stream as it passes and says what is in it: entries, their canonical digest and, when asked, a
-// fingerprint of all content that does not depend on how a tar program lays it out. It keeps no file's bytes and judges no
-// entry: `onEntry` does, before any byte of the entry has been handed on.
+// Lists and digests the entries of an uncompressed tar stream without buffering file contents.
 import { isUtf8 } from 'node:buffer';
 import { createHash, type Hash } from 'node:crypto';
 import { Fault } from '../fault.ts';
@@ -8,18 +6,18 @@ import { Fault } from '../fault.ts';
 export type TarEntryType = 'file' | 'directory' | 'symlink' | 'hardlink' | 'fifo' | 'character-device' | 'block-device';
 
 export interface TarEntry {
-  /** As in the archive. Bytes that are no UTF-8 are kept as lone surrogates U+DC80…U+DCFF, so two names never become one. */
+  /** The raw path. Non-UTF-8 bytes map to the lone surrogates U+DC80…U+DCFF, so distinct names stay distinct. */
   readonly path: string;
   readonly type: TarEntryType;
   /** Permission bits, with setuid, setgid and sticky. */
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
-  /** Of the file as it will lie on the disk; more than what is stored when it has holes. 0 for all that is no file. */
+  /** The extracted size, which exceeds the stored size for a sparse file. It is 0 for other entry types. */
   readonly size: number;
-  /** Symbolic and hard links only. */
+  /** The target of a symlink or hard link, or null for other types. */
   readonly linkTarget: string | null;
-  /** Seconds since 1970, decimal, up to nanoseconds. */
+  /** Unix time in decimal seconds, with up to nanosecond precision. */
   readonly mtime: string;
   /** Extended attributes and ACLs as name and Latin-1 value, sorted by name. */
   readonly attributes: readonly (readonly [string, string])[];
@@ -28,25 +26,27 @@ export interface TarEntry {
 export interface TarSummary {
   readonly entries: { readonly count: number; readonly digest: string };
   readonly root: { readonly uid: number; readonly gid: number; readonly mode: string } | null;
-  /** Sum of the files' sizes. */
+  /** The total size of all files. */
   readonly sizeBytes: number;
-  /** What only some ways can write. */
+  /** Flags the metadata in the stream that only some transports can restore. */
   readonly holds: { readonly setuid: boolean; readonly attributes: boolean; readonly trustedAttributes: boolean };
   /**
-   * Null unless asked for. `exact`: names, types, modes, owners, times, links, attributes, content. `portable`: the same
-   * without what the engine's archive API loses: setuid and setgid, attributes, parts of seconds, the root's own time.
+   * Content digests that do not depend on the tar implementation, or null unless requested. `exact` covers names,
+   * types, modes, owners, times, links, attributes and content. `portable` omits what Docker's archive API loses:
+   * setuid and setgid bits, attributes, fractional seconds and the root's mtime.
    */
   readonly fingerprint: { readonly exact: string; readonly portable: string } | null;
 }
 
 export interface TarListingOptions {
+  /** Runs before any of the entry's content is passed on, so that it can reject the entry by throwing. */
   readonly onEntry?: (entry: TarEntry) => void;
   readonly fingerprint?: boolean;
 }
 
-const BLOCK = 512;
+const BLOCK_BYTES = 512;
 const MAX_EXTENDED_BYTES = 64 * 1024 * 1024;
-const ZERO_BLOCK = Buffer.alloc(BLOCK);
+const ZERO_BLOCK = Buffer.alloc(BLOCK_BYTES);
 
 const TYPES: Readonly<Record<string, TarEntryType>> = {
   '0': 'file',
@@ -59,11 +59,11 @@ const TYPES: Readonly<Record<string, TarEntryType>> = {
   '6': 'fifo',
 };
 
-/** Lines of the canonical list, in the order of the stream: JSON arrays of the fields of an entry. */
-const lineOf = (entry: TarEntry, name: string): string =>
+/** Formats one line of the canonical entry list. The lines are hashed in stream order. */
+const formatEntryLine = (entry: TarEntry, name: string): string =>
   `${JSON.stringify([name, entry.type, entry.mode.toString(8), entry.uid, entry.gid, entry.size, entry.linkTarget, entry.mtime, entry.attributes])}\n`;
 
-/** `./a/b/` → `a/b`; the root is `.`. Says nothing about whether a name is a good one. */
+/** Turns `./a/b/` into `a/b` and the root into `.`. It does not check that the name is safe. */
 export function plainName(path: string): string {
   const name = path.replace(/^(?:\.\/+)+/, '').replace(/\/+$/, '');
   return name === '' && !path.startsWith('/') ? '.' : name;
@@ -74,10 +74,10 @@ export class TarListing {
   readonly #list = createHash('sha256');
   readonly #exact: Hash | null;
   readonly #portable: Hash | null;
-  readonly #header = Buffer.alloc(BLOCK);
+  readonly #header = Buffer.alloc(BLOCK_BYTES);
   #headerFilled = 0;
   #state: 'header' | 'body' | 'extended' | 'padding' | 'end' = 'header';
-  #left = 0;
+  #bodyLeft = 0;
   #paddingLeft = 0;
   #zeroBlocks = 0;
   #extended: Buffer[] = [];
@@ -99,40 +99,43 @@ export class TarListing {
     this.#portable = options.fingerprint ? createHash('sha256') : null;
   }
 
-  /** Throws PAYLOAD_CORRUPT for what is no tar, PAYLOAD_HOSTILE for what no tar of ours holds, or what `onEntry` throws. */
+  /**
+   * Throws PAYLOAD_CORRUPT for malformed tar and PAYLOAD_HOSTILE for features that Windlass never writes. Errors from
+   * `onEntry` propagate.
+   */
   write(chunk: Uint8Array): void {
     const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength);
-    let at = 0;
-    while (at < bytes.length) {
+    let position = 0;
+    while (position < bytes.length) {
       if (this.#state === 'header' || this.#state === 'end') {
-        const take = Math.min(BLOCK - this.#headerFilled, bytes.length - at);
-        bytes.copy(this.#header, this.#headerFilled, at, at + take);
-        this.#headerFilled += take;
-        at += take;
-        if (this.#headerFilled === BLOCK) {
+        const count = Math.min(BLOCK_BYTES - this.#headerFilled, bytes.length - position);
+        bytes.copy(this.#header, this.#headerFilled, position, position + count);
+        this.#headerFilled += count;
+        position += count;
+        if (this.#headerFilled === BLOCK_BYTES) {
           this.#headerFilled = 0;
-          this.#block();
+          this.#readHeaderBlock();
         }
       } else if (this.#state === 'padding') {
-        const take = Math.min(this.#paddingLeft, bytes.length - at);
-        this.#paddingLeft -= take;
-        at += take;
+        const count = Math.min(this.#paddingLeft, bytes.length - position);
+        this.#paddingLeft -= count;
+        position += count;
         if (this.#paddingLeft === 0) this.#state = 'header';
       } else {
-        const take = Math.min(this.#left, bytes.length - at);
-        const piece = bytes.subarray(at, at + take);
+        const count = Math.min(this.#bodyLeft, bytes.length - position);
+        const piece = bytes.subarray(position, position + count);
         if (this.#state === 'extended') this.#extended.push(Buffer.from(piece));
         else this.#content?.data(piece);
-        this.#left -= take;
-        at += take;
-        if (this.#left === 0) this.#bodyEnded();
+        this.#bodyLeft -= count;
+        position += count;
+        if (this.#bodyLeft === 0) this.#endBody();
       }
     }
   }
 
   end(): TarSummary {
     if (this.#state !== 'end' || this.#headerFilled !== 0 || this.#zeroBlocks < 2) {
-      throw corrupt('the tar stream ends before its end mark', 'TAR_TRUNCATED');
+      throw corruptTarFault('the tar stream is truncated: its end marker is missing', 'TAR_TRUNCATED');
     }
     return {
       entries: { count: this.#count, digest: this.#list.digest('hex') },
@@ -146,85 +149,85 @@ export class TarListing {
     };
   }
 
-  #block(): void {
+  #readHeaderBlock(): void {
     const header = this.#header;
     if (header.equals(ZERO_BLOCK)) {
       if (this.#pax !== null || this.#longName !== null || this.#longLink !== null) {
-        throw corrupt('an extended header belongs to no entry', 'TAR_HEADER');
+        throw corruptTarFault('an extended tar header is not followed by an entry', 'TAR_HEADER');
       }
       this.#zeroBlocks += 1;
       if (this.#zeroBlocks >= 2) this.#state = 'end';
       return;
     }
-    if (this.#zeroBlocks > 0) throw corrupt('something follows the end mark of the tar stream', 'TAR_TRAILING');
-    if (!isChecksumRight(header)) throw corrupt('a header of the tar stream has a wrong checksum', 'TAR_CHECKSUM');
+    if (this.#zeroBlocks > 0) throw corruptTarFault('the tar stream has data after its end marker', 'TAR_TRAILING');
+    if (!hasValidChecksum(header)) throw corruptTarFault('a tar header has an invalid checksum', 'TAR_CHECKSUM');
     const type = header.toString('latin1', 156, 157);
-    const stored = numberAt(header, 124, 12);
+    const stored = readNumberField(header, 124, 12);
     if (type === 'x' || type === 'L' || type === 'K') {
-      if (stored > MAX_EXTENDED_BYTES) throw hostile('an extended header is too large', 'TAR_HEADER_SIZE');
+      if (stored > MAX_EXTENDED_BYTES) throw hostileTarFault('an extended tar header is too large', 'TAR_HEADER_SIZE');
       this.#extendedType = type;
       this.#extended = [];
-      this.#begin('extended', stored);
+      this.#beginBody('extended', stored);
       return;
     }
     const kind = TYPES[type];
-    if (kind === undefined) throw hostile(`an entry is of the type ${JSON.stringify(type)}`, 'TAR_TYPE');
-    this.#entry(header, kind, stored);
+    if (kind === undefined) throw hostileTarFault(`unsupported tar entry type ${JSON.stringify(type)}`, 'TAR_TYPE');
+    this.#beginEntry(header, kind, stored);
   }
 
-  #begin(state: 'body' | 'extended', size: number): void {
-    this.#left = size;
-    this.#paddingLeft = (BLOCK - (size % BLOCK)) % BLOCK;
+  #beginBody(state: 'body' | 'extended', size: number): void {
+    this.#bodyLeft = size;
+    this.#paddingLeft = (BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES;
     this.#state = state;
-    if (size === 0) this.#bodyEnded();
+    if (size === 0) this.#endBody();
   }
 
-  #bodyEnded(): void {
-    if (this.#state === 'extended') this.#keepExtended();
-    else this.#entryEnded();
+  #endBody(): void {
+    if (this.#state === 'extended') this.#storeExtendedHeader();
+    else this.#endEntry();
     this.#state = this.#paddingLeft > 0 ? 'padding' : 'header';
   }
 
-  #keepExtended(): void {
+  #storeExtendedHeader(): void {
     const body = Buffer.concat(this.#extended);
     this.#extended = [];
-    const again = () => hostile('an entry has two extended headers of one kind', 'TAR_HEADER_TWICE');
+    const duplicateError = () => hostileTarFault('a tar entry has duplicate extended headers', 'TAR_HEADER_TWICE');
     if (this.#extendedType === 'x') {
-      if (this.#pax !== null) throw again();
-      [this.#pax, this.#sparse] = paxRecords(body);
+      if (this.#pax !== null) throw duplicateError();
+      [this.#pax, this.#sparse] = parsePaxRecords(body);
       return;
     }
     const name = body.at(-1) === 0 ? body.subarray(0, -1) : body;
     if (this.#extendedType === 'L') {
-      if (this.#longName !== null) throw again();
+      if (this.#longName !== null) throw duplicateError();
       this.#longName = name;
     } else {
-      if (this.#longLink !== null) throw again();
+      if (this.#longLink !== null) throw duplicateError();
       this.#longLink = name;
     }
   }
 
-  #entry(header: Buffer, type: TarEntryType, storedInHeader: number): void {
+  #beginEntry(header: Buffer, type: TarEntryType, storedInHeader: number): void {
     const pax = this.#pax ?? new Map<string, Buffer>();
-    const decimal = (key: string, otherwise: number): number => {
+    const decimal = (key: string, fallback: number): number => {
       const value = pax.get(key);
-      if (value === undefined) return otherwise;
+      if (value === undefined) return fallback;
       const number = Number(value.toString('latin1'));
       if (!/^\d+$/.test(value.toString('latin1')) || !Number.isSafeInteger(number)) {
-        throw corrupt(`the extended header ${key} holds no number`, 'TAR_VALUE');
+        throw corruptTarFault(`the extended tar header ${key} is not a valid number`, 'TAR_VALUE');
       }
       return number;
     };
     const stored = decimal('size', storedInHeader);
     const isSparse = pax.has('GNU.sparse.size');
     if (pax.has('GNU.sparse.major') || pax.has('GNU.sparse.map') || pax.has('GNU.sparse.name')) {
-      throw hostile('a file with holes is stored in a form that is not written here', 'TAR_TYPE');
+      throw hostileTarFault('a tar entry uses an unsupported sparse file format', 'TAR_TYPE');
     }
     if (type !== 'file' && type !== 'directory' && type !== 'hardlink' && stored !== 0) {
-      throw hostile(`an entry of the type ${type} has content`, 'TAR_TYPE');
+      throw hostileTarFault(`a tar entry of type ${type} must not have content`, 'TAR_TYPE');
     }
     if ((type === 'directory' || type === 'hardlink') && stored !== 0) {
-      throw hostile(`an entry of the type ${type} has content`, 'TAR_TYPE');
+      throw hostileTarFault(`a tar entry of type ${type} must not have content`, 'TAR_TYPE');
     }
     const attributes: [string, string][] = [];
     for (const [key, value] of pax) {
@@ -235,14 +238,14 @@ export class TarListing {
     attributes.sort(([left], [right]) => (left < right ? -1 : 1));
     const isLink = type === 'symlink' || type === 'hardlink';
     const entry: TarEntry = {
-      path: decodeName(pax.get('path') ?? this.#longName ?? ustarName(header)),
+      path: decodeName(pax.get('path') ?? this.#longName ?? readUstarName(header)),
       type,
-      mode: numberAt(header, 100, 8) & 0o7777,
-      uid: decimal('uid', numberAt(header, 108, 8)),
-      gid: decimal('gid', numberAt(header, 116, 8)),
+      mode: readNumberField(header, 100, 8) & 0o7777,
+      uid: decimal('uid', readNumberField(header, 108, 8)),
+      gid: decimal('gid', readNumberField(header, 116, 8)),
       size: type === 'file' ? decimal('GNU.sparse.size', stored) : 0,
-      linkTarget: isLink ? decodeName(pax.get('linkpath') ?? this.#longLink ?? textAt(header, 157, 100)) : null,
-      mtime: timeOf(pax.get('mtime')?.toString('latin1') ?? String(numberAt(header, 136, 12))),
+      linkTarget: isLink ? decodeName(pax.get('linkpath') ?? this.#longLink ?? readTextField(header, 157, 100)) : null,
+      mtime: normalizeMtime(pax.get('mtime')?.toString('latin1') ?? String(readNumberField(header, 136, 12))),
       attributes,
     };
     const sparse = isSparse ? (this.#sparse ?? []) : null;
@@ -254,10 +257,10 @@ export class TarListing {
     this.#options.onEntry?.(entry);
     this.#current = entry;
     this.#content = this.#exact !== null && type === 'file' ? new ContentDigest(entry.size, sparse) : null;
-    this.#begin('body', stored);
+    this.#beginBody('body', stored);
   }
 
-  #entryEnded(): void {
+  #endEntry(): void {
     const entry = this.#current!;
     const name = plainName(entry.path);
     this.#current = null;
@@ -269,7 +272,7 @@ export class TarListing {
     if (entry.type === 'file' && (entry.mode & 0o6000) !== 0) this.#holds.setuid = true;
     if (entry.attributes.length > 0) this.#holds.attributes = true;
     if (entry.attributes.some(([key]) => key.startsWith('xattr.trusted.'))) this.#holds.trustedAttributes = true;
-    const line = lineOf(entry, name);
+    const line = formatEntryLine(entry, name);
     this.#list.update(line);
     if (this.#exact === null) return;
     const content = this.#content?.end() ?? '-';
@@ -283,101 +286,101 @@ export class TarListing {
       linkTarget: entry.type === 'hardlink' ? plainName(entry.linkTarget ?? '') : entry.linkTarget,
       attributes: [],
     };
-    this.#portable?.update(lineOf(portable, name)).update(`${content}\n`);
+    this.#portable?.update(formatEntryLine(portable, name)).update(`${content}\n`);
   }
 }
 
-/** SHA-256 of a file's non-zero blocks and where they lie: the same for holes and for zeros that were written out. */
+/** Hashes a file's non-zero blocks and their offsets, so that sparse and non-sparse copies have the same digest. */
 class ContentDigest {
   static readonly #size = 4096;
   static readonly #zeros = Buffer.alloc(ContentDigest.#size);
   readonly #hash = createHash('sha256');
-  readonly #pieces: readonly (readonly [number, number])[];
+  readonly #extents: readonly (readonly [number, number])[];
   readonly #fileSize: number;
   readonly #block = Buffer.alloc(ContentDigest.#size);
   #filled = 0;
-  #at = 0;
+  #offset = 0;
   #hashedUntil = 0;
-  #piece = 0;
-  #pieceLeft: number;
+  #extentIndex = 0;
+  #extentLeft: number;
 
   constructor(size: number, sparse: readonly (readonly [number, number])[] | null) {
     this.#fileSize = size;
-    this.#pieces = sparse ?? [[0, size]];
-    this.#pieceLeft = this.#pieces[0]?.[1] ?? 0;
-    this.#hole(this.#pieces[0]?.[0] ?? size);
+    this.#extents = sparse ?? [[0, size]];
+    this.#extentLeft = this.#extents[0]?.[1] ?? 0;
+    this.#skipHole(this.#extents[0]?.[0] ?? size);
   }
 
   data(bytes: Buffer): void {
     let rest = bytes;
     while (rest.length > 0) {
-      while (this.#pieceLeft === 0) this.#nextPiece();
-      const take = Math.min(this.#pieceLeft, rest.length);
-      this.#bytes(rest.subarray(0, take));
-      this.#pieceLeft -= take;
-      rest = rest.subarray(take);
+      while (this.#extentLeft === 0) this.#nextExtent();
+      const count = Math.min(this.#extentLeft, rest.length);
+      this.#addBytes(rest.subarray(0, count));
+      this.#extentLeft -= count;
+      rest = rest.subarray(count);
     }
   }
 
   end(): string {
-    while (this.#piece < this.#pieces.length) this.#nextPiece();
-    this.#hole(this.#fileSize - this.#at);
-    if (this.#filled > 0) this.#whole(this.#block.subarray(0, this.#filled), this.#at - this.#filled);
+    while (this.#extentIndex < this.#extents.length) this.#nextExtent();
+    this.#skipHole(this.#fileSize - this.#offset);
+    if (this.#filled > 0) this.#hashBlock(this.#block.subarray(0, this.#filled), this.#offset - this.#filled);
     return this.#hash.digest('hex');
   }
 
-  #nextPiece(): void {
-    this.#piece += 1;
-    const next = this.#pieces[this.#piece];
-    this.#hole((next?.[0] ?? this.#fileSize) - this.#at);
-    this.#pieceLeft = next?.[1] ?? 0;
+  #nextExtent(): void {
+    this.#extentIndex += 1;
+    const next = this.#extents[this.#extentIndex];
+    this.#skipHole((next?.[0] ?? this.#fileSize) - this.#offset);
+    this.#extentLeft = next?.[1] ?? 0;
   }
 
-  #hole(length: number): void {
+  #skipHole(length: number): void {
     if (length <= 0) return;
     const size = ContentDigest.#size;
     if (this.#filled > 0) {
-      const take = Math.min(length, size - this.#filled);
-      this.#bytes(ContentDigest.#zeros.subarray(0, take));
-      this.#hole(length - take);
+      const count = Math.min(length, size - this.#filled);
+      this.#addBytes(ContentDigest.#zeros.subarray(0, count));
+      this.#skipHole(length - count);
       return;
     }
     const tail = length % size;
-    this.#at += length - tail;
-    if (tail > 0) this.#bytes(ContentDigest.#zeros.subarray(0, tail));
+    this.#offset += length - tail;
+    if (tail > 0) this.#addBytes(ContentDigest.#zeros.subarray(0, tail));
   }
 
-  #bytes(bytes: Buffer): void {
+  #addBytes(bytes: Buffer): void {
     const size = ContentDigest.#size;
-    let at = 0;
+    let position = 0;
     if (this.#filled > 0) {
-      at = Math.min(size - this.#filled, bytes.length);
-      bytes.copy(this.#block, this.#filled, 0, at);
-      this.#filled += at;
-      this.#at += at;
+      position = Math.min(size - this.#filled, bytes.length);
+      bytes.copy(this.#block, this.#filled, 0, position);
+      this.#filled += position;
+      this.#offset += position;
       if (this.#filled < size) return;
       this.#filled = 0;
-      this.#whole(this.#block, this.#at - size);
+      this.#hashBlock(this.#block, this.#offset - size);
     }
-    // Runs of blocks that are not zero go into the hash at once.
-    let runFrom = at;
-    for (; at + size <= bytes.length; at += size) {
-      if (bytes[at] === 0 && bytes.subarray(at, at + size).equals(ContentDigest.#zeros)) {
-        this.#run(bytes.subarray(runFrom, at), this.#at - (at - runFrom));
-        runFrom = at + size;
+    // Hash consecutive non-zero blocks in one update.
+    let runFrom = position;
+    for (; position + size <= bytes.length; position += size) {
+      if (bytes[position] === 0 && bytes.subarray(position, position + size).equals(ContentDigest.#zeros)) {
+        this.#hashRun(bytes.subarray(runFrom, position), this.#offset - (position - runFrom));
+        runFrom = position + size;
       }
-      this.#at += size;
+      this.#offset += size;
     }
-    this.#run(bytes.subarray(runFrom, at), this.#at - (at - runFrom));
-    this.#filled = bytes.copy(this.#block, 0, at);
-    this.#at += this.#filled;
+    this.#hashRun(bytes.subarray(runFrom, position), this.#offset - (position - runFrom));
+    this.#filled = bytes.copy(this.#block, 0, position);
+    this.#offset += this.#filled;
   }
 
-  #whole(block: Buffer, from: number): void {
-    if (!block.equals(ContentDigest.#zeros.subarray(0, block.length))) this.#run(block, from);
+  #hashBlock(block: Buffer, from: number): void {
+    if (!block.equals(ContentDigest.#zeros.subarray(0, block.length))) this.#hashRun(block, from);
   }
 
-  #run(bytes: Buffer, from: number): void {
+  #hashRun(bytes: Buffer, from: number): void {
     if (bytes.length === 0) return;
     if (from !== this.#hashedUntil) this.#hash.update(`\n@${from}\n`);
     this.#hash.update(bytes);
@@ -385,69 +388,72 @@ class ContentDigest {
   }
 }
 
-function isChecksumRight(header: Buffer): boolean {
+function hasValidChecksum(header: Buffer): boolean {
   let sum = 8 * 32;
-  for (let at = 0; at < BLOCK; at += 1) if (at < 148 || at >= 156) sum += header[at]!;
-  return numberAt(header, 148, 8) === sum;
+  for (let position = 0; position < BLOCK_BYTES; position += 1)
+    if (position < 148 || position >= 156) sum += header[position]!;
+  return readNumberField(header, 148, 8) === sum;
 }
 
-function textAt(header: Buffer, at: number, length: number): Buffer {
-  const field = header.subarray(at, at + length);
+function readTextField(header: Buffer, position: number, length: number): Buffer {
+  const field = header.subarray(position, position + length);
   const end = field.indexOf(0);
   return Buffer.from(end === -1 ? field : field.subarray(0, end));
 }
 
-function ustarName(header: Buffer): Buffer {
-  const name = textAt(header, 0, 100);
-  // In the old GNU form other things lie where POSIX has the prefix.
+function readUstarName(header: Buffer): Buffer {
+  const name = readTextField(header, 0, 100);
+  // The old GNU format uses the bytes of the POSIX prefix field for other data.
   if (header.toString('latin1', 257, 263) !== 'ustar\0') return name;
-  const prefix = textAt(header, 345, 155);
+  const prefix = readTextField(header, 345, 155);
   return prefix.length === 0 ? name : Buffer.concat([prefix, Buffer.from('/'), name]);
 }
 
-/** Octal text, or the binary form for what is too large for it. */
-function numberAt(header: Buffer, at: number, length: number): number {
-  if (header[at] === 0x80) {
+/** Reads a numeric field, which is octal text or, for large values, base-256. */
+function readNumberField(header: Buffer, position: number, length: number): number {
+  if (header[position] === 0x80) {
     let value = 0n;
-    for (let index = at + 1; index < at + length; index += 1) value = value * 256n + BigInt(header[index]!);
-    if (value > BigInt(Number.MAX_SAFE_INTEGER)) throw hostile('a header holds a number without measure', 'TAR_VALUE');
+    for (let index = position + 1; index < position + length; index += 1) value = value * 256n + BigInt(header[index]!);
+    if (value > BigInt(Number.MAX_SAFE_INTEGER))
+      throw hostileTarFault('a number in a tar header is too large', 'TAR_VALUE');
     return Number(value);
   }
   const text = header
-    .toString('latin1', at, at + length)
+    .toString('latin1', position, position + length)
     .replace(/[\0 ]+$/, '')
     .trimStart();
   if (text === '') return 0;
-  if (!/^[0-7]+$/.test(text)) throw corrupt('a header of the tar stream holds no number', 'TAR_VALUE');
+  if (!/^[0-7]+$/.test(text)) throw corruptTarFault('a tar header has an invalid numeric field', 'TAR_VALUE');
   return Number.parseInt(text, 8);
 }
 
-function timeOf(text: string): string {
+function normalizeMtime(text: string): string {
   const match = /^(-?\d+)(?:\.(\d*?)0*)?$/.exec(text);
-  if (match === null) throw corrupt('a modification time is no number', 'TAR_VALUE');
+  if (match === null) throw corruptTarFault('a tar entry has an invalid modification time', 'TAR_VALUE');
   return match[2] ? `${match[1]}.${match[2]}` : match[1]!;
 }
 
-/** `LENGTH KEY=VALUE\n` …, where a later record of a key wins; the map of a file's holes is made of repeated keys. */
-function paxRecords(body: Buffer): [Map<string, Buffer>, readonly (readonly [number, number])[]] {
+/** Parses `LENGTH KEY=VALUE\n` records. The last value of a key wins, except for the repeated keys of a sparse map. */
+function parsePaxRecords(body: Buffer): [Map<string, Buffer>, readonly (readonly [number, number])[]] {
   const records = new Map<string, Buffer>();
   const sparse: [number, number][] = [];
   let offset: number | null = null;
-  for (let at = 0; at < body.length; ) {
-    const wrong = () => corrupt('an extended header cannot be read', 'TAR_VALUE');
-    const space = body.indexOf(0x20, at);
-    if (space === -1 || space - at > 10) throw wrong();
-    const digits = body.toString('latin1', at, space);
-    const end = at + Number(digits);
-    if (!/^[1-9]\d*$/.test(digits) || end > body.length || end <= space + 2 || body[end - 1] !== 0x0a) throw wrong();
+  for (let position = 0; position < body.length; ) {
+    const malformedError = () => corruptTarFault('an extended tar header is malformed', 'TAR_VALUE');
+    const space = body.indexOf(0x20, position);
+    if (space === -1 || space - position > 10) throw malformedError();
+    const digits = body.toString('latin1', position, space);
+    const end = position + Number(digits);
+    if (!/^[1-9]\d*$/.test(digits) || end > body.length || end <= space + 2 || body[end - 1] !== 0x0a)
+      throw malformedError();
     const equals = body.indexOf(0x3d, space);
-    if (equals === -1 || equals >= end) throw wrong();
+    if (equals === -1 || equals >= end) throw malformedError();
     const key = body.toString('utf8', space + 1, equals);
     const value = body.subarray(equals + 1, end - 1);
-    at = end;
+    position = end;
     if (key === 'GNU.sparse.offset') offset = Number(value.toString('latin1'));
     else if (key === 'GNU.sparse.numbytes') {
-      if (offset === null) throw wrong();
+      if (offset === null) throw malformedError();
       sparse.push([offset, Number(value.toString('latin1'))]);
       offset = null;
     } else records.set(key, Buffer.from(value));
@@ -455,16 +461,18 @@ function paxRecords(body: Buffer): [Map<string, Buffer>, readonly (readonly [num
   return [records, sparse];
 }
 
-function checkSparse(pieces: readonly (readonly [number, number])[], size: number, stored: number): void {
+function checkSparse(extents: readonly (readonly [number, number])[], size: number, stored: number): void {
   let until = 0;
   let sum = 0;
-  for (const [offset, length] of pieces) {
-    const good = Number.isSafeInteger(offset) && Number.isSafeInteger(length) && offset >= until && length >= 0;
-    if (!good || offset + length > size) throw hostile('the holes of a file overlap or lie beyond it', 'TAR_SPARSE');
+  for (const [offset, length] of extents) {
+    const isValid = Number.isSafeInteger(offset) && Number.isSafeInteger(length) && offset >= until && length >= 0;
+    if (!isValid || offset + length > size)
+      throw hostileTarFault('the extents of a sparse tar entry overlap or exceed its size', 'TAR_SPARSE');
     until = offset + length;
     sum += length;
   }
-  if (sum !== stored) throw hostile('the holes of a file do not add up', 'TAR_SPARSE');
+  if (sum !== stored)
+    throw hostileTarFault('the extents of a sparse tar entry do not add up to its stored size', 'TAR_SPARSE');
 }
 
 function decodeName(bytes: Buffer): string {
@@ -474,10 +482,10 @@ function decodeName(bytes: Buffer): string {
     .replace(/[\u0080-\u00ff]/g, (char) => String.fromCharCode(0xdc00 + char.charCodeAt(0)));
 }
 
-function corrupt(summary: string, rule: string): Fault {
+function corruptTarFault(summary: string, rule: string): Fault {
   return new Fault('PAYLOAD_CORRUPT', summary, { data: { rule } });
 }
 
-function hostile(summary: string, rule: string): Fault {
+function hostileTarFault(summary: string, rule: string): Fault {
   return new Fault('PAYLOAD_HOSTILE', summary, { data: { rule } });
 }

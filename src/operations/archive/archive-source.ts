@@ -1,5 +1,4 @@
-// Archive source: a source that also knows commits which were made from archives, so that a restored stack is rendered, deployed, backed up
-// and rolled back by the code that does so for commits of git. Everything that it does not know is asked of the source behind it.
+// Wraps a git source so that it also serves synthetic commits. Restored stacks then use the same code as stacks in git.
 
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
@@ -12,11 +11,14 @@ import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
 import { openContent } from './sealed-content.ts';
 
-/** A file of a made commit: out of the archive by its digest, written here as text, or an object of the source behind. */
+/**
+ * A file of a synthetic commit. Its content is the archive `blob`, the inline `text`, or else an object of the git
+ * source.
+ */
 export interface MadeFile {
   readonly path: string;
   readonly mode: '100644' | '100755' | '120000';
-  /** As git would call it. */
+  /** The git blob ID of the content. */
   readonly oid: string;
   readonly blob?: { readonly digest: string; readonly sizeBytes: number };
   readonly text?: string;
@@ -24,10 +26,10 @@ export interface MadeFile {
   readonly sealed?: { readonly salt?: string };
 }
 
-/** Plain JSON without secrets. */
+/** A commit built from an archive. It has no secrets. It is stored and hashed, so its properties must not change. */
 export interface MadeCommit {
   readonly archive: string;
-  /** The stack that it declares. */
+  /** The stack that the commit declares. */
   readonly stack: string;
   readonly subject: string;
   readonly madeAtMs: number;
@@ -35,19 +37,19 @@ export interface MadeCommit {
   readonly ports?: Variant['ports'];
   readonly isolated?: boolean;
   readonly enclosed?: Variant['enclosed'];
-  /** Variables that its document takes out of the vault → how the original asked to have them minted. */
+  /** The original `@secret` expression of each variable that now refers to a restored vault value. */
   readonly minted?: Readonly<Record<string, string>>;
 }
 
-const madeKey = (commit: string): string => `restored/${commit}`;
+const syntheticCommitKey = (commit: string): string => `restored/${commit}`;
 
 const sha1 = (bytes: string | Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
 
 export const blobOid = (bytes: Uint8Array): string =>
   createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
 
-/** The same content has the same id. */
-export const commitIdOf = (made: MadeCommit): string => sha1(`windlass-made ${canonicalJson(made)}`);
+/** Derives the ID from the commit's content. */
+export const commitIdOf = (synthetic: MadeCommit): string => sha1(`windlass-made ${canonicalJson(synthetic)}`);
 
 export const textFile = (path: string, text: string): MadeFile => ({
   path,
@@ -56,95 +58,96 @@ export const textFile = (path: string, text: string): MadeFile => ({
   text,
 });
 
-export const putMade = (store: Store, made: MadeCommit): string => {
-  const commit = commitIdOf(made);
-  store.putValue(madeKey(commit), made);
+export const putMade = (store: Store, synthetic: MadeCommit): string => {
+  const commit = commitIdOf(synthetic);
+  store.putValue(syntheticCommitKey(commit), synthetic);
   return commit;
 };
 
 export const madeCommit = (store: Store, commit: string): MadeCommit | null =>
-  (store.value(madeKey(commit)) as MadeCommit | undefined) ?? null;
+  (store.value(syntheticCommitKey(commit)) as MadeCommit | undefined) ?? null;
 
-/** Those of a stack that nothing refers to any more. */
+/** Deletes the stack's synthetic commits, except those in `needed`. */
 export function forgetMade(store: Store, stack: string, needed: ReadonlySet<string>): void {
-  for (const [key, made] of store.values('restored/')) {
+  for (const [key, synthetic] of store.values('restored/')) {
     const commit = key.slice('restored/'.length);
-    if ((made as MadeCommit).stack === stack && !needed.has(commit)) store.deleteValue(key);
+    if ((synthetic as MadeCommit).stack === stack && !needed.has(commit)) store.deleteValue(key);
   }
 }
 
-/** Pins of archives that no made commit needs any more. */
+/** Unpins the archives that no synthetic commit references any more. */
 export function releaseMadePins(store: Store): void {
-  const needed = new Set(([...store.values('restored/').values()] as MadeCommit[]).map((one) => one.archive));
-  for (const [key, why] of store.values('archive-pin/'))
-    if (/ is restored from it$/.test(String(why)) && !needed.has(key.slice('archive-pin/'.length)))
+  const needed = new Set(([...store.values('restored/').values()] as MadeCommit[]).map((commit) => commit.archive));
+  for (const [key, reason] of store.values('archive-pin/'))
+    if (/ is restored from it$/.test(String(reason)) && !needed.has(key.slice('archive-pin/'.length)))
       store.deleteValue(key);
 }
 
 export class ArchiveSource implements Source {
-  readonly #behind: Source;
-  readonly #house: House;
+  readonly #upstream: Source;
+  readonly #deps: House;
   readonly #store: Store;
   readonly #archives: ArchiveStore;
-  readonly #offered = new Map<string, { readonly made: MadeCommit; readonly generation: Generation | null }>();
+  readonly #planned = new Map<string, { readonly made: MadeCommit; readonly generation: Generation | null }>();
   readonly #byOid = new Map<string, MadeFile>();
-  readonly #known = new Map<string, MadeCommit>();
+  readonly #cache = new Map<string, MadeCommit>();
 
-  constructor(house: House, archives: ArchiveStore) {
-    this.#house = house;
-    this.#behind = house.source;
-    this.#store = house.store;
+  constructor(deps: House, archives: ArchiveStore) {
+    this.#deps = deps;
+    this.#upstream = deps.source;
+    this.#store = deps.store;
     this.#archives = archives;
   }
 
-  /** For a plan: known to this object alone, on this generation. Returns its id. */
-  offer(made: MadeCommit, generation: Generation | null): string {
-    const commit = commitIdOf(made);
-    this.#offered.set(commit, { made, generation });
+  /** Registers a commit and its data generation in memory only, for planning. Returns the commit ID. */
+  offer(synthetic: MadeCommit, generation: Generation | null): string {
+    const commit = commitIdOf(synthetic);
+    this.#planned.set(commit, { made: synthetic, generation });
     return commit;
   }
 
   get spec() {
-    return this.#behind.spec;
+    return this.#upstream.spec;
   }
 
   fetch(signal?: AbortSignal): Promise<string> {
-    return this.#behind.fetch(signal);
+    return this.#upstream.fetch(signal);
   }
 
   tip(): Promise<string | null> {
-    return this.#behind.tip();
+    return this.#upstream.tip();
   }
 
   async commit(id: string): Promise<CommitFacts> {
-    const made = this.#made(id);
-    if (!made) return this.#behind.commit(id);
-    const { subject, madeAtMs: committedAtMs } = made;
+    const synthetic = this.#findSynthetic(id);
+    if (!synthetic) return this.#upstream.commit(id);
+    const { subject, madeAtMs: committedAtMs } = synthetic;
     return { id, tree: sha1(`tree ${id}`), parents: [], subject, author: '', committedAtMs };
   }
 
   async descends(descendant: string, ancestor: string): Promise<boolean> {
-    if (this.#made(descendant) || this.#made(ancestor)) return descendant === ancestor;
-    return this.#behind.descends(descendant, ancestor);
+    if (this.#findSynthetic(descendant) || this.#findSynthetic(ancestor)) return descendant === ancestor;
+    return this.#upstream.descends(descendant, ancestor);
   }
 
   async list(commit: string): Promise<Listing> {
-    const made = this.#made(commit);
-    return made ? listingOf(commit, made.files) : this.#behind.list(commit);
+    const synthetic = this.#findSynthetic(commit);
+    return synthetic ? buildListing(commit, synthetic.files) : this.#upstream.list(commit);
   }
 
   async blob(oid: string, maxBytes: number): Promise<Uint8Array> {
     let file = this.#byOid.get(oid);
     if (!file)
       try {
-        return await this.#behind.blob(oid, maxBytes);
+        return await this.#upstream.blob(oid, maxBytes);
       } catch (error) {
-        this.#index();
+        this.#indexFiles();
         file = this.#byOid.get(oid);
         if (!file) throw error;
       }
     const { path } = file;
-    const tooLarge = (size: number) => new Fault('GIT_TOO_LARGE', `${path} has ${size} bytes`);
+    const tooLarge = (size: number) =>
+      new Fault('GIT_TOO_LARGE', `the archived file ${path} is too large: ${size} bytes`);
     if (file.text !== undefined) {
       const bytes = Buffer.from(file.text);
       if (bytes.length > maxBytes) throw tooLarge(bytes.length);
@@ -153,34 +156,35 @@ export class ArchiveSource implements Source {
     const { digest, sizeBytes } = file.blob!;
     if (!file.sealed && sizeBytes > maxBytes) throw tooLarge(sizeBytes);
     const stored = await readWhole(this.#archives, digest, sizeBytes);
-    const bytes = file.sealed ? (await openContent(this.#house, path, stored)).bytes : stored;
+    const bytes = file.sealed ? (await openContent(this.#deps, path, stored)).bytes : stored;
     if (bytes.length > maxBytes) throw tooLarge(bytes.length);
-    if (blobOid(bytes) !== oid) throw new Fault('ARCHIVE_DAMAGED', `${path} is not what it was`);
+    if (blobOid(bytes) !== oid)
+      throw new Fault('ARCHIVE_DAMAGED', `the archived file ${path} does not match its digest`);
     return bytes;
   }
 
   object(oid: string): Promise<SignedObject> {
-    return this.#behind.object(oid);
+    return this.#upstream.object(oid);
   }
 
-  commitsSince(tip: string, without: string | null, most: number): Promise<readonly string[]> {
-    return this.#behind.commitsSince(tip, without, most);
+  commitsSince(tip: string, without: string | null, limit: number): Promise<readonly string[]> {
+    return this.#upstream.commitsSince(tip, without, limit);
   }
 
   tags(): Promise<readonly string[]> {
-    return this.#behind.tags();
+    return this.#upstream.tags();
   }
 
-  /** What a made commit needs is kept by the archive store. */
+  /** Synthetic commits need no git pin, because their content is in the archive store. */
   async pin(keep: string, commit: string): Promise<void> {
-    if (!this.#made(commit)) await this.#behind.pin(keep, commit);
+    if (!this.#findSynthetic(commit)) await this.#upstream.pin(keep, commit);
   }
 
   variant(commit: string): Variant | null {
-    const made = this.#made(commit);
-    if (!made) return this.#behind.variant?.(commit) ?? null;
-    const generation = this.#offered.get(commit)?.generation ?? null;
-    const { ports, isolated, enclosed } = made;
+    const synthetic = this.#findSynthetic(commit);
+    if (!synthetic) return this.#upstream.variant?.(commit) ?? null;
+    const generation = this.#planned.get(commit)?.generation ?? null;
+    const { ports, isolated, enclosed } = synthetic;
     return {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
@@ -190,23 +194,23 @@ export class ArchiveSource implements Source {
   }
 
   close(): Promise<void> {
-    return this.#behind.close();
+    return this.#upstream.close();
   }
 
-  #made(commit: string): MadeCommit | null {
-    const offered = this.#offered.get(commit)?.made;
-    if (offered) return offered;
-    const known = this.#known.get(commit);
-    if (known) return known;
-    const made = madeCommit(this.#store, commit);
-    if (made) this.#known.set(commit, made);
-    return made;
+  #findSynthetic(commit: string): MadeCommit | null {
+    const planned = this.#planned.get(commit)?.made;
+    if (planned) return planned;
+    const cached = this.#cache.get(commit);
+    if (cached) return cached;
+    const synthetic = madeCommit(this.#store, commit);
+    if (synthetic) this.#cache.set(commit, synthetic);
+    return synthetic;
   }
 
-  /** Of every made commit there is: providers lend their files to each other. */
-  #index(): void {
+  /** Indexes all synthetic commits, because a consumer's commit refers to files in the commits of its providers. */
+  #indexFiles(): void {
     const all = [
-      ...[...this.#offered.values()].map(({ made }) => made),
+      ...[...this.#planned.values()].map(({ made: synthetic }) => synthetic),
       ...([...this.#store.values('restored/').values()] as MadeCommit[]),
     ];
     for (const { files } of all)
@@ -224,13 +228,13 @@ export async function readWhole(
   let size = 0;
   for await (const chunk of archives.readBlob(digest, signal)) {
     size += chunk.length;
-    if (size > sizeBytes) throw new Fault('ARCHIVE_DAMAGED', `the blob ${digest} is longer than its manifest says`);
+    if (size > sizeBytes) throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} is larger than the size in its manifest`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
 }
 
-function listingOf(commit: string, files: readonly MadeFile[]): Listing {
+function buildListing(commit: string, files: readonly MadeFile[]): Listing {
   const entries: TreeEntry[] = files.map(({ path, mode, oid, sealed }) => ({
     path,
     mode,
@@ -238,17 +242,17 @@ function listingOf(commit: string, files: readonly MadeFile[]): Listing {
     ...(sealed ? { isSealed: true } : {}),
   }));
   entries.sort((a, b) => Buffer.compare(Buffer.from(a.path), Buffer.from(b.path)));
-  const below = new Map<string, string[]>([['', []]]);
+  const entriesByFolder = new Map<string, string[]>([['', []]]);
   for (const { path, mode, oid } of entries) {
     const parts = path.split('/');
     for (let depth = 0; depth < parts.length; depth++) {
       const folder = parts.slice(0, depth).join('/');
-      const list = below.get(folder) ?? [];
+      const list = entriesByFolder.get(folder) ?? [];
       list.push(`${mode} ${path.slice(folder === '' ? 0 : folder.length + 1)} ${oid}`);
-      below.set(folder, list);
+      entriesByFolder.set(folder, list);
     }
   }
-  // No trees of git, but equal exactly when what lies below is equal.
-  const trees = new Map([...below].map(([folder, list]) => [folder, sha1(`made tree\n${list.join('\n')}`)]));
+  // These are not real git tree IDs, but they too are equal exactly when the directory contents are equal.
+  const trees = new Map([...entriesByFolder].map(([folder, list]) => [folder, sha1(`made tree\n${list.join('\n')}`)]));
   return { commit, entries, trees };
 }

@@ -1,11 +1,11 @@
-// Around: the hooks of an operation on the data of stacks: what comes before on the stack that it starts from, what comes after on the one
-// that it ends in, each where it is deployed. A phase that is on record as done is not done again after a crash.
+// Runs the hooks of a recovery, clone or move: the pre phases on the source stack and the post phases on the target.
 import { operationPhases } from '../../core/hook/situation.ts';
 import { deployedSubject } from '../hook-subject.ts';
 import { holdLeases } from '../leases.ts';
 import { takeUpHooks, withHooks } from '../steps/run-hook.ts';
 import type { Workbench } from '../workbench.ts';
 
+/** Persists the completed phases, so that they do not run again after a crash. */
 export interface PhaseMemory {
   has(phase: string): boolean;
   add(phase: string): void;
@@ -18,45 +18,54 @@ export interface AroundOptions {
   readonly memory: PhaseMemory;
 }
 
-/** Throws the Fault of a phase that did not end well; then the rest is not done. */
+/** Skips the hooks of a stack that is not deployed. Stops at the first failed phase and throws its Fault. */
 export async function around<T>(
-  bench: Workbench,
+  ctx: Workbench,
   operation: 'recover' | 'clone' | 'move',
   stacks: { readonly from: string; readonly to: string },
   options: AroundOptions,
   work: () => Promise<T>,
 ): Promise<T> {
   const { before, after } = operationPhases(operation);
-  await phasesOn(bench, operation, stacks.from, before, 'deployed', options);
-  const done = await work();
-  await phasesOn(bench, operation, stacks.to, after, 'this', options);
-  return done;
+  await runPhases(ctx, operation, stacks.from, before, 'deployed', options);
+  const result = await work();
+  await runPhases(ctx, operation, stacks.to, after, 'this', options);
+  return result;
 }
 
-async function phasesOn(
-  bench: Workbench,
+async function runPhases(
+  ctx: Workbench,
   operation: 'recover' | 'clone' | 'move',
   stack: string,
   phases: readonly string[],
   runs: 'deployed' | 'this',
-  { signal, note, startedAtMs, memory }: AroundOptions,
+  { signal, note, startedAtMs, memory: completedPhases }: AroundOptions,
 ): Promise<void> {
-  const open = phases.filter((phase) => !memory.has(phase));
-  if (open.length === 0) return;
-  const applied = bench.house.store.applied(stack);
+  const pending = phases.filter((phase) => !completedPhases.has(phase));
+  if (pending.length === 0) return;
+  const applied = ctx.house.store.applied(stack);
   if (applied) {
-    const leases = holdLeases(bench.house, [stack]);
+    const leases = holdLeases(ctx.house, [stack]);
     try {
-      const said = note ? { note } : {};
-      for (const { state, fault } of await takeUpHooks(bench, [stack], { signal, ...said }))
-        if (!fault && open.includes(state.run.phase)) memory.add(state.run.phase);
-      const subject = { ...(await deployedSubject(bench, applied, signal)), runs };
-      const completed = { has: (phase: string) => !open.includes(phase) || memory.has(phase), add: memory.add };
-      await withHooks(bench, subject, operation, { signal, ...said, attempt: startedAtMs, completed }, async () => {});
+      const progress = note ? { note } : {};
+      for (const { state, fault } of await takeUpHooks(ctx, [stack], { signal, ...progress }))
+        if (!fault && pending.includes(state.run.phase)) completedPhases.add(state.run.phase);
+      const subject = { ...(await deployedSubject(ctx, applied, signal)), runs };
+      const completed = {
+        has: (phase: string) => !pending.includes(phase) || completedPhases.has(phase),
+        add: completedPhases.add,
+      };
+      await withHooks(
+        ctx,
+        subject,
+        operation,
+        { signal, ...progress, attempt: startedAtMs, completed },
+        async () => {},
+      );
     } finally {
       leases.release();
     }
   }
-  // Also where there was nothing to do: what is deployed there later is what the operation itself made.
-  for (const phase of open) if (!memory.has(phase)) memory.add(phase);
+  // Record the phases even if no stack was deployed. A resumed run must not fire them on the stack that it created.
+  for (const phase of pending) if (!completedPhases.has(phase)) completedPhases.add(phase);
 }

@@ -1,4 +1,4 @@
-// Backup due: which stacks their schedules ask to be backed up now, and how their backups stand. Decides from what is on record; makes none.
+// Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISTURBING } from '../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
@@ -8,19 +8,19 @@ import type { Workbench } from '../workbench.ts';
 import { backupSettingsOf, readAtMs, verifiedAtMs } from './archives.ts';
 import { type LastBackup, lastBackupKey } from './backup.ts';
 
-/** Tries of a scheduled backup that failed, one after the other. */
+/** Tracks consecutive failures of a scheduled backup. */
 export interface FailingBackup {
   readonly failures: number;
   readonly sinceMs: number;
-  /** Not before. */
+  /** The earliest time of the next retry. */
   readonly nextMs: number;
   readonly code: string;
-  /** Redacted. */
+  /** The last error message, with secrets redacted. */
   readonly message: string;
 }
 
 export interface BackupStatus {
-  /** Cron expression in UTC; null = no controller has seen one. */
+  /** The cron expression in UTC, or null if no controller has recorded a schedule. */
   readonly schedule: string | null;
   readonly nextMs: number | null;
   readonly last: (LastBackup & { readonly readAtMs: number | null; readonly verifiedAtMs: number | null }) | null;
@@ -30,87 +30,87 @@ export interface BackupStatus {
 const failingKey = (stack: string): string => `backup-failing/${stack}`;
 const scheduleKey = (stack: string): string => `backup-schedule/${stack}`;
 
-/** As a controller last saw it. */
-interface SeenSchedule {
+/** The schedule that a controller last read from git. */
+interface StoredSchedule {
   readonly schedule: string;
-  /** Nothing is made up for the time before. */
+  /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
 }
 
-const lastOf = ({ store }: House, stack: string): LastBackup | null =>
+const getLastBackup = ({ store }: House, stack: string): LastBackup | null =>
   (store.value(lastBackupKey(stack)) as LastBackup | undefined) ?? null;
-const seenOf = ({ store }: House, stack: string): SeenSchedule | null =>
-  (store.value(scheduleKey(stack)) as SeenSchedule | undefined) ?? null;
-const failingOf = ({ store }: House, stack: string): FailingBackup | null =>
+const getStoredSchedule = ({ store }: House, stack: string): StoredSchedule | null =>
+  (store.value(scheduleKey(stack)) as StoredSchedule | undefined) ?? null;
+const getFailures = ({ store }: House, stack: string): FailingBackup | null =>
   (store.value(failingKey(stack)) as FailingBackup | undefined) ?? null;
 
-/** Null for a stack without a schedule, and for one that is not deployed. A stack that cannot be read now keeps the one that it was deployed with. */
-async function scheduleOf(bench: Workbench, at: FleetAt, name: string): Promise<string | null> {
-  const { store } = bench.house;
-  const declared = at.fleet.stacks.get(name);
+/** Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule. */
+async function resolveSchedule(ctx: Workbench, snapshot: FleetAt, name: string): Promise<string | null> {
+  const { store } = ctx.house;
+  const declared = snapshot.fleet.stacks.get(name);
   if (declared) {
     const { schedule } = backupSettingsOf(declared);
     return schedule !== undefined && store.applied(name) ? schedule : null;
   }
-  const applied = at.fleet.broken.has(name) ? store.applied(name) : null;
+  const applied = snapshot.fleet.broken.has(name) ? store.applied(name) : null;
   if (!applied) return null;
-  const before = await bench.reader.read(applied.revision).catch(() => null);
-  const known = before?.fleet.stacks.get(name);
-  return (known && backupSettingsOf(known).schedule) ?? null;
+  const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
+  const deployed = deployedSnapshot?.fleet.stacks.get(name);
+  return (deployed && backupSettingsOf(deployed).schedule) ?? null;
 }
 
-/** Is the stack to be backed up now? Never done, it is due at the first time after its schedule was first seen. */
-export async function isBackupDue(bench: Workbench, at: FleetAt, name: string): Promise<boolean> {
-  const { house } = bench;
-  const { store, clock } = house;
-  const schedule = await scheduleOf(bench, at, name);
-  let seen = seenOf(house, name);
+/** A stack's first backup is due at the first scheduled time after the controller recorded its schedule. */
+export async function isBackupDue(ctx: Workbench, snapshot: FleetAt, name: string): Promise<boolean> {
+  const { house: deps } = ctx;
+  const { store, clock } = deps;
+  const schedule = await resolveSchedule(ctx, snapshot, name);
+  let stored = getStoredSchedule(deps, name);
   if (schedule === null) {
-    if (seen) store.deleteValue(scheduleKey(name));
+    if (stored) store.deleteValue(scheduleKey(name));
     return false;
   }
   const nowMs = clock.nowMs();
-  if (seen?.schedule !== schedule) {
-    seen = { schedule, sinceMs: seen?.sinceMs ?? nowMs };
-    store.putValue(scheduleKey(name), seen);
+  if (stored?.schedule !== schedule) {
+    stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs };
+    store.putValue(scheduleKey(name), stored);
   }
-  const sinceMs = lastOf(house, name)?.atMs ?? seen.sinceMs;
-  return isDue(schedule, sinceMs, nowMs) && (failingOf(house, name)?.nextMs ?? 0) <= nowMs;
+  const sinceMs = getLastBackup(deps, name)?.atMs ?? stored.sinceMs;
+  return isDue(schedule, sinceMs, nowMs) && (getFailures(deps, name)?.nextMs ?? 0) <= nowMs;
 }
 
-/** Returns whether people must be told: the first time, and when it fails otherwise than before. */
-export function backupFailed({ house }: Workbench, name: string, fault: Fault): boolean {
-  const { clock, store, redact } = house;
-  const before = failingOf(house, name);
-  const failures = (before?.failures ?? 0) + 1;
+/** Returns true if the failure should be reported: it is the first one, or its error code has changed. */
+export function backupFailed({ house: deps }: Workbench, name: string, fault: Fault): boolean {
+  const { clock, store, redact } = deps;
+  const previous = getFailures(deps, name);
+  const failures = (previous?.failures ?? 0) + 1;
   const nowMs = clock.nowMs();
   const failing: FailingBackup = {
     failures,
-    sinceMs: before?.sinceMs ?? nowMs,
+    sinceMs: previous?.sinceMs ?? nowMs,
     nextMs: nowMs + backoffMs(failures, clock.random(), DISTURBING),
     code: fault.code,
     message: redact(fault.message),
   };
   store.putValue(failingKey(name), failing);
-  return before?.code !== fault.code;
+  return previous?.code !== fault.code;
 }
 
 export const backupSucceeded = ({ house: { store } }: Workbench, name: string): void =>
   store.deleteValue(failingKey(name));
 
-/** For people, from what is on record: nothing is fetched and nobody is asked. */
-export function backupStatusOf({ house }: Workbench, name: string): BackupStatus | null {
-  const last = lastOf(house, name);
-  const failing = failingOf(house, name);
-  const schedule = seenOf(house, name)?.schedule ?? null;
+/** Reads only the stored state. It contacts neither git nor the archive store. */
+export function backupStatusOf({ house: deps }: Workbench, name: string): BackupStatus | null {
+  const last = getLastBackup(deps, name);
+  const failing = getFailures(deps, name);
+  const schedule = getStoredSchedule(deps, name)?.schedule ?? null;
   if (last === null && failing === null && schedule === null) return null;
   return {
     schedule,
-    nextMs: schedule === null ? null : nextRunMs(schedule, house.clock.nowMs()),
+    nextMs: schedule === null ? null : nextRunMs(schedule, deps.clock.nowMs()),
     last: last && {
       ...last,
-      readAtMs: readAtMs(house, last.archive),
-      verifiedAtMs: verifiedAtMs(house, last.archive),
+      readAtMs: readAtMs(deps, last.archive),
+      verifiedAtMs: verifiedAtMs(deps, last.archive),
     },
     failing,
   };

@@ -1,4 +1,4 @@
-// Backup of a group: one archive a stack, in the order of their graph, and one manifest that names them. It is listed only when all are.
+// Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Workbench } from '../workbench.ts';
@@ -9,7 +9,10 @@ export interface GroupBackedUp {
   readonly members: readonly (BackedUp & { readonly stack: string })[];
 }
 
-/** On disk, one for each run: members of groups whose own archive is yet to come. A killed one is forgotten after a day. */
+/**
+ * Each running group backup stores its finished members under this prefix. The record of a crashed run expires in a
+ * day.
+ */
 export const GROUPING = 'grouping/';
 export const GROUPING_MS = 86_400_000;
 export interface Grouping {
@@ -18,33 +21,35 @@ export interface Grouping {
   readonly archives: readonly string[];
 }
 
-/** Throws NOT_FOUND for a group without deployed stacks; the archives that were made stay. */
+/**
+ * Throws NOT_FOUND if the group is unknown or a member is not deployed. A failure keeps the finished member archives.
+ */
 export async function backupGroup(
-  bench: Workbench,
+  ctx: Workbench,
   group: string,
   signal: AbortSignal,
   note: (line: string) => void,
 ): Promise<GroupBackedUp> {
-  const { house } = bench;
-  const { archives, source, clock, store, settings } = house;
-  if (!archives) throw new Fault('USAGE', 'there is no archive store here');
-  const at = await bench.reader.read(await source.fetch(signal));
-  const stacks = at.fleet.layers.flat().filter((name) => at.fleet.stacks.get(name)?.group === group);
-  if (stacks.length === 0) throw new Fault('NOT_FOUND', `there is no group ${group} in the fleet`);
+  const { house: deps } = ctx;
+  const { archives, source, clock, store, settings } = deps;
+  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
+  const snapshot = await ctx.reader.read(await source.fetch(signal));
+  const stacks = snapshot.fleet.layers.flat().filter((name) => snapshot.fleet.stacks.get(name)?.group === group);
+  if (stacks.length === 0) throw new Fault('NOT_FOUND', `group ${group} not found in the fleet`);
   const missing = stacks.find((name) => store.applied(name) === null);
   if (missing !== undefined) throw new Fault('NOT_FOUND', `stack ${missing} of group ${group} is not deployed`);
   const members: (BackedUp & { stack: string })[] = [];
   const sinceMs = clock.nowMs();
-  for (const [old, one] of store.values(GROUPING) as Iterable<[string, Grouping]>)
-    if (sinceMs - one.sinceMs >= GROUPING_MS) store.deleteValue(old);
-  // Of this run alone: another one of the same group, which may fail at once, takes nothing of it away.
+  for (const [otherKey, other] of store.values(GROUPING) as Iterable<[string, Grouping]>)
+    if (sinceMs - other.sinceMs >= GROUPING_MS) store.deleteValue(otherKey);
+  // Use one key per run, so that a concurrent backup of the same group cannot delete this run's record.
   const key = `${GROUPING}${clock.id()}`;
   try {
     for (const stack of stacks) {
-      members.push({ stack, ...(await backup(bench, stack, { signal, note: (line) => note(`${stack}: ${line}`) })) });
-      // Hours may pass until the last one is made: no scheduled backup may push the first one beyond `keep`.
-      const grouping: Grouping = { group, sinceMs, archives: members.map((one) => one.archive) };
-      store.putValue(key, grouping);
+      members.push({ stack, ...(await backup(ctx, stack, { signal, note: (line) => note(`${stack}: ${line}`) })) });
+      // The group may take hours. Pin the finished members so that a scheduled backup does not prune them meanwhile.
+      const progress: Grouping = { group, sinceMs, archives: members.map((member) => member.archive) };
+      store.putValue(key, progress);
     }
     const { bytes } = encodeGroup({
       format: 'windlass-group',
@@ -53,7 +58,7 @@ export async function backupGroup(
       group,
       members: members.map(({ stack, archive }) => ({ stack, archive })),
       edges: stacks.flatMap((consumer) =>
-        Object.entries(at.fleet.stacks.get(consumer)?.integrate ?? {}).map(([plug, provider]) => ({
+        Object.entries(snapshot.fleet.stacks.get(consumer)?.integrate ?? {}).map(([plug, provider]) => ({
           consumer,
           plug,
           provider,

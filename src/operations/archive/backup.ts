@@ -1,5 +1,4 @@
-// Backup: one archive of one deployed stack: everything that its render was made from, and its data, read while it rests. It is whole or it
-// failed; what could not be captured by design is named in it.
+// Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
 import { encodeManifest, type FileRecord, type Manifest, type ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
@@ -51,77 +50,79 @@ import { liveFleet } from './plan-restore.ts';
 import { movedBy, rest, wake } from './quiesce.ts';
 import { findSealedIn, type SealedFile, sealHostFiles } from './sealed-files.ts';
 
-const FILE_BYTES = 50 * 1024 * 1024;
+const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
   readonly purpose?: 'backup' | 'safety';
   readonly trigger?: string;
-  /** The caller holds the lease of the stack, and fires no hooks: for a safety archive inside of another operation. */
+  /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
   readonly within?: boolean;
-  /** Id of the move that it is made for: all of the stack is stopped before its data is read and stays so, and what comes after a backup
-   * is left to whoever starts it again. */
+  /**
+   * The ID of the move that needs this backup. The whole stack is stopped and stays stopped. The move runs the
+   * post-backup hooks if it restarts the stack.
+   */
   readonly move?: string;
 }
 
 export interface BackedUp {
-  /** What a request pins. */
+  /** The archive ID. */
   readonly archive: string;
   readonly sizeBytes: number;
   readonly payloads: number;
 }
 
-/** The newest that succeeded, as the store remembers it under `lastBackupKey`. */
+/** The latest successful backup of a stack, stored under `lastBackupKey`. */
 export interface LastBackup extends BackedUp {
   readonly atMs: number;
   readonly durationMs: number;
 }
 
-/** As if what comes after it had been done. */
-const AFTER_A_BACKUP = {
-  has: (phase: string) => operationPhases('backup').after.some((one) => one === phase),
+/** Marks the post-backup phases as completed, so that they are skipped. */
+const SKIP_POST_BACKUP = {
+  has: (phase: string) => operationPhases('backup').after.some((postPhase) => postPhase === phase),
   add() {},
 };
 
-/** How long one took to make, in ms. */
+/** The state key for the duration of a backup in milliseconds. */
 export const tookKey = (archive: string): string => `archive-took/${archive}`;
 
-/** What the history says of a backup that succeeded. */
+/** The history entry of a successful backup. It is a stored format: it links an unreadable archive to its stack. */
 export const archivedMessage = (archive: string): string => `archive ${archive.slice(0, 12)}`;
 
 export const lastBackupKey = (stack: string): string => `last-backup/${stack}`;
 
-/** For the hook action `backup`: inside of an operation that holds the lease, and without hooks of its own. */
+/** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
 export const archiveMaker =
-  (bench: Workbench) =>
+  (ctx: Workbench) =>
   async (stack: string, signal: AbortSignal): Promise<void> => {
-    await backup(bench, stack, { signal, trigger: 'hook', within: true });
+    await backup(ctx, stack, { signal, trigger: 'hook', within: true });
   };
 
-/** Throws NOT_FOUND when the stack is not deployed, LOCK_HELD, PAYLOAD_* and ARCHIVE_*; then nothing is listed. */
-export async function backup(bench: Workbench, stack: string, options: BackupOptions): Promise<BackedUp> {
-  const { house } = bench;
-  const applied = house.store.applied(stack);
-  if (!applied) throw new Fault('NOT_FOUND', `stack ${stack} is not deployed, so there is nothing to back up`);
-  const leases = options.within ? null : holdLeases(house, [stack], undefined, { alone: true });
+/** Throws NOT_FOUND if the stack is not deployed, LOCK_HELD, or a PAYLOAD_* or ARCHIVE_* fault. */
+export async function backup(ctx: Workbench, stack: string, options: BackupOptions): Promise<BackedUp> {
+  const { house: deps } = ctx;
+  const applied = deps.store.applied(stack);
+  if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
+  const leases = options.within ? null : holdLeases(deps, [stack], undefined, { alone: true });
   try {
-    const move = movedBy(bench, stack);
+    const move = movedBy(ctx, stack);
     if (move !== null && move !== options.move)
-      throw new Fault('LOCK_HELD', `stack ${stack} rests for the request ${move}, which moves it`);
-    return await backupLeased(bench, applied, options);
+      throw new Fault('LOCK_HELD', `cannot back up stack ${stack}: it is stopped for move request ${move}`);
+    return await runBackup(ctx, applied, options);
   } finally {
     leases?.release();
   }
 }
 
-async function backupLeased(bench: Workbench, applied: Applied, options: BackupOptions): Promise<BackedUp> {
-  const { house } = bench;
-  const { store, clock } = house;
+async function runBackup(ctx: Workbench, applied: Applied, options: BackupOptions): Promise<BackedUp> {
+  const { house: deps } = ctx;
+  const { store, clock } = deps;
   const { signal, purpose = 'backup' } = options;
   const { stack } = applied;
   const hooks: HookRecord[] = [];
-  const begun: RunRecord = {
+  const run: RunRecord = {
     id: clock.id(),
     stack,
     operation: 'backup',
@@ -134,87 +135,94 @@ async function backupLeased(bench: Workbench, applied: Applied, options: BackupO
     message: '',
     changes: [],
   };
-  const end = (outcome: RunRecord['outcome'], message: string): void =>
-    store.putRun({ ...begun, hooks, endedAtMs: clock.nowMs(), outcome, message: house.redact(message) });
+  const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
+    store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
   try {
-    store.putRun(begun);
-    if (!options.within) await takeUpHooks(bench, [stack], options);
-    await wake(bench, stack, signal, options.move);
-    const subject = await deployedSubject(bench, applied, signal);
-    // Also before the first hook: a password that is wrong is found out before a dump is made, not after it.
-    if (!options.within) await tryRepository(bench, subject.stack, signal);
-    const work = (isCold = options.move !== undefined) => capture(bench, subject, isCold, options);
-    const done = options.within
-      ? await work(!(await dumpAnew(bench, subject, options, (hook) => void hooks.push(hook))))
+    store.putRun(run);
+    if (!options.within) await takeUpHooks(ctx, [stack], options);
+    await wake(ctx, stack, signal, options.move);
+    const subject = await deployedSubject(ctx, applied, signal);
+    // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
+    if (!options.within) await probeRepository(ctx, subject.stack, signal);
+    const work = (isCold = options.move !== undefined) => writeArchive(ctx, subject, isCold, options);
+    const result = options.within
+      ? await work(!(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
       : await withHooks(
-          bench,
+          ctx,
           { ...subject, runs: 'this' },
           'backup',
           {
             ...options,
-            attempt: begun.startedAtMs,
+            attempt: run.startedAtMs,
             ended: (hook) => void hooks.push(hook),
-            ...(options.move === undefined ? {} : { completed: AFTER_A_BACKUP }),
+            ...(options.move === undefined ? {} : { completed: SKIP_POST_BACKUP }),
           },
           work,
         );
-    // A safety archive is kept for its restore only: it takes no scheduled backup's place.
+    // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
     if (purpose === 'backup') {
-      const last: LastBackup = { ...done, atMs: clock.nowMs(), durationMs: clock.nowMs() - begun.startedAtMs };
+      const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - run.startedAtMs };
       store.putValue(lastBackupKey(stack), last);
     }
-    store.putValue(tookKey(done.archive), clock.nowMs() - begun.startedAtMs);
-    end('succeeded', archivedMessage(done.archive));
-    return done;
+    store.putValue(tookKey(result.archive), clock.nowMs() - run.startedAtMs);
+    finishRun('succeeded', archivedMessage(result.archive));
+    return result;
   } catch (error) {
     const fault = asFault(error, 'ARCHIVE_FAILED');
-    end(signal.aborted ? 'cancelled' : 'failed', fault.message);
+    finishRun(signal.aborted ? 'cancelled' : 'failed', fault.message);
     throw fault;
   }
 }
 
 /**
- * Where no hooks fire the `dump` jobs run by themselves, or the archive would hold the dump of the backup before it. False when there is no
- * dump of now: hooks write it, or the server is too broken for one, which must keep neither a restore nor a deploy from mending it.
+ * Runs the `dump` jobs for a backup without hooks, which would otherwise archive a stale dump. Returns false if there
+ * is no fresh dump, because hooks create it or because the jobs failed. A broken database must not block the restore or
+ * deploy that would repair it.
  */
-async function dumpAnew(
-  bench: Workbench,
+async function refreshDumps(
+  ctx: Workbench,
   subject: HookSubject,
   options: BackupOptions,
-  ended: (hook: HookRecord) => void,
+  onHookEnd: (hook: HookRecord) => void,
 ): Promise<boolean> {
   const { dump = [], restore = [] } = backupOf(subject.stack) ?? {};
   if (dump.length === 0) return restore.length === 0 && (subject.stack.hooks['pre_backup'] ?? []).length === 0;
-  const bare = { ...subject, stack: { ...subject.stack, hooks: {} } };
+  const withoutHooks = { ...subject, stack: { ...subject.stack, hooks: {} } };
   try {
-    await withHooks(bench, bare, 'backup', { ...options, attempt: bench.house.clock.nowMs(), ended }, async () => {});
+    await withHooks(
+      ctx,
+      withoutHooks,
+      'backup',
+      { ...options, attempt: ctx.house.clock.nowMs(), ended: onHookEnd },
+      async () => {},
+    );
     return true;
   } catch (error) {
     if (options.signal.aborted || !(error instanceof Fault)) throw error;
-    options.note?.(`no dump could be made (${error.message}): all volumes are archived as they are, at rest`);
+    options.note?.(`the dump failed (${error.message}); stopping the services and archiving all volumes instead`);
     return false;
   }
 }
 
-/** `isCold`: all volumes as they are, whatever backup.yaml says. */
-async function capture(
-  bench: Workbench,
+/** A cold backup (`isCold`) archives all volumes and ignores the selection in the app's backup.yaml. */
+async function writeArchive(
+  ctx: Workbench,
   subject: HookSubject,
   isCold: boolean,
   { signal, note = () => {}, move, purpose = 'backup' }: BackupOptions,
 ): Promise<BackedUp> {
-  const { house } = bench;
-  const { archives, payloads, clock } = house;
-  if (!archives || !payloads) throw new Fault('USAGE', 'there is no archive store here');
+  const { house: deps } = ctx;
+  const { archives, payloads, clock } = deps;
+  if (!archives || !payloads) throw new Fault('USAGE', 'no archive store is configured');
   const { stack, resolved } = subject;
   const { desired } = resolved;
-  // Whoever mounts them is stopped then: its files are whole, and newer than any dump.
-  const said = isCold ? null : backupOf(stack);
-  const settings = await settingsOf(bench, stack, isCold);
-  const hostFiles = await sealHostFiles(house, subject, signal);
+  // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
+  const appBackup = isCold ? null : backupOf(stack);
+  const settings = await resolveBackupSettings(ctx, stack, isCold);
+  const hostFiles = await sealHostFiles(deps, subject, signal);
   const sealed = new Map(hostFiles.map((file) => [file.path, file]));
-  const { captured, notCaptured, unmovable } = await sourcesOf(
-    bench,
+  const { captured, notCaptured, unmovable } = await findBackupSources(
+    ctx,
     subject,
     settings,
     hostFiles,
@@ -225,16 +233,16 @@ async function capture(
     throw new Fault('PAYLOAD_NO_WAY', `moving ${stack.name} would leave data behind: ${unmovable.join('; ')}`, {
       data: { cure: 'mount that data by its absolute path, or keep it in a mounted folder of the project' },
     });
-  for (const one of notCaptured) note(`not in it: ${one}`);
-  const inRestic = forRestic(settings, captured);
-  // Before anything rests: who waits for its turn, or is refused, keeps no service from its work.
-  const repository = inRestic.size === 0 ? null : await repositoryOf(archives).open(signal);
-  const how = move === undefined ? restOf(subject, settings, captured) : allStopped(desired);
+  for (const omission of notCaptured) note(`not backed up: ${omission}`);
+  const inRestic = selectResticSources(settings, captured);
+  // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
+  const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
+  const quiesceModes = move === undefined ? chooseQuiesceModes(subject, settings, captured) : allStopped(desired);
   const records: PayloadRecord[] = [];
-  const kept: string[] = [];
+  const writtenDigests: string[] = [];
   try {
     try {
-      await rest(bench, stack.name, desired.project, how, signal, move);
+      await rest(ctx, stack.name, desired.project, quiesceModes, signal, move);
       for (const { source, holder, name } of captured) {
         const { kind } = holder;
         const exclude = [...leftOut(settings, holder)];
@@ -243,39 +251,46 @@ async function capture(
           sealed.set(`${holder.name}/${path}`, file);
         }
         note(`reading ${kind} ${holder.name}`);
-        const onStill = (words: string): void => {
-          note(`${words}; what rests for it rests as long`);
-          tellStill(house, stack.name, words);
+        const onStall = (detail: string): void => {
+          note(`${detail}; quiesced services stay down until the read ends`);
+          emitStallWarning(deps, stack.name, detail);
         };
         if (repository && inRestic.has(source)) {
-          const reading = payloads.read(source, { signal, exclude, plain: true, onStill });
-          const put = await repository.put(reading.stream, { stack: stack.name, signal });
-          records.push({ kind, name, format: 'tar', ...put, ...(await reading.done) });
+          const reading = payloads.read(source, { signal, exclude, plain: true, onStill: onStall });
+          const stored = await repository.put(reading.stream, { stack: stack.name, signal });
+          records.push({ kind, name, format: 'tar', ...stored, ...(await reading.done) });
           continue;
         }
-        const reading = payloads.read(source, { signal, exclude, onStill });
+        const reading = payloads.read(source, { signal, exclude, onStill: onStall });
         const blob = await archives.store.putBlob(reading.stream, signal);
-        kept.push(blob.digest);
+        writtenDigests.push(blob.digest);
         records.push({ kind, name, format: 'tar+zstd', blob, ...(await reading.done) });
       }
     } finally {
-      // Also when it is called off, before or meanwhile: nothing stays at rest.
-      if (move === undefined) await wake(bench, stack.name, new AbortController().signal);
+      // Use a fresh signal: the services must be restarted even if the backup was cancelled.
+      if (move === undefined) await wake(ctx, stack.name, new AbortController().signal);
     }
     const put = async (bytes: Uint8Array) => {
-      const blob = await archives.store.putBlob(once(bytes), signal);
-      kept.push(blob.digest);
+      const blob = await archives.store.putBlob(toStream(bytes), signal);
+      writtenDigests.push(blob.digest);
       return blob;
     };
-    const manifest = await manifestOf(bench, subject, said, { purpose, records, notCaptured, how, sealed, put });
+    const manifest = await buildManifest(ctx, subject, appBackup, {
+      purpose,
+      records,
+      notCaptured,
+      how: quiesceModes,
+      sealed,
+      put,
+    });
     for (const { key } of volumesMade(manifest).filter(isElsewhere))
-      note(`volume ${key} lies outside of the engine: this archive can be restored under another name only`);
+      note(`volume ${key} is stored outside Docker: this archive can only be restored under another stack name`);
     const { bytes } = encodeManifest(manifest);
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
     note(`archive ${archive}`);
-    const blobs = new Map(records.map((one) => [one.blob.digest, one.blob.sizeBytes]));
+    const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
-    house.store.appendEvent({
+    deps.store.appendEvent({
       atMs: clock.nowMs(),
       stack: stack.name,
       level: 'info',
@@ -285,52 +300,56 @@ async function capture(
     });
     return { archive, sizeBytes, payloads: records.length };
   } catch (error) {
-    // What stands in the way of that is not worth hiding the failure; what still rests is woken by whoever comes next.
-    if (move !== undefined) await wake(bench, stack.name, new AbortController().signal, move).catch(() => {});
-    await archives.store.release(kept).catch(() => {});
+    // Cleanup errors must not hide the original failure. The next operation restarts any service that is still
+    // quiesced.
+    if (move !== undefined) await wake(ctx, stack.name, new AbortController().signal, move).catch(() => {});
+    await archives.store.release(writtenDigests).catch(() => {});
     throw error;
   } finally {
     repository?.close();
   }
 }
 
-/** For whoever looks at the stack, also where nobody reads the notes: its services may be at rest meanwhile. */
-function tellStill({ store, clock, redact }: House, stack: string, words: string): void {
-  const message = redact(`the backup of ${stack}: ${words}`);
+/** Emits an event, because services may be down during the stall and a scheduled backup has no progress output. */
+function emitStallWarning({ store, clock, redact }: House, stack: string, detail: string): void {
+  const message = redact(`backup of ${stack}: ${detail}`);
   try {
     store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason: 'BackupStands', message, revision: '' });
   } catch {
-    // Nobody waits for it: what cannot be written down now is told when it is given up.
+    // The warning is best effort. If the stall continues, the backup fails with its own error.
   }
 }
 
-/** Throws REPOSITORY_REFUSED. */
-function repositoryOf({ repository }: ArchiveHouse): BlobRepository {
+/** Throws REPOSITORY_REFUSED if no restic repository is configured. */
+function requireRepository({ repository }: ArchiveHouse): BlobRepository {
   if (repository) return repository;
   throw new Fault(
     'REPOSITORY_REFUSED',
-    'the stack keeps data in a restic repository, and windlass.yaml names none: set `archives.restic`',
+    'the stack backs up to restic, but no repository is configured: set `archives.restic` in windlass.yaml',
   );
 }
 
-/** Whatever the repository refuses it refuses here, and waits for its turn. */
-async function tryRepository(bench: Workbench, stack: LoadedStack, signal: AbortSignal): Promise<void> {
-  const { archives } = bench.house;
-  if (!archives || ((await settingsOf(bench, stack)).restic ?? []).length === 0) return;
-  (await repositoryOf(archives).open(signal)).close();
+/** Opens and closes the restic repository to detect errors early. Waits if the repository is locked. */
+async function probeRepository(ctx: Workbench, stack: LoadedStack, signal: AbortSignal): Promise<void> {
+  const { archives } = ctx.house;
+  if (!archives || ((await resolveBackupSettings(ctx, stack)).restic ?? []).length === 0) return;
+  (await requireRepository(archives).open(signal)).close();
 }
 
-/** As git says now, also while it runs from an older commit or from an archive: `backup:` is about archives, not about what runs. What git
- * does not declare, or nobody can read now, is kept as it is deployed. */
-async function settingsOf(bench: Workbench, deployed: LoadedStack, isCold = false): Promise<Settings> {
-  const of = (stack: LoadedStack): Settings => {
+/**
+ * Uses the current `backup:` settings from git even if the stack runs an older or synthetic commit, because they do not
+ * affect the containers. Falls back to the deployed settings if the stack is undeclared or invalid.
+ */
+async function resolveBackupSettings(ctx: Workbench, deployed: LoadedStack, isCold = false): Promise<Settings> {
+  const mergeSettings = (stack: LoadedStack): Settings => {
     const {
       quiesce: _quiesce,
       volumes: _volumes,
       exclude: _exclude,
       ...rest
     } = effectiveSettings(backupOf(stack), stack.backup);
-    // What an app captures goes with the jobs of the version that runs. What a stack excludes by name may be what no archive can hold.
+    // The app's data selection must match the jobs of the deployed version. The stack's own excludes also apply to a
+    // cold backup, because they may cover files that cannot be archived.
     const {
       quiesce = {},
       volumes = {},
@@ -339,63 +358,65 @@ async function settingsOf(bench: Workbench, deployed: LoadedStack, isCold = fals
     return isCold ? { ...rest, exclude } : { ...rest, quiesce, volumes, exclude };
   };
   try {
-    const declared = (await liveFleet(bench))?.fleet.stacks.get(deployed.name);
-    if (declared) return of(declared);
+    const declared = (await liveFleet(ctx))?.fleet.stacks.get(deployed.name);
+    if (declared) return mergeSettings(declared);
   } catch (error) {
     if (!(error instanceof Fault || error instanceof InvalidStack)) throw error;
   }
-  return of(deployed);
+  return mergeSettings(deployed);
 }
 
-/** Of those that lie in the restic repository. */
-const forRestic = (settings: Settings, captured: readonly Captured[]): ReadonlySet<PayloadSource> =>
+/** Selects the sources that are backed up to the restic repository. */
+const selectResticSources = (settings: Settings, captured: readonly BackupSource[]): ReadonlySet<PayloadSource> =>
   new Set(captured.filter(({ holder }) => isForRestic(settings, holder)).map(({ source }) => source));
 
-interface Captured {
+interface BackupSource {
   readonly holder: Holder;
-  /** Of the payload: key of the volume, or path of the mount below the tree, that of a generation with it. */
+  /** The payload name: a volume key, or a mount path relative to the stack's tree, including any generation prefix. */
   readonly name: string;
   readonly source: PayloadSource;
   readonly services: readonly string[];
 }
 
-/** Volumes and folders of the project that hold data; what lies elsewhere or is left out is named, and what was meant to name something. */
-async function sourcesOf(
-  bench: Workbench,
+/** Finds the volumes and project folders to back up. `notCaptured` describes skipped data and globs without a match. */
+async function findBackupSources(
+  ctx: Workbench,
   subject: HookSubject,
   settings: Settings,
   sealed: readonly SealedFile[],
-  /** That data is gone must not keep it from being restored. */
-  mayBeGone: boolean,
+  /** Set for safety archives, because missing data must not block the restore that brings it back. */
+  allowMissing: boolean,
   signal: AbortSignal,
-): Promise<{ captured: readonly Captured[]; notCaptured: readonly string[]; unmovable: readonly string[] }> {
+): Promise<{ captured: readonly BackupSource[]; notCaptured: readonly string[]; unmovable: readonly string[] }> {
   const { stack, resolved } = subject;
   const { desired } = resolved;
-  const { stateDir } = bench.house.settings;
+  const { stateDir } = ctx.house.settings;
   const { text } = await resolved.model(signal);
   const { folders, elsewhere } = mountsOf(stateDir, stack, text, desired.overlay);
-  const { sources, omitted } = await inspectHostMounts(bench.house, subject, folders, sealed, text);
-  const captured: Captured[] = [];
+  const { sources, omitted } = await inspectHostMounts(ctx.house, subject, folders, sealed, text);
+  const captured: BackupSource[] = [];
   const notCaptured: string[] = [];
   const excluded = ({ kind, name }: Holder): void => void notCaptured.push(`${kind} ${name} is excluded`);
   for (const volume of desired.volumes) {
     const holder: Holder = { kind: 'volume', name: volume.key };
-    const found = await bench.house.payloads?.inspectVolume(volume.name, signal);
+    const inspected = await ctx.house.payloads?.inspectVolume(volume.name, signal);
     if (volume.external) notCaptured.push(`volume ${volume.name} is external`);
-    else if (mayBeGone && !found) notCaptured.push(`volume ${volume.name} is not there`);
-    else if (found && isInMemory(found)) notCaptured.push(`volume ${volume.name} lies in memory`);
+    else if (allowMissing && !inspected) notCaptured.push(`volume ${volume.name} does not exist`);
+    else if (inspected && isInMemory(inspected)) notCaptured.push(`volume ${volume.name} is a tmpfs`);
     else if (!captures(settings, holder)) excluded(holder);
     else
       captured.push({
         holder,
         name: volume.key,
         source: { kind: 'volume', name: volume.name },
-        services: desired.services.filter((one) => one.volumes.includes(volume.name)).map((one) => one.name),
+        services: desired.services
+          .filter((service) => service.volumes.includes(volume.name))
+          .map((service) => service.name),
       });
   }
-  // Those that an image asks for stand in no Compose file: a database without `volumes:` keeps all it has in one.
-  const anonymous = (await containersOf(bench, desired.project)).flatMap((one) =>
-    anonymousMounts(one).map((target) => anonymousWords(one.service, target)),
+  // Volumes declared by an image appear in no Compose file. A database without `volumes:` keeps all its data in one.
+  const anonymous = (await containersOf(ctx, desired.project)).flatMap((container) =>
+    anonymousMounts(container).map((target) => anonymousWords(container.service, target)),
   );
   notCaptured.push(...new Set([...elsewhere, ...anonymous, ...omitted.map(({ message }) => message)]));
   const tree = treeDirOf(stateDir, stack.name);
@@ -404,8 +425,8 @@ async function sourcesOf(
     if (isOfGit || (overlay !== undefined && !inOverlay)) continue;
     if (!captures(settings, holder)) excluded(holder);
     else if (inOverlay) captured.push({ holder, name: path, source: inOverlay, services });
-    else if (mayBeGone && !(await bench.house.files.exists(`${tree}/${path}`)))
-      notCaptured.push(`folder ${holder.name} is not there`);
+    else if (allowMissing && !(await ctx.house.files.exists(`${tree}/${path}`)))
+      notCaptured.push(`folder ${holder.name} does not exist`);
     else
       captured.push({
         holder,
@@ -425,30 +446,30 @@ async function sourcesOf(
   };
 }
 
-/** What is not named is stopped when it mounts what is captured. */
-function restOf(
+/** A service without a `quiesce` setting is stopped if it mounts data that is backed up. */
+function chooseQuiesceModes(
   { resolved }: HookSubject,
   { quiesce }: Settings,
-  captured: readonly Captured[],
+  captured: readonly BackupSource[],
 ): ReadonlyMap<string, Quiesce> {
-  const users = new Set(captured.flatMap((one) => one.services));
+  const users = new Set(captured.flatMap((source) => source.services));
   return new Map(
-    inStartOrder(resolved.desired.services).map((one) => [
-      one.name,
-      quiesce?.[one.name] ?? (users.has(one.name) ? 'stop' : 'none'),
+    inStartOrder(resolved.desired.services).map((service) => [
+      service.name,
+      quiesce?.[service.name] ?? (users.has(service.name) ? 'stop' : 'none'),
     ]),
   );
 }
 
-/** For a move: not only those that mount data. */
+/** A move stops every service, including those that mount no data. */
 export const allStopped = ({ services }: Desired): ReadonlyMap<string, Quiesce> =>
   new Map(inStartOrder(services).map(({ name }) => [name, 'stop']));
 
-async function manifestOf(
-  bench: Workbench,
+async function buildManifest(
+  ctx: Workbench,
   subject: HookSubject,
-  said: Backup | null,
-  more: {
+  appBackup: Backup | null,
+  contents: {
     readonly purpose: 'backup' | 'safety';
     readonly records: readonly PayloadRecord[];
     readonly notCaptured: readonly string[];
@@ -457,12 +478,12 @@ async function manifestOf(
     readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
   },
 ): Promise<Manifest> {
-  const { house } = bench;
-  const { source, clock, settings, payloads } = house;
-  const { stack, at, resolved } = subject;
+  const { house: deps } = ctx;
+  const { source, clock, settings, payloads } = deps;
+  const { stack, at: snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { put, records } = more;
-  const fileOf = async (path: string, mode: string, bytes: Uint8Array): Promise<FileRecord> => ({
+  const { put, records } = contents;
+  const storeFile = async (path: string, mode: string, bytes: Uint8Array): Promise<FileRecord> => ({
     path,
     mode: mode as FileRecord['mode'],
     blob: await put(bytes),
@@ -471,49 +492,49 @@ async function manifestOf(
   for (const { path, mode, oid } of withoutOmittedFiles(stack, desired).files) {
     if (path.startsWith(SEALED_PREFIX))
       throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
-    // A restore writes the document anew, and a second one in stacks/ would declare the stack twice.
+    // A restore regenerates the Stack document, so a copy in stacks/ would declare the stack twice.
     const isDocument =
       path === stack.place.file &&
       /^stacks\/[^/]+$/.test(path) &&
       stack.layout.kind === 'compose' &&
       !stack.layout.files.includes(path);
-    if (mode !== '160000' && !isDocument && !more.sealed.has(path))
-      files.push(await fileOf(path, mode, await source.blob(oid, FILE_BYTES)));
+    if (mode !== '160000' && !isDocument && !contents.sealed.has(path))
+      files.push(await storeFile(path, mode, await source.blob(oid, MAX_FILE_BYTES)));
   }
-  for (const [path, { mode, ciphertext }] of more.sealed)
-    files.push(await fileOf(SEALED_PREFIX + path, mode, ciphertext));
-  const usesHost = house.hostFiles.overlay !== null || more.sealed.size > 0;
-  const info = await house.runtime.info();
-  const index = await bench.look.fresh('known');
+  for (const [path, { mode, ciphertext }] of contents.sealed)
+    files.push(await storeFile(SEALED_PREFIX + path, mode, ciphertext));
+  const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
+  const info = await deps.runtime.info();
+  const index = await ctx.look.fresh('known');
   const volumes: Manifest['volumes'][number][] = [];
   for (const volume of desired.volumes) {
-    const found = await payloads!.inspectVolume(volume.name, new AbortController().signal);
+    const inspected = await payloads!.inspectVolume(volume.name, new AbortController().signal);
     volumes.push({
       key: volume.key,
       name: volume.name,
       external: volume.external,
-      driver: found?.driver ?? 'local',
-      driverOpts: { ...found?.driverOpts },
-      labels: { ...found?.labels },
-      payload: records.some((one) => one.kind === 'volume' && one.name === volume.key) ? volume.key : null,
+      driver: inspected?.driver ?? 'local',
+      driverOpts: { ...inspected?.driverOpts },
+      labels: { ...inspected?.labels },
+      payload: records.some((record) => record.kind === 'volume' && record.name === volume.key) ? volume.key : null,
     });
   }
-  const minted = mintedAnew(house, at, stack);
-  const requested = madeCommit(house.store, at.revision.commit)?.ports;
-  const boot = bootOf({ backup: said, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
+  const minted = findMintExpressions(deps, snapshot, stack);
+  const requested = madeCommit(deps.store, snapshot.revision.commit)?.ports;
+  const boot = bootOf({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
-    version: requested ? 3 : records.some((one) => one.format === 'tar') ? 2 : 1,
+    version: requested ? 3 : records.some((record) => record.format === 'tar') ? 2 : 1,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],
-    purpose: more.purpose,
+    purpose: contents.purpose,
     project: desired.project,
     group: stack.group,
     node: stack.node,
     runtime: stack.runtime,
-    revision: { source: at.revision.source, ref: at.revision.ref, commit: at.revision.commit },
-    spec: pinLayout(asMinted(await documentOf(house, at, stack), minted), stack, usesHost),
+    revision: { source: snapshot.revision.source, ref: snapshot.revision.ref, commit: snapshot.revision.commit },
+    spec: pinLayout(withMintExpressions(await readStackDocument(deps, snapshot, stack), minted), stack, usesHost),
     layout:
       stack.layout.kind === 'app'
         ? { kind: 'app' }
@@ -523,16 +544,16 @@ async function manifestOf(
             files: [...stack.layout.files],
             profiles: [...stack.layout.profiles],
           },
-    app: await appOf(house, at, stack, fileOf),
+    app: await archiveApp(deps, snapshot, stack, storeFile),
     vars: Object.fromEntries(
-      Object.entries(stack.vars).map(([name, value]) => [name, varOf(stack, name, minted.get(name) ?? value)]),
+      Object.entries(stack.vars).map(([name, value]) => [name, toManifestVar(stack, name, minted.get(name) ?? value)]),
     ),
-    ports: portLists(stack.ports),
-    ...(requested ? { requestedPorts: portLists(requested) } : {}),
+    ports: copyPorts(stack.ports),
+    ...(requested ? { requestedPorts: copyPorts(requested) } : {}),
     replicas: { ...stack.replicas },
     integrate: Object.fromEntries(
       Object.entries(stack.integrate).map(([plug, provider]) => {
-        const layout = at.fleet.stacks.get(provider)?.layout;
+        const layout = snapshot.fleet.stacks.get(provider)?.layout;
         return [plug, { provider, app: layout?.kind === 'app' ? layout.app.name : null }];
       }),
     ),
@@ -548,65 +569,71 @@ async function manifestOf(
     }),
     volumes,
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
-    vault: await sealedOf(house, subject, put),
+    vault: await sealVaultValues(deps, subject, put),
     boot,
-    restoreJobs: [...(said?.restore ?? [])],
-    quiesced: [...more.how].map(([service, how]) => ({ service, how })),
-    notCaptured: [...more.notCaptured, ...records.flatMap((one) => one.notCaptured)],
+    restoreJobs: [...(appBackup?.restore ?? [])],
+    quiesced: [...contents.how].map(([service, how]) => ({ service, how })),
+    notCaptured: [...contents.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
   };
 }
 
-const portLists = (ports: LoadedStack['ports']): Manifest['ports'] =>
+const copyPorts = (ports: LoadedStack['ports']): Manifest['ports'] =>
   Object.fromEntries(Object.entries(ports).map(([service, list]) => [service, [...list]]));
 
-/** The stack's own document as it stands in the commit; {} when it has none. */
-async function documentOf(house: House, at: FleetAt, stack: LoadedStack): Promise<Record<string, unknown>> {
+/** Returns the Stack document from the commit, or an empty object if the stack has none. */
+async function readStackDocument(deps: House, snapshot: FleetAt, stack: LoadedStack): Promise<Record<string, unknown>> {
   const { file } = stack.place;
-  const entry = at.listing.entries.find((one) => one.path === file);
+  const entry = snapshot.listing.entries.find((candidate) => candidate.path === file);
   if (!entry || !/(^|\/)(stack\.ya?ml|stacks\/[^/]+\.ya?ml)$/.test(file)) return {};
-  const text = Buffer.from(await house.source.blob(entry.oid, FILE_BYTES)).toString('utf8');
+  const text = Buffer.from(await deps.source.blob(entry.oid, MAX_FILE_BYTES)).toString('utf8');
   const value = parseDocument(file, text).parsed?.value;
   return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
 }
 
-/** A restored stack takes out of the vault what its original had minted: variable → how that asked for it. A clone mints it anew. */
-function mintedAnew({ store }: House, at: FleetAt, stack: LoadedStack): ReadonlyMap<string, string> {
-  const found = new Map<string, string>();
-  const made = madeCommit(store, at.revision.commit);
-  if (made === null) return found;
+/**
+ * A restored stack refers to the vault values that its original generated. Returns the original `@secret` expression of
+ * each such variable, so that a clone can generate new values.
+ */
+function findMintExpressions({ store }: House, snapshot: FleetAt, stack: LoadedStack): ReadonlyMap<string, string> {
+  const expressions = new Map<string, string>();
+  const synthetic = madeCommit(store, snapshot.revision.commit);
+  if (synthetic === null) return expressions;
   const declared = stack.layout.kind === 'app' ? ((stack.layout.app.spec as Partial<App>).vars ?? {}) : {};
   for (const [name, value] of Object.entries(stack.vars)) {
     if (value !== `ref+vault://stack/${stack.name}/${name}`) continue;
     const variable = declared[name];
-    const asked = made.minted?.[name] ?? (variable && effectiveVar(variable, null));
-    if (typeof asked === 'string' && parseMint(asked) !== null) found.set(name, asked);
+    const expression = synthetic.minted?.[name] ?? (variable && effectiveVar(variable, null));
+    if (typeof expression === 'string' && parseMint(expression) !== null) expressions.set(name, expression);
   }
-  return found;
+  return expressions;
 }
 
-function asMinted(document: Record<string, unknown>, minted: ReadonlyMap<string, string>): Record<string, unknown> {
+function withMintExpressions(
+  document: Record<string, unknown>,
+  minted: ReadonlyMap<string, string>,
+): Record<string, unknown> {
   if (minted.size === 0) return document;
   return { ...document, vars: { ...(document['vars'] as Record<string, unknown>), ...Object.fromEntries(minted) } };
 }
 
-async function appOf(
-  house: House,
-  at: FleetAt,
+async function archiveApp(
+  deps: House,
+  snapshot: FleetAt,
   stack: LoadedStack,
-  fileOf: (path: string, mode: string, bytes: Uint8Array) => Promise<FileRecord>,
+  storeFile: (path: string, mode: string, bytes: Uint8Array) => Promise<FileRecord>,
 ): Promise<Manifest['app']> {
   if (stack.layout.kind !== 'app') return null;
   const { app } = stack.layout;
   const source: FileRecord[] = [];
   if (app.origin === 'bundled') {
-    for (const [path, text] of Object.entries(house.settings.bundled))
-      if (path.startsWith(`${app.name}/`)) source.push(await fileOf(`apps/${path}`, '100644', Buffer.from(text)));
+    for (const [path, text] of Object.entries(deps.settings.bundled))
+      if (path.startsWith(`${app.name}/`)) source.push(await storeFile(`apps/${path}`, '100644', Buffer.from(text)));
   } else
-    for (const { path, mode, oid, isSealed } of at.listing.entries)
+    for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
       if (!isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000')
-        source.push(await fileOf(path, mode, await house.source.blob(oid, FILE_BYTES)));
+        source.push(await storeFile(path, mode, await deps.source.blob(oid, MAX_FILE_BYTES)));
   return {
     name: app.name,
     version: app.version,
@@ -615,8 +642,8 @@ async function appOf(
   };
 }
 
-/** Secrets stand in the manifest by their place in the vault, never by value and never by a hash of it. */
-function varOf(stack: LoadedStack, name: string, value: unknown): ManifestVar {
+/** The manifest records only a secret's vault location, never its value or a hash of it. */
+function toManifestVar(stack: LoadedStack, name: string, value: unknown): ManifestVar {
   if (typeof value !== 'string') return { kind: 'plain', value };
   const mint = parseMint(value);
   if (mint && !('wrong' in mint)) return { kind: 'secret', scope: `stack/${stack.name}`, key: name };
@@ -625,16 +652,16 @@ function varOf(stack: LoadedStack, name: string, value: unknown): ManifestVar {
   return { kind: 'ref', ref: value };
 }
 
-/** Values of every vault key that the stack itself reads, sealed to the controller and the configured recipients. */
-async function sealedOf(
-  house: House,
+/** Encrypts the vault values that the stack reads, for the controller and the configured recipients. */
+async function sealVaultValues(
+  deps: House,
   { stack, resolved }: HookSubject,
   put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>,
 ): Promise<Manifest['vault']> {
-  const { vault, envelope, archives } = house;
-  const own = resolved.secrets.filter((one) => one.scheme === 'vault' && one.stack === stack.name);
+  const { vault, envelope, archives } = deps;
+  const ownSecrets = resolved.secrets.filter((secret) => secret.scheme === 'vault' && secret.stack === stack.name);
   const values: { scope: string; key: string; value: string }[] = [];
-  for (const { key, scopes } of own)
+  for (const { key, scopes } of ownSecrets)
     for (const scope of scopes) {
       const value = (await vault?.find(key, [scope])) ?? null;
       if (value === null) continue;
@@ -642,12 +669,13 @@ async function sealedOf(
       break;
     }
   if (values.length === 0) return { keys: [], sealed: null, recipients: [] };
-  if (!envelope) throw new Fault('USAGE', 'secrets cannot be sealed here: there is no age identity');
+  if (!envelope)
+    throw new Fault('USAGE', "cannot encrypt the stack's secrets for the archive: no age identity is available");
   const recipients = [...new Set([await envelope.recipient(), ...(archives?.recipients ?? [])])].sort();
   const sealed = await put(Buffer.from(await envelope.seal(recipients, JSON.stringify(values))));
   return { keys: values.map(({ scope, key }) => ({ scope, key })), sealed, recipients };
 }
 
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* toStream(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }

@@ -1,6 +1,4 @@
-// Clone and move: a stack under another name. A clone is a restore beside the original, from the archive that the request names or from one
-// that is made first. A move is a clone with its secrets, during which the source is stopped; once the target is ready the source is taken
-// away, and its volumes stay. Until then whatever fails starts it again.
+// Runs a clone or move: restores a stack under a new name, from the requested archive or from a fresh backup.
 
 import { anonymousMounts } from '../../core/diff/diff.ts';
 import { asFault, Fault } from '../../core/fault.ts';
@@ -43,76 +41,77 @@ export type CloneRequest = Pick<
   'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration'
 > & { readonly kind: 'Clone' | 'Move'; readonly target?: string; readonly secrets?: Clone['secrets'] };
 
-/** Plain JSON without secrets. */
+/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
 export interface ClonePlan {
   readonly operation: 'clone' | 'move';
   readonly stack: string;
   readonly target: string;
-  /** Null: of the live stack, made as part of the work. */
+  /** Null means that the live stack is backed up as part of the operation. */
   readonly archive: string | null;
   readonly secrets: 'copy' | 'mint';
   readonly overrides: Omit<RestoreRequest, 'stack' | 'target' | 'archive' | 'secrets' | 'safety' | 'then'>;
-  /** Digest of what is deployed as the source; null = nothing is. */
+  /** The digest of the deployed source stack, or null if it is not deployed. */
   readonly live: string | null;
   /** Null until there is an archive to plan from. */
   readonly restore: RestorePlan | null;
-  /** For people; not part of what the digest names. */
+  /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
 }
 
 export type ClonePlanned =
   | { readonly kind: 'plan'; readonly plan: ClonePlan }
-  /** Nothing is wrong; it can be done later. */
+  /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };
 
-export const cloneDigest = ({ lines: _lines, restore: planned, ...content }: ClonePlan): string =>
-  sha256(canonicalJson({ ...content, restore: planned && restoreDigest(planned) }));
+export const cloneDigest = ({ lines: _lines, restore: restorePlan, ...content }: ClonePlan): string =>
+  sha256(canonicalJson({ ...content, restore: restorePlan && restoreDigest(restorePlan) }));
 
-/** Throws the Fault of what stands in the way. Touches nothing. */
-export async function planClone(bench: Workbench, request: CloneRequest, signal: AbortSignal): Promise<ClonePlanned> {
-  const { house } = bench;
-  const { store } = house;
-  const { payloads } = toolsOf(house);
+/** Plans a clone or move without changing any stack. Throws a Fault if the request cannot run. */
+export async function planClone(ctx: Workbench, request: CloneRequest, signal: AbortSignal): Promise<ClonePlanned> {
+  const { house: deps } = ctx;
+  const { store } = deps;
+  const { payloads } = toolsOf(deps);
   const wait = (why: string): ClonePlanned => ({ kind: 'wait', why });
   const operation = request.kind === 'Move' ? 'move' : 'clone';
   const { stack, target, archive = null, vars, integrate, skipIntegration } = request;
   if (request.node !== undefined && request.node !== 'local')
-    return wait(`a ${operation} to the node ${request.node} is not carried out by this version`);
+    return wait(`this version does not support a ${operation} to node ${request.node}`);
   if (target === undefined || target === stack)
-    return wait(`the ${operation} names no other name for ${stack}: give one as \`target\``);
-  const taken = await takenBy(bench, target);
-  if (taken !== null) return wait(`there is something under the name ${target} already: ${taken}`);
+    return wait(`cannot ${operation} ${stack} without a new name: set \`target\``);
+  const owner = await takenBy(ctx, target);
+  if (owner !== null) return wait(`the name ${target} is already used by ${owner}`);
   const applied = store.applied(stack);
   if (!applied && (archive === null || operation === 'move'))
-    return wait(`the stack ${stack} is not deployed${archive === null ? ', and the request names no archive' : ''}`);
+    return wait(`stack ${stack} is not deployed${archive === null ? ', and the request names no archive' : ''}`);
   if (operation === 'move') {
-    const consumer = await consumerOf(bench, stack);
-    if (consumer !== null) return wait(`the stack ${consumer} integrates ${stack}: let it go first`);
-    for (const one of await containersOf(bench, stack)) {
-      const [path] = anonymousMounts(one);
+    const consumer = await findConsumer(ctx, stack);
+    if (consumer !== null)
+      return wait(`stack ${consumer} integrates ${stack}: remove that integration before the move`);
+    for (const container of await containersOf(ctx, stack)) {
+      const [path] = anonymousMounts(container);
       if (path)
         return wait(
-          `${anonymousWords(one.service, path)} would stay behind: copy that data into a named volume first, and only then mount that in git`,
+          `${anonymousWords(container.service, path)} would not be moved: first copy its data to a named volume, then mount that volume in git`,
         );
     }
     for (const { name, external } of applied?.desired.volumes ?? []) {
-      const found = external ? null : await payloads.inspectVolume(name, signal);
-      if (found && isElsewhere(found) && !isInMemory(found))
+      const volume = external ? null : await payloads.inspectVolume(name, signal);
+      if (volume && isElsewhere(volume) && !isInMemory(volume))
         return wait(
-          `volume ${name} lies outside of the engine, and would be copied onto its disk: declare it external, and it stays where it is`,
+          `volume ${name} is stored outside Docker and would be copied to the local disk: declare it external to leave it in place`,
         );
     }
   } else if (applied) {
-    // The hooks of a clone act on what it is plugged into: they set its new passwords in the database of the original.
-    for (const [plug, provider] of Object.entries((await stackAt(bench, applied.revision, stack)).stack.integrate))
+    // A clone's hooks act on its providers, so they would set the clone's new passwords in the original's database.
+    for (const [plug, provider] of Object.entries((await stackAt(ctx, applied.revision, stack)).stack.integrate))
       if (integrate?.[plug] === undefined && !skipIntegration?.includes(plug))
         return wait(
-          `${target} would work on the data that ${stack} has in ${provider}: clone that first and ask anew with --integrate ${plug}=ITS-CLONE, or with ${plug}=${provider} if they are to share it`,
+          `${target} would use the data that ${stack} stores in ${provider}: clone ${provider} first and create a new request with --integrate ${plug}=ITS-CLONE, or use ${plug}=${provider} to share the data`,
         );
   }
-  // Those that the source has now, also where the archive that is named is older.
-  const given = operation === 'move' && applied ? madeCommit(store, applied.revision)?.ports : undefined;
-  const ports = given || request.ports ? portsOver(given, request.ports) : undefined;
+  // A move keeps the source's current ports, even if the requested archive is older.
+  const currentPorts = operation === 'move' && applied ? madeCommit(store, applied.revision)?.ports : undefined;
+  const ports = currentPorts || request.ports ? portsOver(currentPorts, request.ports) : undefined;
   const overrides = {
     ...(vars ? { vars } : {}),
     ...(ports ? { ports } : {}),
@@ -120,17 +119,17 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
     ...(skipIntegration ? { skipIntegration } : {}),
   };
   const secrets = operation === 'move' ? 'copy' : (request.secrets ?? 'mint');
-  let planned: RestorePlan | null = null;
+  let restorePlan: RestorePlan | null = null;
   if (archive !== null) {
-    // A move stops its source before the target comes, on its ports, and starts it again only after that is taken away.
+    // The source and target of a move never run at the same time, so the target can reuse the source's ports.
     const stopped = operation === 'move' && applied ? [applied] : [];
-    const asked = { ...overrides, stack, target, archive, secrets };
-    const answer = await planRestore(bench, asked, signal, undefined, stopped);
-    if (answer.kind === 'wait') return answer;
-    planned = answer.plan;
+    const restoreRequest = { ...overrides, stack, target, archive, secrets };
+    const result = await planRestore(ctx, restoreRequest, signal, undefined, stopped);
+    if (result.kind === 'wait') return result;
+    restorePlan = result.plan;
   } else {
-    if (isOfVault(house, stack)) await house.vault?.check();
-    // An archive of what runs would only be found unfit after it was made.
+    if (isOfVault(deps, stack)) await deps.vault?.check();
+    // Check for conflicts now. The restore planner would only find them after the backup has been taken.
     refuseBarePorts(
       ports,
       (service) => applied?.desired.services.find(({ name }) => name === service)?.ports.length === 1,
@@ -138,20 +137,22 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
     const running = operation === 'move' ? null : applied;
     const port = running?.desired.services
       .filter(({ name, replicas }) => replicas > 0 && !Object.hasOwn(ports ?? {}, name))
-      .flatMap((service) => service.ports.filter((one) => one.published > 0).map((one) => ({ service, one })))[0];
+      .flatMap((service) =>
+        service.ports.filter((mapping) => mapping.published > 0).map((mapping) => ({ service, mapping })),
+      )[0];
     if (port)
       return wait(
-        `${stack} publishes the port ${port.one.published} of ${port.service.name}, and both run side by side: name others for ${port.service.name} with \`ports\``,
+        `port ${port.mapping.published} of service ${port.service.name} is already published by ${stack}: set other \`ports\` for the clone`,
       );
-    // Other variables may name other places: that shows once there is an archive.
+    // Overridden variables may change the mounts. The restore planner checks that case once the archive exists.
     if (running && !vars) {
-      const shared = await sharedData(bench, stack, (await deployedSubject(bench, running, signal)).resolved, signal);
+      const shared = await sharedData(ctx, stack, (await deployedSubject(ctx, running, signal)).resolved, signal);
       if (shared !== null) return wait(shared);
     }
-    const named = applied ? await writtenName(bench, applied) : null;
-    if (named !== null)
+    const fixed = applied ? await findFixedContainerName(ctx, applied) : null;
+    if (fixed !== null)
       return wait(
-        `the service ${named.name} has the container_name ${named.containerName}, which ${stack} keeps ${operation === 'move' ? `until ${target} is ready` : 'beside it'}: take it out of ${stack} first`,
+        `service ${fixed.name} has the fixed container_name ${fixed.containerName}, which ${stack} still uses ${operation === 'move' ? `until ${target} is ready` : 'while the clone runs'}: remove it from ${stack} first`,
       );
   }
   const plan: ClonePlan = {
@@ -162,16 +163,16 @@ export async function planClone(bench: Workbench, request: CloneRequest, signal:
     secrets,
     overrides,
     live: applied?.desired.digest ?? null,
-    restore: planned,
+    restore: restorePlan,
     lines: [],
   };
-  const declared = operation === 'move' ? (await liveFleet(bench))?.fleet.stacks.get(stack) : undefined;
-  return { kind: 'plan', plan: { ...plan, lines: words(plan, declared) } };
+  const declared = operation === 'move' ? (await liveFleet(ctx))?.fleet.stacks.get(stack) : undefined;
+  return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared) } };
 }
 
-/** `declared`: the source of a move, where git declares it. */
-function words(
-  { operation, stack, target, archive, secrets, restore: planned }: ClonePlan,
+/** `declared` is the source stack of a move, if git declares it. */
+function describeClonePlan(
+  { operation, stack, target, archive, secrets, restore: restorePlan }: ClonePlan,
   declared: LoadedStack | undefined,
 ): readonly string[] {
   return [
@@ -179,42 +180,44 @@ function words(
     ...(operation === 'move'
       ? [
           archive === null
-            ? `${stack} is stopped, archived as it is then with all of its volumes, and stays stopped; ${target} is made from that archive, which lacks the paths in \`backup.exclude\` of the stack`
-            : `${stack} is stopped, and ${target} is made from that archive: what was written to ${stack} since it was made is in the volumes of ${stack} only`,
-          `if ${target} does not become ready, ${stack} is started again as it is`,
+            ? `${stack} is stopped and all its volumes are archived, except the paths in \`backup.exclude\`; it stays stopped while ${target} is created from that archive`
+            : `${stack} is stopped and ${target} is created from the requested archive; newer data remains only in the volumes of ${stack}`,
+          `if ${target} does not become ready, ${stack} is restarted unchanged`,
         ]
       : archive === null
-        ? [`${stack} is backed up first, and ${target} is made from that archive; ${stack} itself runs on`]
+        ? [`${stack} is backed up first, and ${target} is created from that archive; ${stack} stays deployed`]
         : []),
     secrets === 'copy'
-      ? `the secrets of ${stack} are taken along`
-      : `the secrets of ${stack} are not taken along: what can be minted is minted anew, and what is made again from a dump is made with the new ones; data that is copied as it is keeps an old one that it holds, such as the password of a database's own user; env and secret files are copied unchanged`,
-    ...(planned?.lines ?? []),
+      ? `the secrets of ${stack} are copied`
+      : `the secrets of ${stack} are not copied: generated secrets get new values, and data rebuilt from a dump uses them; copied volumes keep any old secret stored inside them, such as a database password; env and secret files are copied unchanged`,
+    ...(restorePlan?.lines ?? []),
     ...(operation === 'move'
       ? [
           `once ${target} is ready, ${stack} is uninstalled and held; its volumes stay and are listed as orphaned`,
           ...(declared === undefined
             ? []
             : [
-                `git declares ${stack} on: ${removalOf(declared)} then, for any change of it there brings ${stack} up again on those volumes, beside ${target}`,
+                `git still declares ${stack}: run ${formatGitRemove(declared)} after the move, or the next change to it redeploys ${stack} on its old volumes alongside ${target}`,
               ]),
         ]
       : []),
   ];
 }
 
-/** A container name that is written out, and so is the same under every name of the stack. One that depends on a variable is judged when
- * there is an archive. */
-async function writtenName(bench: Workbench, { stack, revision, desired }: Applied) {
-  const named = desired.services.filter(({ replicas, containerName }) => replicas > 0 && containerName !== null);
-  if (named.length === 0) return null;
-  const { layout, files } = (await stackAt(bench, revision, stack)).stack;
+/**
+ * Finds a service with a literal `container_name`, which would collide under any stack name. The restore planner checks
+ * interpolated names once the archive exists.
+ */
+async function findFixedContainerName(ctx: Workbench, { stack, revision, desired }: Applied) {
+  const fixed = desired.services.filter(({ replicas, containerName }) => replicas > 0 && containerName !== null);
+  if (fixed.length === 0) return null;
+  const { layout, files } = (await stackAt(ctx, revision, stack)).stack;
   const texts = layout.kind === 'app' ? [layout.app.template.text] : [];
   for (const path of layout.kind === 'compose' ? layout.files : []) {
-    const file = files.find((one) => one.path === path);
-    if (file) texts.push(Buffer.from(await bench.house.source.blob(file.oid, FILE_BYTES)).toString('utf8'));
+    const file = files.find((candidate) => candidate.path === path);
+    if (file) texts.push(Buffer.from(await ctx.house.source.blob(file.oid, FILE_BYTES)).toString('utf8'));
   }
-  const written = texts.map(
+  const documents = texts.map(
     (text) =>
       parseDocument('compose.yaml', text).parsed?.value as
         | { readonly services?: Readonly<Record<string, { readonly container_name?: unknown } | null>> | null }
@@ -222,73 +225,80 @@ async function writtenName(bench: Workbench, { stack, revision, desired }: Appli
         | undefined,
   );
   return (
-    named.find(({ name, containerName }) =>
-      written.some((file) => file?.services?.[name]?.container_name === containerName),
+    fixed.find(({ name, containerName }) =>
+      documents.some((file) => file?.services?.[name]?.container_name === containerName),
     ) ?? null
   );
 }
 
-/** What bears the name already, volumes too: data that somebody left there would be taken for the clone's. */
-export async function takenBy(bench: Workbench, target: string): Promise<string | null> {
-  const { store } = bench.house;
-  if (store.applied(target)) return 'a stack is deployed';
-  if (store.attempt(target)) return 'a deploy is under way';
-  const { observed } = await bench.look.fresh('known');
-  const container = observed.containers.find((one) => one.project === target);
-  if (container) return `the container ${container.name}`;
-  const volume = observed.volumes.find((one) => one.project === target);
-  return volume ? `the volume ${volume.name}` : null;
+/**
+ * Describes what already uses a stack name, or returns null. Leftover volumes count, since the new stack would mount
+ * them.
+ */
+export async function takenBy(ctx: Workbench, target: string): Promise<string | null> {
+  const { store } = ctx.house;
+  if (store.applied(target)) return 'a deployed stack';
+  if (store.attempt(target)) return 'an unfinished deploy';
+  const { observed } = await ctx.look.fresh('known');
+  const container = observed.containers.find((container) => container.project === target);
+  if (container) return `container ${container.name}`;
+  const volume = observed.volumes.find((candidate) => candidate.project === target);
+  return volume ? `volume ${volume.name}` : null;
 }
 
-/** Of what is declared, and of what is deployed. */
-async function consumerOf(bench: Workbench, provider: string): Promise<string | null> {
-  const uses = (one: { readonly integrate: Readonly<Record<string, string>> } | undefined): boolean =>
-    one !== undefined && Object.values(one.integrate).includes(provider);
-  const live = await liveFleet(bench);
-  for (const one of live?.fleet.stacks.values() ?? []) if (uses(one)) return one.name;
-  for (const { stack, revision } of bench.house.store.allApplied())
-    if (stack !== provider && uses((await bench.reader.read(revision)).fleet.stacks.get(stack))) return stack;
+/** Finds a declared or deployed stack that integrates the provider. */
+async function findConsumer(ctx: Workbench, provider: string): Promise<string | null> {
+  const uses = (consumer: { readonly integrate: Readonly<Record<string, string>> } | undefined): boolean =>
+    consumer !== undefined && Object.values(consumer.integrate).includes(provider);
+  const live = await liveFleet(ctx);
+  for (const consumer of live?.fleet.stacks.values() ?? []) if (uses(consumer)) return consumer.name;
+  for (const { stack, revision } of ctx.house.store.allApplied())
+    if (stack !== provider && uses((await ctx.reader.read(revision)).fleet.stacks.get(stack))) return stack;
   return null;
 }
 
-/** On disk as `clone/<id>`. */
+/** The progress of a clone or move, stored as `clone/<id>`. */
 export interface CloneRecord {
   readonly id: string;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
-  /** When the backup was begun; null = none was. */
+  /** When the backup started, or null if it has not. */
   readonly backupAtMs: number | null;
   readonly archive: string | null;
   readonly restore: RestorePlan | null;
   readonly phases: readonly string[];
-  /** Of a move: who held the source before. */
+  /** The hold that the source had before the move. */
   readonly holdBefore?: Hold | null;
-  /** Of a move: the target is ready, and the source never runs again. */
+  /** When the target of a move became ready. The source is never restarted after this point. */
   readonly switchedAtMs?: number;
-  /** Of a move: why it is not made, so that the source runs again. */
+  /** Why the move failed. Once this is set, a resumed move only restarts the source. */
   readonly failed?: { readonly code: string; readonly message: string };
-  /** Of a move, for people. */
+  /** The state of a move's source stack, for display. */
   readonly source?: { readonly stack: string; readonly state: string };
 }
 
 export interface CloneOptions extends RestoreOptions {
   readonly id: string;
-  /** Backs the live stack up as people do, with its hooks; gives the id of the archive. For a move it stays stopped. */
+  /**
+   * Takes a regular backup, with hooks, and returns the archive ID. With `move`, the stack stays stopped afterwards.
+   */
   readonly archiveLive: (stack: string, move?: string) => Promise<string>;
 }
 
-const recordKey = (id: string): string => `clone/${id}`;
+const cloneKey = (id: string): string => `clone/${id}`;
 
-export const cloneRecord = (house: Pick<House, 'store'>, id: string): CloneRecord | null =>
-  (house.store.value(recordKey(id)) as CloneRecord | undefined) ?? null;
+export const cloneRecord = (deps: Pick<House, 'store'>, id: string): CloneRecord | null =>
+  (deps.store.value(cloneKey(id)) as CloneRecord | undefined) ?? null;
 
-/** A second call with the same `id` finishes what the first left. What was done, in words. Throws what made it fail; of a target that did
- * not become ready nothing stays, and the source is as it was. */
-export async function clone(bench: Workbench, plan: ClonePlan, options: CloneOptions): Promise<string> {
-  const { store, clock } = bench.house;
+/**
+ * Runs the plan and returns a summary. A second call with the same `id` resumes it. If the target does not become
+ * ready, it is removed, the source returns to its previous state, and the error is thrown.
+ */
+export async function clone(ctx: Workbench, plan: ClonePlan, options: CloneOptions): Promise<string> {
+  const { store, clock } = ctx.house;
   const { id } = options;
   const { stack, target, operation } = plan;
-  let record: CloneRecord = cloneRecord(bench.house, id) ?? {
+  let record: CloneRecord = cloneRecord(ctx.house, id) ?? {
     id,
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
@@ -299,226 +309,257 @@ export async function clone(bench: Workbench, plan: ClonePlan, options: CloneOpt
   };
   const save = (change: Partial<CloneRecord>): void => {
     record = { ...record, ...change };
-    store.putValue(recordKey(id), record);
+    store.putValue(cloneKey(id), record);
   };
   save({});
   if (record.endedAtMs === 0) {
-    const memory = {
+    const completedPhases = {
       has: (phase: string) => record.phases.includes(phase),
       add: (phase: string) => save({ phases: [...record.phases, phase] }),
     };
     const { startedAtMs } = record;
-    const archived = async (move?: string): Promise<void> => {
+    const ensureArchive = async (move?: string): Promise<void> => {
       if (record.archive !== null) return;
-      // One of a move counts while what it holds is still all there is.
-      const mayCount = record.backupAtMs !== null && (move === undefined || movedBy(bench, stack) === move);
-      const made = mayCount ? await madeSince(bench.house, stack, record.backupAtMs ?? 0) : null;
-      if (made === null) save({ backupAtMs: clock.nowMs() });
-      save({ archive: made ?? (await options.archiveLive(stack, move)) });
+      // A move can reuse an earlier backup only if the source has stayed stopped since then.
+      const canReuse = record.backupAtMs !== null && (move === undefined || movedBy(ctx, stack) === move);
+      const existing = canReuse ? await findBackupSince(ctx.house, stack, record.backupAtMs ?? 0) : null;
+      if (existing === null) save({ backupAtMs: clock.nowMs() });
+      save({ archive: existing ?? (await options.archiveLive(stack, move)) });
     };
-    const restored = async (): Promise<void> => {
-      // Retention leaves it alone for the sake of the record, until the restore pins it.
-      if (record.restore === null) save({ restore: await planned(bench, plan, record.archive ?? '', options.signal) });
-      if (record.restore === null) throw new Error('a clone is restored before it is planned');
-      await restoreToEnd(bench, record.restore, { ...options, id: `${id}-${target}` });
+    const restoreTarget = async (): Promise<void> => {
+      // The clone record protects the archive from retention until the restore pins it.
+      if (record.restore === null)
+        save({ restore: await planTargetRestore(ctx, plan, record.archive ?? '', options.signal) });
+      if (record.restore === null) throw new Error('the clone has no restore plan');
+      await restoreToEnd(ctx, record.restore, { ...options, id: `${id}-${target}` });
     };
-    await around(bench, operation, { from: stack, to: target }, { ...options, startedAtMs, memory }, async () => {
-      if (operation === 'move')
-        await moved(bench, plan, { ...options, record: () => record, save, archived, restored });
-      else {
-        await archived();
-        await restored();
-      }
-    });
+    await around(
+      ctx,
+      operation,
+      { from: stack, to: target },
+      { ...options, startedAtMs, memory: completedPhases },
+      async () => {
+        if (operation === 'move')
+          await moveStack(ctx, plan, {
+            ...options,
+            record: () => record,
+            save,
+            archived: ensureArchive,
+            restored: restoreTarget,
+          });
+        else {
+          await ensureArchive();
+          await restoreTarget();
+        }
+      },
+    );
     save({ endedAtMs: clock.nowMs() });
   }
   const from = `from archive ${(record.archive ?? '').slice(0, 12)}`;
   return operation === 'move'
-    ? `${stack} runs as ${target} ${from}; its volumes of before are orphaned`
+    ? `moved ${stack} to ${target} ${from}; its old volumes are orphaned`
     : `${target} is a clone of ${stack} ${from}`;
 }
 
-/** One that was made after the work had begun is one of the live stack: a second one would be the same again. */
-async function madeSince({ archives }: House, stack: string, sinceMs: number): Promise<string | null> {
-  for (const one of (await archives?.store.list()) ?? [])
-    if (one.kind === 'archive' && one.stack === stack && one.purpose === 'backup' && one.madeAtMs >= sinceMs)
-      return one.id;
+/** Finds a backup taken since `sinceMs`, so that a resumed operation does not repeat it. */
+async function findBackupSince({ archives }: House, stack: string, sinceMs: number): Promise<string | null> {
+  for (const listed of (await archives?.store.list()) ?? [])
+    if (
+      listed.kind === 'archive' &&
+      listed.stack === stack &&
+      listed.purpose === 'backup' &&
+      listed.madeAtMs >= sinceMs
+    )
+      return listed.id;
   return null;
 }
 
-async function planned(
-  bench: Workbench,
+async function planTargetRestore(
+  ctx: Workbench,
   { stack, target, secrets, overrides }: ClonePlan,
   archive: string,
   signal: AbortSignal,
 ): Promise<RestorePlan> {
-  const taken = await takenBy(bench, target);
-  if (taken !== null) throw new Fault('PLAN_STALE', `there is something under the name ${target} by now: ${taken}`);
-  const answer = await planRestore(bench, { ...overrides, stack, target, archive, secrets }, signal);
-  if (answer.kind === 'wait') throw new Fault('PLAN_STALE', `${target} cannot be made now: ${answer.why}`);
-  return answer.plan;
+  const owner = await takenBy(ctx, target);
+  if (owner !== null) throw new Fault('PLAN_STALE', `the name ${target} is now used by ${owner}`);
+  const result = await planRestore(ctx, { ...overrides, stack, target, archive, secrets }, signal);
+  if (result.kind === 'wait') throw new Fault('PLAN_STALE', `cannot create ${target}: ${result.why}`);
+  return result.plan;
 }
 
-interface Moving extends CloneOptions {
+interface MoveContext extends CloneOptions {
   readonly record: () => CloneRecord;
   readonly save: (change: Partial<CloneRecord>) => void;
   readonly archived: (move: string) => Promise<void>;
   readonly restored: () => Promise<void>;
 }
 
-const heldNow = ({ store }: House, stack: string): Hold | null =>
-  store.holds(stack).find((one) => one.kind === 'held' && one.service === '') ?? null;
+const getCurrentHold = ({ store }: House, stack: string): Hold | null =>
+  store.holds(stack).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
 
-async function moved(bench: Workbench, plan: ClonePlan, moving: Moving): Promise<void> {
-  const { house } = bench;
-  const { store, clock } = house;
-  const { id, signal, record, save } = moving;
+async function moveStack(ctx: Workbench, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { house: deps } = ctx;
+  const { store, clock } = deps;
+  const { id, signal, record, save } = move;
   const { stack, target } = plan;
   if (record().switchedAtMs === undefined) {
-    if (record().holdBefore === undefined) save({ holdBefore: heldNow(house, stack) });
-    // Nobody starts it meanwhile, neither for git nor because it does not run.
+    if (record().holdBefore === undefined) save({ holdBefore: getCurrentHold(deps, stack) });
+    // The hold keeps deploys and drift repair from starting the source.
     if (record().failed === undefined) store.putHold(stack, movingHold(target, id, clock.nowMs()));
     let leases: HeldLeases | null = null;
-    const lease = () => holdLeases(house, [stack], undefined, { first: true });
+    const lease = () => holdLeases(deps, [stack], undefined, { first: true });
     try {
       const { failed } = record();
-      for (let tries = 1; leases === null; tries++) {
+      for (let attempt = 1; leases === null; attempt++) {
         if (failed === undefined) {
-          if (plan.archive === null && record().backupAtMs !== null && (await hasComeUp(bench, plan)))
+          if (plan.archive === null && record().backupAtMs !== null && (await isBackupStale(ctx, plan)))
             save({ archive: null, backupAtMs: null, restore: null });
-          await moving.archived(id);
+          await move.archived(id);
         }
         leases = lease();
-        // From here on nobody else starts it, and what the engine started while it was read is not in the archive.
-        if (failed !== undefined || plan.archive !== null || movedBy(bench, stack) !== id) break;
-        if (!(await hasComeUp(bench, plan))) break;
+        // The lease blocks other operations from here on. If Docker restarted the source earlier, the archive is stale.
+        if (failed !== undefined || plan.archive !== null || movedBy(ctx, stack) !== id) break;
+        if (!(await isBackupStale(ctx, plan))) break;
         leases.release();
         leases = null;
-        if (tries === MOST_TRIES)
-          throw new Fault('PAYLOAD_CHANGED', `${stack} was started again each time that it was archived for the move`);
+        if (attempt === MAX_BACKUP_ATTEMPTS)
+          throw new Fault(
+            'PAYLOAD_CHANGED',
+            `cannot move ${stack}: its containers restarted during every backup attempt`,
+          );
       }
       if (failed !== undefined) throw new Fault(failed.code as Fault['code'], failed.message);
-      await stopped(bench, stack, id, signal);
+      await stopSource(ctx, stack, id, signal);
       save({ source: { stack, state: `stopped until ${target} is ready` } });
-      await moving.restored();
+      await move.restored();
       if (!store.applied(target) || store.attempt(target))
-        throw new Fault('RESTORE_FAILED', `${target} is not ready, so ${stack} stays`);
+        throw new Fault('RESTORE_FAILED', `cannot complete the move of ${stack}: ${target} is not ready`);
       save({ switchedAtMs: clock.nowMs() });
     } catch (error) {
       const fault = asFault(error, 'RESTORE_FAILED');
-      // It is gone on with: until then what is archived is all there is.
+      // The move will be resumed. Keep the source stopped so that the archive stays current.
       if (signal.aborted || isPassing(fault.code) || fault.code === 'LOCK_HELD') throw fault;
-      save({ failed: { code: fault.code, message: house.redact(fault.message) } });
-      await runAgain(bench, plan, moving);
+      save({ failed: { code: fault.code, message: deps.redact(fault.message) } });
+      await restartSource(ctx, plan, move);
       throw fault;
     } finally {
       leases?.release();
     }
   }
-  await retire(bench, plan, moving);
+  await retireSource(ctx, plan, move);
 }
 
-/** How often a source is archived that comes up meanwhile. */
-const MOST_TRIES = 3;
+/** The maximum number of backups of a source whose containers keep restarting. */
+const MAX_BACKUP_ATTEMPTS = 3;
 
-/** It may have written since it was archived. Once the target runs, or is about to, it is too late to take that along. */
-async function hasComeUp(bench: Workbench, { stack, target }: ClonePlan): Promise<boolean> {
-  const { store } = bench.house;
+/**
+ * Returns true if the source may have written data since its backup. Returns false once the target's restore has
+ * started, because it is too late to include that data.
+ */
+async function isBackupStale(ctx: Workbench, { stack, target }: ClonePlan): Promise<boolean> {
+  const { store } = ctx.house;
   const applied = store.applied(stack);
   if (!applied || store.applied(target)) return false;
-  if (unfinishedRestores(bench.house).some((one) => one.plan.target === target)) return false;
-  return hasStarted(bench, stack, applied.project, new Set(applied.desired.services.map(({ name }) => name)));
+  if (unfinishedRestores(ctx.house).some((record) => record.plan.target === target)) return false;
+  return hasStarted(ctx, stack, applied.project, new Set(applied.desired.services.map(({ name }) => name)));
 }
 
-/** All of it, also what was started by others since. */
-async function stopped(bench: Workbench, stack: string, move: string, signal: AbortSignal): Promise<void> {
-  const applied = bench.house.store.applied(stack);
-  if (!applied) throw new Fault('PLAN_STALE', `the stack ${stack} is not deployed any more`);
-  await rest(bench, stack, applied.project, allStopped(applied.desired), signal, move);
+/** Stops every service, including any that was started after the backup. */
+async function stopSource(ctx: Workbench, stack: string, move: string, signal: AbortSignal): Promise<void> {
+  const applied = ctx.house.store.applied(stack);
+  if (!applied) throw new Fault('PLAN_STALE', `stack ${stack} is no longer deployed`);
+  await rest(ctx, stack, applied.project, allStopped(applied.desired), signal, move);
 }
 
-/** The source as it was. What cannot be started now is woken by whoever looks after what rests. */
-async function runAgain(bench: Workbench, { stack, archive }: ClonePlan, moving: Moving): Promise<void> {
-  const { house } = bench;
-  const { id, record, save, note = () => {} } = moving;
+/**
+ * Restarts the source of a failed move. Containers that fail to start stay recorded as quiesced and are retried later.
+ */
+async function restartSource(ctx: Workbench, { stack, archive }: ClonePlan, move: MoveContext): Promise<void> {
+  const { house: deps } = ctx;
+  const { id, record, save, note = () => {} } = move;
   const { signal } = new AbortController();
-  let state = 'runs again as it did before';
+  let state = 'restarted unchanged';
   try {
-    await wake(bench, stack, signal, id);
+    await wake(ctx, stack, signal, id);
   } catch (error) {
-    state = `rests yet: it could not be started again: ${house.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
+    state = `is still stopped because its restart failed: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
     note(`${stack} ${state}`);
   }
-  const applied = house.store.applied(stack);
-  // Of the backup that was made for it: what comes after one belongs to what runs.
+  const applied = deps.store.applied(stack);
+  // The move's backup skipped the post-backup hooks, which need running services.
   if (applied && archive === null && record().archive !== null)
     try {
       const { before } = operationPhases('backup');
-      const completed = { has: (phase: string) => before.some((one) => one === phase), add() {} };
-      const subject = { ...(await deployedSubject(bench, applied, signal)), runs: 'this' as const };
+      const completed = { has: (phase: string) => before.some((prePhase) => prePhase === phase), add() {} };
+      const subject = { ...(await deployedSubject(ctx, applied, signal)), runs: 'this' as const };
       const attempt = record().startedAtMs;
-      await withHooks(bench, subject, 'backup', { signal, note, attempt, completed }, async () => {});
+      await withHooks(ctx, subject, 'backup', { signal, note, attempt, completed }, async () => {});
     } catch (error) {
-      note(`the hooks after the backup of ${stack}: ${house.redact(asFault(error, 'HOOK_FAILED').message)}`);
+      note(`the post-backup hooks of ${stack} failed: ${deps.redact(asFault(error, 'HOOK_FAILED').message)}`);
     }
   const { holdBefore } = record();
-  if (holdBefore) house.store.putHold(stack, holdBefore);
-  else house.store.deleteHold(stack, 'held', '');
+  if (holdBefore) deps.store.putHold(stack, holdBefore);
+  else deps.store.deleteHold(stack, 'held', '');
   save({ source: { stack, state } });
 }
 
-/** Only after the target is ready. What git still declares under the old name is held, so that it does not come up again beside it. */
-async function retire(bench: Workbench, { stack, target }: ClonePlan, { id, signal, save }: Moving): Promise<void> {
-  const { store, clock } = bench.house;
-  leaveAtRest(bench, stack);
-  const fleet = await readFleet(bench);
+/** Uninstalls the source once the target is ready. If git still declares the source, a hold prevents its redeploy. */
+async function retireSource(
+  ctx: Workbench,
+  { stack, target }: ClonePlan,
+  { id, signal, save }: MoveContext,
+): Promise<void> {
+  const { store, clock } = ctx.house;
+  leaveAtRest(ctx, stack);
+  const fleet = await readFleet(ctx);
   const declared = fleet?.stacks.get(stack);
-  // As soon as that can be read again it would come up; under another file name than its own, too.
-  const isUnread = !fleet || fleet.broken.has(stack) || fleet.diagnostics.some(({ severity }) => severity === 'error');
-  const cure = declared
-    ? `${removalOf(declared)}, or resume ${stack} to have it beside ${target}, on its old volumes; any change of it in git brings it up so too`
-    : isUnread
-      ? `take its declaration, if what cannot be read now holds one, out of git, or resume ${stack} to have it beside ${target}, on its old volumes`
+  // Any invalid file might declare the source, which would then be deployed as soon as the file is fixed.
+  const isUnreadable =
+    !fleet || fleet.broken.has(stack) || fleet.diagnostics.some(({ severity }) => severity === 'error');
+  const help = declared
+    ? `run ${formatGitRemove(declared)}; resuming ${stack} or changing it in git redeploys it on its old volumes alongside ${target}`
+    : isUnreadable
+      ? `if an unreadable file declares ${stack}, remove that declaration from git; resuming ${stack} redeploys it on its old volumes alongside ${target}`
       : '';
   const hold: Hold = {
-    ...movedHold(target, cure, clock.nowMs()),
+    ...movedHold(target, help, clock.nowMs()),
     ...(declared ? { whileDeclared: declared.sourceDigest } : {}),
   };
   const applied = store.applied(stack);
   if (applied) {
     store.putHold(stack, hold);
-    await takenAway(bench, applied, `request ${id}`, signal);
+    await uninstallSource(ctx, applied, `request ${id}`, signal);
   }
-  if (cure === '') store.deleteHold(stack, 'held', '');
-  // Whatever was on record of the stack went with it.
+  if (help === '') store.deleteHold(stack, 'held', '');
+  // The uninstall deleted the stack's state, including the hold.
   else store.putHold(stack, hold);
-  const state = `taken away; its volumes are orphaned${cure === '' ? '' : `, and git still declares it: ${cure}`}`;
+  const state = `uninstalled; its volumes are orphaned${help === '' ? '' : `, and git still declares it: ${help}`}`;
   save({ source: { stack, state } });
 }
 
-/** Null while it cannot be read: a source that runs no more is taken away all the same. */
-async function readFleet(bench: Workbench): Promise<LoadedFleet | null> {
+/** Returns null if the fleet is unreadable, which must not block the removal of the stopped source. */
+async function readFleet(ctx: Workbench): Promise<LoadedFleet | null> {
   try {
-    return (await liveFleet(bench))?.fleet ?? null;
+    return (await liveFleet(ctx))?.fleet ?? null;
   } catch (error) {
     if (error instanceof Fault) return null;
     throw error;
   }
 }
 
-/** A project needs no document of its own to be found. */
-const removalOf = ({ layout, place }: LoadedStack): string =>
+/** Names the whole project directory, because a Compose project is discovered even without a Stack document. */
+const formatGitRemove = ({ layout, place }: LoadedStack): string =>
   layout.kind === 'compose' && layout.directory !== ''
     ? `\`git rm -r ${layout.directory}\``
     : `\`git rm ${place.file}\``;
 
-/** It does not run any more: hooks that need it are not a reason to keep it. */
-async function takenAway(bench: Workbench, applied: Applied, trigger: string, signal: AbortSignal): Promise<void> {
+/** Retries without hooks if they fail, because they may need the services that the move has stopped. */
+async function uninstallSource(ctx: Workbench, applied: Applied, trigger: string, signal: AbortSignal): Promise<void> {
   try {
-    await uninstall(bench, applied, trigger, signal);
+    await uninstall(ctx, applied, trigger, signal);
   } catch (error) {
     if (!(error instanceof Fault) || error.code !== 'HOOK_FAILED' || signal.aborted) throw error;
-    const { hooks: _hooks, ...bare } = applied;
-    await uninstall(bench, bare, trigger, signal);
+    const { hooks: _hooks, ...withoutHooks } = applied;
+    await uninstall(ctx, withoutHooks, trigger, signal);
   }
 }

@@ -1,5 +1,4 @@
-// Data holders: what of a stack holds data, volumes and folders of its project that it mounts, under the names by which globs mean them
-// whichever generation is live; and the globs that mean none of them. Reads only.
+// Lists the volumes and mounted project folders that hold a stack's data, and checks the backup globs against them.
 
 import { isAbsolute, join, relative } from 'node:path';
 import { declaredMounts } from '../../core/render/mount-targets.ts';
@@ -26,10 +25,12 @@ import { originalFolder } from './generations.ts';
 
 export interface MountedFolder {
   readonly holder: Extract<Holder, { readonly kind: 'bind' }>;
-  /** As it is mounted now, below the tree. */
+  /**
+   * The mounted path relative to the stack's tree. Unlike the name that globs match, it includes the generation prefix.
+   */
   readonly path: string;
   readonly services: readonly string[];
-  /** It is one file, which git brings. */
+  /** True if the mount is a single file tracked in git. */
   readonly isOfGit: boolean;
   /** Set if `path` is below this overlay directory instead of the tree. */
   readonly overlay?: string;
@@ -38,7 +39,7 @@ export interface MountedFolder {
 export const anonymousWords = (service: string, target: string): string =>
   `the anonymous volume at ${target} of ${service}`;
 
-/** `text`: of the model. `elsewhere`: what holds data that cannot be captured, in words. */
+/** `text` is the Compose model. The result also describes the mounts that cannot be backed up. */
 export function mountsOf(
   stateDir: string,
   stack: LoadedStack,
@@ -46,29 +47,29 @@ export function mountsOf(
   overlay?: Desired['overlay'],
 ): { readonly folders: readonly MountedFolder[]; readonly elsewhere: readonly string[] } {
   const tree = treeDirOf(stateDir, stack.name);
-  const elsewhere: string[] = [];
+  const unsupported: string[] = [];
   const users = new Map<string, string[]>();
   for (const { service, type, source, target } of declaredMounts(text)) {
-    if (type === 'volume' && source === '') elsewhere.push(anonymousWords(service, target));
+    if (type === 'volume' && source === '') unsupported.push(anonymousWords(service, target));
     if (type !== 'bind' || source.startsWith(`${decryptedDirOf(stateDir, stack.name)}/`)) continue;
     const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
     const path = inOverlay ?? relative(tree, source);
     if (inOverlay === undefined && (path === '' || path.startsWith('..') || isAbsolute(path)))
-      elsewhere.push(`${source} of ${service} lies outside of the project`);
+      unsupported.push(`${source}, mounted by ${service}, is outside the project`);
     else users.set(path, [...(users.get(path) ?? []), service]);
   }
   const folder = projectDirOf(stateDir, stack);
-  const folders = [...users].map(([path, by]): MountedFolder => {
+  const folders = [...users].map(([path, services]): MountedFolder => {
     const name = originalFolder(path);
     return {
       holder: { kind: 'bind', name, written: relative(folder, `${tree}/${name}`) },
       path,
-      services: by,
+      services,
       ...(overlay?.paths.includes(path) ? { overlay: overlay.directory } : {}),
       isOfGit: stack.files.some((file) => file.path === path),
     };
   });
-  return { folders, elsewhere };
+  return { folders, elsewhere: unsupported };
 }
 
 export const holdersOf = ({ volumes }: Desired, folders: readonly MountedFolder[]): readonly Holder[] => [
@@ -76,52 +77,60 @@ export const holdersOf = ({ volumes }: Desired, folders: readonly MountedFolder[
   ...folders.map(({ holder }) => holder),
 ];
 
-const keyOf = ({ path }: IdleGlob): string => (path[0] === 'volumes' ? path.slice(0, 2).join('.') : String(path[0]));
-export const idleWords = (idle: IdleGlob): string =>
-  `\`${idle.glob}\` of \`${keyOf(idle)}\` matches no volume and no mounted folder`;
+const formatSettingKey = ({ path }: IdleGlob): string =>
+  path[0] === 'volumes' ? path.slice(0, 2).join('.') : String(path[0]);
+export const idleWords = (unmatched: IdleGlob): string =>
+  `\`${unmatched.glob}\` in \`${formatSettingKey(unmatched)}\` matches no volume or mounted folder`;
 
-/** What is wrong with the globs of a stack and its app, once Compose has resolved it. Nothing is kept from running by it, and no archive
- * from being restored. */
+/** Validates the backup globs of a resolved stack and its app. These diagnostics block neither deploys nor restores. */
 export async function globMistakes(
   { source, settings }: Pick<House, 'source' | 'settings'>,
   stack: LoadedStack,
-  at: FleetAt,
+  snapshot: FleetAt,
   resolved: Resolved,
 ): Promise<readonly Diagnostic[]> {
-  const ofApp = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
-  const own = stack.backup;
-  if (!ofApp && !own) return [];
+  const appBackup = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
+  const stackBackup = stack.backup;
+  if (!appBackup && !stackBackup) return [];
   const { folders } = mountsOf(settings.stateDir, stack, await resolved.shown(), resolved.desired.overlay);
-  const all = holdersOf(resolved.desired, folders);
-  const there = [...new Set(all.map(globOf))].sort();
-  const wrong = (idle: IdleGlob, place: Place): Diagnostic => ({
+  const locations = holdersOf(resolved.desired, folders);
+  const names = [...new Set(locations.map(globOf))].sort();
+  const toDiagnostic = (unmatched: IdleGlob, place: Place): Diagnostic => ({
     severity: 'error',
     code: 'SPEC_INVALID',
-    summary: idleWords(idle),
-    detail: there.length === 0 ? 'the stack has none' : `expected one of ${listed(there)}, or a glob of them`,
-    ...didYouMean(idle.glob, there),
+    summary: idleWords(unmatched),
+    detail:
+      names.length === 0
+        ? 'the stack has no volumes or mounted folders'
+        : `expected one of ${listed(names)}, or a glob that matches one`,
+    ...didYouMean(unmatched.glob, names),
     place,
     stack: stack.name,
   });
-  const entry = own && at.listing.entries.find(({ path }) => path === stack.place.file);
+  const entry = stackBackup && snapshot.listing.entries.find(({ path }) => path === stack.place.file);
   const text = entry ? Buffer.from(await source.blob(entry.oid, SPEC_BYTES)).toString('utf8') : '';
   const { parsed } = parseDocument(stack.place.file, text);
-  const placeOf = (path: IdleGlob['path'], of?: 'key' | 'value'): Place =>
-    (own && String(path[0]) in own ? parsed?.place(['backup', ...path], of) : ofApp?.place(path, of)) ?? stack.place;
+  const locate = (path: IdleGlob['path'], part?: 'key' | 'value'): Place =>
+    (stackBackup && String(path[0]) in stackBackup
+      ? parsed?.place(['backup', ...path], part)
+      : appBackup?.place(path, part)) ?? stack.place;
   const services = resolved.desired.services.map(({ name }) => name);
-  const fixed: Diagnostic = {
+  const fixedVolumesError: Diagnostic = {
     severity: 'error',
     code: 'SPEC_INVALID',
-    summary: '`backup.volumes` is not heard: the app is restored from dumps, and says itself which volumes that takes',
-    help: 'take it out; `exclude` leaves out paths',
-    place: placeOf(['volumes'], 'key'),
+    summary: '`backup.volumes` is not supported here: the app is restored from dumps and selects its own volumes',
+    help: 'remove `backup.volumes`; use `backup.exclude` to skip paths',
+    place: locate(['volumes'], 'key'),
     stack: stack.name,
   };
   return [
-    ...(own?.volumes && fixesVolumes(ofApp?.value ?? null) ? [fixed] : []),
-    ...idleGlobs(effectiveSettings(ofApp?.value ?? null, own), all).map((idle) =>
-      wrong(idle, placeOf(idle.path, idle.path[0] === 'exclude' ? 'key' : 'value')),
+    ...(stackBackup?.volumes && fixesVolumes(appBackup?.value ?? null) ? [fixedVolumesError] : []),
+    ...idleGlobs(effectiveSettings(appBackup?.value ?? null, stackBackup), locations).map((unmatched) =>
+      toDiagnostic(unmatched, locate(unmatched.path, unmatched.path[0] === 'exclude' ? 'key' : 'value')),
     ),
-    ...backupMistakes(own ?? {}, { jobs: null, services }, placeOf).map((one) => ({ ...one, stack: stack.name })),
+    ...backupMistakes(stackBackup ?? {}, { jobs: null, services }, locate).map((diagnostic) => ({
+      ...diagnostic,
+      stack: stack.name,
+    })),
   ];
 }

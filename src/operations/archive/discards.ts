@@ -1,4 +1,4 @@
-// Discards: the live data that a restore takes the place of, or a purge removes: which, how much of it at most, and since when. Reads only.
+// Lists and measures the live data that a restore replaces or a purge removes.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import { formatSize } from '../../core/size.ts';
@@ -6,7 +6,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { House } from '../house.ts';
 import { generationOf, NO_GENERATION, originalFolder } from './generations.ts';
 
-/** By its name in the engine or its absolute path. */
+/** `name` is a Docker volume name or the absolute path of a folder. */
 export interface Replaced {
   readonly kind: 'volume' | 'folder';
   readonly name: string;
@@ -14,43 +14,44 @@ export interface Replaced {
 
 export interface Discard extends Replaced {
   readonly stack: string;
-  /** No more than this: the engine adds the lengths of the files up, holes too. Null = not to be measured. */
+  /** An upper bound, because Docker counts sparse files at their full length. Null if the size is unknown. */
   readonly sizeBytesAtMost: number | null;
-  /** What was written later is not in the archive. Null = nothing takes its place: all of it goes. */
+  /** Data written after this time is not in the archive. Null means that all data is removed without a replacement. */
   readonly sinceMs: number | null;
 }
 
 type ManifestVolume = Manifest['volumes'][number];
 
-export const isInMemory = (one: Pick<ManifestVolume, 'driverOpts'>): boolean => one.driverOpts['type'] === 'tmpfs';
+export const isInMemory = (volume: Pick<ManifestVolume, 'driverOpts'>): boolean =>
+  volume.driverOpts['type'] === 'tmpfs';
 
-export const isElsewhere = (one: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
-  one.driver !== 'local' || one.driverOpts['device'] !== undefined;
+export const isElsewhere = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
+  volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
 
-/** Volumes that a restore makes anew: those with data in it, and those that the jobs of a first boot rebuild, which must not be the live ones. */
+/** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
 export const volumesMade = (manifest: Manifest): readonly ManifestVolume[] =>
   manifest.volumes.filter(
-    (one) =>
-      !one.external &&
-      (one.payload !== null || (manifest.boot.kind === 'double' && one.payload === null && !isElsewhere(one))),
+    (volume) =>
+      !volume.external &&
+      (volume.payload !== null || (manifest.boot.kind === 'double' && volume.payload === null && !isElsewhere(volume))),
   );
 
 export function replacedBy(
-  house: House,
+  deps: House,
   applied: Applied | null,
-  made: { readonly volumes: readonly string[]; readonly folders: readonly string[] },
+  restored: { readonly volumes: readonly string[]; readonly folders: readonly string[] },
 ): readonly Replaced[] {
   if (!applied) return [];
-  const tree = `${house.settings.stateDir}/stacks/${applied.stack}/tree`;
-  const before: Generation = generationOf(house.store, applied.stack) ?? NO_GENERATION;
+  const tree = `${deps.settings.stateDir}/stacks/${applied.stack}/tree`;
+  const current: Generation = generationOf(deps.store, applied.stack) ?? NO_GENERATION;
   const { overlay } = applied.desired;
   const locate = (path: string): string =>
-    overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${before.folders[path] ?? path}`;
+    overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${current.folders[path] ?? path}`;
   return [
     ...applied.desired.volumes
-      .filter((one) => !one.external && made.volumes.includes(one.key))
+      .filter((volume) => !volume.external && restored.volumes.includes(volume.key))
       .map(({ name }) => ({ kind: 'volume' as const, name })),
-    ...made.folders.map((path) => ({ kind: 'folder' as const, name: locate(path) })),
+    ...restored.folders.map((path) => ({ kind: 'folder' as const, name: locate(path) })),
   ];
 }
 
@@ -58,9 +59,9 @@ export function replacedBy(
 export const isInOverlay = ({ settings }: House, { kind, name }: Replaced): boolean =>
   kind === 'folder' && !name.startsWith(`${settings.stateDir}/stacks/`);
 
-/** Told from the manifest and the state alone. */
-export const replacedFrom = (house: House, applied: Applied | null, manifest: Manifest): readonly Replaced[] =>
-  replacedBy(house, applied, {
+/** Uses only the manifest and the stored state, so it needs no restore plan. */
+export const replacedFrom = (deps: House, applied: Applied | null, manifest: Manifest): readonly Replaced[] =>
+  replacedBy(deps, applied, {
     volumes: volumesMade(manifest).map(({ key }) => key),
     folders: manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => originalFolder(name)),
   });
@@ -72,27 +73,27 @@ export async function measured(
   sinceMs: number | null,
   signal: AbortSignal,
 ): Promise<readonly Discard[]> {
-  const found: Discard[] = [];
+  const discards: Discard[] = [];
   for (const { kind, name } of replaced) {
-    // Shown as unknown: what cannot be measured is told all the same.
+    // A volume that cannot be measured is still listed, without a size.
     const size = kind === 'volume' ? await payloads?.volumeSizeBytes(name, signal).catch(() => null) : null;
-    found.push({ kind, name, stack, sizeBytesAtMost: size ?? null, sinceMs });
+    discards.push({ kind, name, stack, sizeBytesAtMost: size ?? null, sinceMs });
   }
-  return found;
+  return discards;
 }
 
 export const instant = (ms: number): string => new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
 
-const nameOf = ({ kind, name, sizeBytesAtMost }: Discard): string =>
+const formatName = ({ kind, name, sizeBytesAtMost }: Discard): string =>
   `${kind} ${name}${sizeBytesAtMost === null ? '' : ` (up to ${formatSize(sizeBytesAtMost)})`}`;
 
-export const formatDiscard = (one: Discard): string =>
-  one.sinceMs === null
-    ? `${nameOf(one)} is removed with all that is in it`
-    : `${nameOf(one)} is replaced; what was written to it since ${instant(one.sinceMs)} is discarded`;
+export const formatDiscard = (discard: Discard): string =>
+  discard.sinceMs === null
+    ? `${formatName(discard)} is removed with all its data`
+    : `${formatName(discard)} is replaced; data written since ${instant(discard.sinceMs)} is discarded`;
 
-/** The same once it was done. */
-export const formatDiscarded = (one: Discard): string =>
-  one.sinceMs === null
-    ? `${nameOf(one)}, all of it`
-    : `${nameOf(one)}, what was written to it since ${instant(one.sinceMs)}`;
+/** Describes the discarded data after the operation has finished. */
+export const formatDiscarded = (discard: Discard): string =>
+  discard.sinceMs === null
+    ? `${formatName(discard)}, all data`
+    : `${formatName(discard)}, data written since ${instant(discard.sinceMs)}`;

@@ -1,4 +1,4 @@
-// Drill due: which stacks their schedules ask to be rehearsed now, and how their drills stand. Decides from what is on record; drills nothing.
+// Decides when a stack's scheduled drill is due, and reports its drill status from the stored state.
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISTURBING } from '../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
@@ -10,65 +10,67 @@ import { lastBackupKey } from './backup.ts';
 import { type LastDrill, lastDrill, lastVerifiedKey } from './drill-record.ts';
 
 export interface DrillStatus {
-  /** Cron expression in UTC; null = no controller has seen one. */
+  /** The cron expression in UTC, or null if no controller has recorded a schedule. */
   readonly schedule: string | null;
   readonly nextMs: number | null;
   readonly last: LastDrill | null;
-  /** Of the last one that ended well. */
+  /** The archive and time of the last successful drill. */
   readonly verified: { readonly archive: string; readonly atMs: number } | null;
 }
 
-/** As a controller last saw it. */
-interface SeenSchedule {
+/** The schedule that a controller last read from git. */
+interface StoredSchedule {
   readonly schedule: string;
-  /** Nothing is made up for the time before. */
+  /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
   readonly failures: number;
-  /** Not before. */
+  /** The earliest time of the next retry. */
   readonly nextMs: number;
 }
 
 const scheduleKey = (stack: string): string => `drill-schedule/${stack}`;
-const seenOf = ({ store }: House, stack: string): SeenSchedule | null =>
-  (store.value(scheduleKey(stack)) as SeenSchedule | undefined) ?? null;
+const getStoredSchedule = ({ store }: House, stack: string): StoredSchedule | null =>
+  (store.value(scheduleKey(stack)) as StoredSchedule | undefined) ?? null;
 
-/** Never done, it is due at the first time after its schedule was first seen; never while there is no archive. */
-export function isDrillDue({ house }: Workbench, at: FleetAt, name: string): boolean {
-  const { store, clock } = house;
-  const declared = at.fleet.stacks.get(name);
-  // One that cannot be read now is not judged: a rehearsal can wait.
+/**
+ * The first drill is due at the first scheduled time after the schedule was recorded, provided that a backup exists.
+ */
+export function isDrillDue({ house: deps }: Workbench, snapshot: FleetAt, name: string): boolean {
+  const { store, clock } = deps;
+  const declared = snapshot.fleet.stacks.get(name);
+  // Unlike a backup, a drill can wait until an invalid stack has been fixed.
   if (!declared) return false;
   const schedule = backupSettingsOf(declared).drill?.schedule;
-  let seen = seenOf(house, name);
+  let stored = getStoredSchedule(deps, name);
   if (schedule === undefined) {
-    if (seen) store.deleteValue(scheduleKey(name));
+    if (stored) store.deleteValue(scheduleKey(name));
     return false;
   }
   const nowMs = clock.nowMs();
-  if (seen?.schedule !== schedule) {
-    seen = { schedule, sinceMs: seen?.sinceMs ?? nowMs, failures: 0, nextMs: 0 };
-    store.putValue(scheduleKey(name), seen);
+  if (stored?.schedule !== schedule) {
+    stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs, failures: 0, nextMs: 0 };
+    store.putValue(scheduleKey(name), stored);
   }
   if (store.value(lastBackupKey(name)) === undefined) return false;
   const last = lastDrill(store, name);
-  const sinceMs = last?.outcome === 'verified' ? last.atMs : seen.failures > 0 ? 0 : (last?.atMs ?? seen.sinceMs);
-  return isDue(schedule, Math.max(sinceMs, seen.sinceMs), nowMs) && seen.nextMs <= nowMs;
+  const sinceMs = last?.outcome === 'verified' ? last.atMs : stored.failures > 0 ? 0 : (last?.atMs ?? stored.sinceMs);
+  return isDue(schedule, Math.max(sinceMs, stored.sinceMs), nowMs) && stored.nextMs <= nowMs;
 }
 
-export function drillEnded({ house }: Workbench, name: string, fault: Fault | null): void {
-  const { store, clock } = house;
-  const seen = seenOf(house, name);
-  if (!seen) return;
-  const failures = fault === null ? 0 : seen.failures + 1;
+export function drillEnded({ house: deps }: Workbench, name: string, fault: Fault | null): void {
+  const { store, clock } = deps;
+  const stored = getStoredSchedule(deps, name);
+  if (!stored) return;
+  const failures = fault === null ? 0 : stored.failures + 1;
   const nextMs = fault === null ? 0 : clock.nowMs() + backoffMs(failures, clock.random(), DISTURBING);
-  store.putValue(scheduleKey(name), { ...seen, failures, nextMs });
+  store.putValue(scheduleKey(name), { ...stored, failures, nextMs });
 }
 
-/** For people, from what is on record. */
-export function drillStatusOf({ house }: Workbench, name: string): DrillStatus | null {
-  const { store, clock } = house;
+/** Returns null if the stack has neither a drill schedule nor a past drill. */
+export function drillStatusOf({ house: deps }: Workbench, name: string): DrillStatus | null {
+  const { store, clock } = deps;
   const last = lastDrill(store, name);
-  const schedule = seenOf(house, name)?.schedule ?? null;
+  const schedule = getStoredSchedule(deps, name)?.schedule ?? null;
   if (last === null && schedule === null) return null;
   const verified = (store.value(lastVerifiedKey(name)) as DrillStatus['verified'] | undefined) ?? null;
   return { schedule, nextMs: schedule === null ? null : nextRunMs(schedule, clock.nowMs()), last, verified };

@@ -1,27 +1,27 @@
-// Drill record: what is on disk of rehearsals: the one under way, with everything that it may have made, and how the last one of a stack went.
+// The stored state of drills: what a running drill must clean up, and each stack's last result.
 import type { Store } from '../../ports/store.ts';
 
-/** On disk as `drilling/<id>` from before the first change until everything is taken away. */
+/** Stored as `drilling/<id>` before the drill changes anything, and deleted after its cleanup. */
 export interface DrillingRecord {
   readonly id: string;
   readonly stack: string;
   readonly startedAtMs: number;
-  /** Needed until its end. */
+  /** The archives that must be kept until the drill ends. */
   readonly archives: readonly string[];
-  /** Projects that it may have made, in their order. */
+  /** The Compose projects that the drill may have created, in creation order. */
   readonly names: readonly string[];
-  /** Why each archive was kept before; null = nobody needed it. */
+  /** The pin that each archive had before the drill, or null if it had none. */
   readonly pinsBefore: Readonly<Record<string, string | null>>;
 }
 
-/** On disk as `last-drill/<stack>`. */
+/** The result of a stack's last drill, stored as `last-drill/<stack>`. */
 export interface LastDrill {
-  /** '' when there was none. */
+  /** The archive ID, or an empty string if no archive was found. */
   readonly archive: string;
   readonly outcome: 'verified' | 'failed';
-  /** Of the fault; '' when all is well. */
+  /** The error code, or an empty string on success. */
   readonly code: string;
-  /** Redacted. */
+  /** The summary or error message, with secrets redacted. */
   readonly message: string;
   readonly atMs: number;
   readonly durationMs: number;
@@ -35,10 +35,10 @@ export const lastDrillKey = (stack: string): string => `last-drill/${stack}`;
 export const lastDrill = (store: Store, stack: string): LastDrill | null =>
   (store.value(lastDrillKey(stack)) as LastDrill | undefined) ?? null;
 
-/** On disk: the archive of the last drill that ended well, and when. */
+/** The state key for the archive and time of a stack's last successful drill. */
 export const lastVerifiedKey = (stack: string): string => `last-verified/${stack}`;
 
-/** When a drill with the archive last ended well. */
+/** The state key for the time at which an archive last passed a drill. */
 export const drilledKey = (archive: string): string => `archive-drilled/${archive}`;
 export const drilledAtMs = (store: Store, archive: string): number | null =>
   (store.value(drilledKey(archive)) as number | undefined) ?? null;

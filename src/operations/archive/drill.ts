@@ -1,5 +1,5 @@
-// Drill: the newest archive of a stack, and those of its providers, restored under scratch names by the code that restores everything, apart
-// from all that lives; then the app's `test` hooks say whether it is any good, and all of it is taken away. It reads nothing but the archives.
+// Tests the newest backups of a stack and its providers: restores them in isolation, runs the `test` hooks and cleans
+// up.
 import { asFault, Fault } from '../../core/fault.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Store } from '../../ports/store.ts';
@@ -26,8 +26,8 @@ import { liveFleet, planRestore, readArchive, toolsOf } from './plan-restore.ts'
 import { forgetProof } from './proof.ts';
 import { DRILL_IDS, recordKey, restore, restorePin } from './restore.ts';
 
-/** One at a time, whoever asks: there is one lease for all of them. */
-const LEASE = '@drill';
+/** All drills share one lease, so only one runs at a time. */
+const DRILL_LEASE = '@drill';
 const SUFFIX = '-drill';
 export const scratchName = (stack: string): string => `${stack.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
 const pinKey = (archive: string): string => `archive-pin/${archive}`;
@@ -38,16 +38,18 @@ export interface DrillOptions {
   readonly trigger?: string;
 }
 
-/** Throws ARCHIVE_MISSING when there is nothing to rehearse with, LOCK_HELD while another one runs, and what made it fail; whatever it made is
- * gone then, or listed and tried again. */
-export async function drill(bench: Workbench, stack: string, options: DrillOptions): Promise<LastDrill> {
-  const { house } = bench;
-  const { store, clock, redact } = house;
-  toolsOf(house);
-  const leases = holdLeases(house, [LEASE], undefined, { alone: true });
+/**
+ * Throws ARCHIVE_MISSING if there is no backup, LOCK_HELD while another drill runs, or the error that failed the drill.
+ * The drill's resources are removed in every case; a failed cleanup is retried later.
+ */
+export async function drill(ctx: Workbench, stack: string, options: DrillOptions): Promise<LastDrill> {
+  const { house: deps } = ctx;
+  const { store, clock, redact } = deps;
+  toolsOf(deps);
+  const leases = holdLeases(deps, [DRILL_LEASE], undefined, { alone: true });
   try {
-    await takeAwayAll(bench, options.signal);
-    const begun: RunRecord = {
+    await cleanUpDrills(ctx, options.signal);
+    const run: RunRecord = {
       id: clock.id(),
       stack,
       operation: 'drill',
@@ -61,22 +63,29 @@ export async function drill(bench: Workbench, stack: string, options: DrillOptio
       changes: [],
     };
     const hooks: HookRecord[] = [];
-    const ended = (outcome: RunRecord['outcome'], message: string): void =>
-      store.putRun({ ...begun, hooks, endedAtMs: clock.nowMs(), outcome, message });
-    store.putRun(begun);
+    const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
+      store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message });
+    store.putRun(run);
     let archive = '';
     try {
-      const rehearsed = await rehearse(bench, stack, begun.id, options, (id) => (archive = id), hooks);
-      return end(house, begun, { archive, outcome: 'verified', code: '', message: rehearsed }, ended);
+      const summary = await restoreAndTest(ctx, stack, run.id, options, (id) => (archive = id), hooks);
+      return recordResult(deps, run, { archive, outcome: 'verified', code: '', message: summary }, finishRun);
     } catch (error) {
       const fault = asFault(error, options.signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
-      if (options.signal.aborted || fault.code === 'CANCELLED') ended('cancelled', redact(fault.message));
-      else end(house, begun, { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) }, ended);
+      if (options.signal.aborted || fault.code === 'CANCELLED') finishRun('cancelled', redact(fault.message));
+      else
+        recordResult(
+          deps,
+          run,
+          { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) },
+          finishRun,
+        );
       throw fault;
     } finally {
-      // Not by the signal: a drill that is called off leaves nothing either. What cannot go now stays on record.
-      await takeAwayAll(bench, new AbortController().signal).catch((error: unknown) =>
-        options.note?.(`not all of the drill is taken away yet: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`),
+      // Use a fresh signal, so that a cancelled drill is cleaned up too. If cleanup fails, the record stays for a
+      // retry.
+      await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
+        options.note?.(`drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`),
       );
     }
   } finally {
@@ -84,71 +93,71 @@ export async function drill(bench: Workbench, stack: string, options: DrillOptio
   }
 }
 
-function end(
+function recordResult(
   { store, clock }: House,
-  begun: RunRecord,
-  how: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
-  ended: (outcome: RunRecord['outcome'], message: string) => void,
+  run: RunRecord,
+  result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
+  finishRun: (outcome: RunRecord['outcome'], message: string) => void,
 ): LastDrill {
-  const { stack, startedAtMs } = begun;
-  const last: LastDrill = { ...how, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
-  const isGood = how.outcome === 'verified';
+  const { stack, startedAtMs } = run;
+  const last: LastDrill = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
+  const isVerified = result.outcome === 'verified';
   store.putValue(lastDrillKey(stack), last);
-  if (isGood) {
-    store.putValue(drilledKey(how.archive), last.atMs);
-    store.putValue(lastVerifiedKey(stack), { archive: how.archive, atMs: last.atMs });
+  if (isVerified) {
+    store.putValue(drilledKey(result.archive), last.atMs);
+    store.putValue(lastVerifiedKey(stack), { archive: result.archive, atMs: last.atMs });
   }
-  // An archive that turned out not to be whole was never what it was taken for.
-  else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(how.code))
-    forgetProof(store, how.archive);
-  const of = how.archive === '' ? '' : `archive ${how.archive.slice(0, 12)}: `;
+  // Damage invalidates the archive's earlier verification results.
+  else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(result.code))
+    forgetProof(store, result.archive);
+  const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
   store.appendEvent({
     atMs: last.atMs,
     stack,
-    level: isGood ? 'info' : 'error',
-    reason: isGood ? 'Drilled' : 'DrillFailed',
-    message: `${of}${how.message}`,
-    revision: begun.revision,
+    level: isVerified ? 'info' : 'error',
+    reason: isVerified ? 'Drilled' : 'DrillFailed',
+    message: `${prefix}${result.message}`,
+    revision: run.revision,
   });
-  ended(isGood ? 'succeeded' : 'failed', `${of}${how.message}`);
+  finishRun(isVerified ? 'succeeded' : 'failed', `${prefix}${result.message}`);
   return last;
 }
 
-/** What was found, in words. */
-async function rehearse(
-  bench: Workbench,
+/** Returns a summary of the successful drill. */
+async function restoreAndTest(
+  ctx: Workbench,
   stack: string,
   id: string,
   { signal, note = () => {} }: DrillOptions,
-  found: (archive: string) => void,
+  onArchive: (archive: string) => void,
   hooks: HookRecord[],
 ): Promise<string> {
-  const { house } = bench;
-  const { store, clock } = house;
-  const order = await castOf(house, stack, found);
-  const cast = order.map((one) => ({ ...one, scratch: scratchName(one.stack) }));
-  await refuseTaken(bench, cast);
-  const names = cast.flatMap(({ scratch }) => [bootName(scratch), scratch]);
+  const { house: deps } = ctx;
+  const { store, clock } = deps;
+  const order = await listDrillMembers(deps, stack, onArchive);
+  const members = order.map((member) => ({ ...member, scratch: scratchName(member.stack) }));
+  await assertNamesFree(ctx, members);
+  const names = members.flatMap(({ scratch }) => [bootName(scratch), scratch]);
   const record: DrillingRecord = {
     id,
     stack,
     startedAtMs: clock.nowMs(),
-    archives: cast.map((one) => one.archive),
+    archives: members.map((member) => member.archive),
     names,
     pinsBefore: Object.fromEntries(
-      cast.map(({ archive }) => [archive, (store.value(pinKey(archive)) as string | undefined) ?? null]),
+      members.map(({ archive }) => [archive, (store.value(pinKey(archive)) as string | undefined) ?? null]),
     ),
   };
-  // Before the first thing is made: whoever comes after a crash knows what to take away.
+  // Store the record before creating anything, so that cleanup also works after a crash.
   store.putValue(drillKey(id), record);
-  const inside = enclosedBench(bench);
-  for (const [index, { stack: of, archive, scratch, providers }] of cast.entries()) {
+  const isolatedCtx = createIsolatedContext(ctx);
+  for (const [index, { stack: original, archive, scratch, providers }] of members.entries()) {
     signal.throwIfAborted();
-    note(`restoring ${of} as ${scratch} from ${archive.slice(0, 12)}`);
+    note(`restoring ${original} as ${scratch} from ${archive.slice(0, 12)}`);
     const planned = await planRestore(
-      inside,
+      isolatedCtx,
       {
-        stack: of,
+        stack: original,
         target: scratch,
         archive,
         safety: 'none',
@@ -158,152 +167,163 @@ async function rehearse(
       signal,
     );
     if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
-    await restore(inside, planned.plan, {
+    await restore(isolatedCtx, planned.plan, {
       signal,
       id: `${DRILL_IDS}${id}-${index}`,
       note: (line) => note(`${scratch}: ${line}`),
-      backup: () => Promise.reject(new Error('there is nothing live in a drill')),
+      backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     });
   }
   const scratch = scratchName(stack);
   const applied = store.applied(scratch);
-  if (!applied) throw new Error(`${scratch} is restored and not on record`);
+  if (!applied) throw new Error(`restored stack ${scratch} has no applied state`);
   note('running the test hooks');
-  const subject = { ...(await deployedSubject(inside, applied, signal)), runs: 'this' as const };
-  const which = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
-  const result = await runPhase(inside, subject, which, { signal, note });
-  if (!result) return 'it was restored and became healthy; there are no `test` hooks';
+  const subject = { ...(await deployedSubject(isolatedCtx, applied, signal)), runs: 'this' as const };
+  const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
+  const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
+  if (!result) return 'restored and healthy; the stack has no `test` hooks';
   hooks.push(recordOf(result.state));
-  forget(inside, result);
+  forget(isolatedCtx, result);
   if (result.fault) throw result.fault;
-  return 'it was restored, and its `test` hooks are content';
+  return 'restored, and the `test` hooks passed';
 }
 
-interface Cast {
+interface DrillMember {
   readonly stack: string;
   readonly archive: string;
-  /** Plug → stack. */
+  /** Maps each plug to its provider stack. */
   readonly providers: Readonly<Record<string, string>>;
 }
 
-/** Providers first, each by its own newest archive: a live one is never reached. */
-async function castOf(house: House, stack: string, found: (archive: string) => void): Promise<readonly Cast[]> {
-  const { archives } = toolsOf(house);
-  // Newest first.
+/** Lists providers first, each with its newest backup. A drill never connects to a live provider. */
+async function listDrillMembers(
+  deps: House,
+  stack: string,
+  onArchive: (archive: string) => void,
+): Promise<readonly DrillMember[]> {
+  const { archives } = toolsOf(deps);
+  // The store lists the newest archive first.
   const listed = await archives.store.list();
-  const cast: Cast[] = [];
+  const members: DrillMember[] = [];
   const seen = new Set<string>();
   const add = async (name: string, plug: string | null): Promise<void> => {
     if (seen.has(name)) return;
     seen.add(name);
-    const newest = listed.find((one) => one.kind === 'archive' && one.stack === name && one.purpose === 'backup');
+    const newest = listed.find(
+      (entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup',
+    );
     if (!newest)
       throw new Fault(
         'ARCHIVE_MISSING',
         plug === null
-          ? `there is no archive of ${name} to rehearse with: back it up first`
-          : `the plug \`${plug}\` needs the stack ${name}, of which there is no archive; a drill never reaches a live one`,
+          ? `cannot drill ${name}: it has no archive; back it up first`
+          : `plug \`${plug}\` needs stack ${name}, which has no archive; back it up first, because a drill never uses a live provider`,
       );
-    if (plug === null) found(newest.id);
+    if (plug === null) onArchive(newest.id);
     const { manifest } = await readArchive(archives, newest.id);
     const providers = Object.fromEntries(Object.entries(manifest.integrate).map(([key, edge]) => [key, edge.provider]));
     for (const [key, provider] of Object.entries(providers)) await add(provider, key);
-    cast.push({ stack: name, archive: newest.id, providers });
+    members.push({ stack: name, archive: newest.id, providers });
   };
   await add(stack, null);
-  return cast;
+  return members;
 }
 
-/** Under a name that anything else bears nothing is made, and so nothing is taken away. */
-async function refuseTaken(bench: Workbench, cast: readonly { readonly scratch: string }[]): Promise<void> {
-  const live = await liveFleet(bench);
+/** Rejects scratch names that are in use, because the cleanup removes everything under those names. */
+async function assertNamesFree(ctx: Workbench, members: readonly { readonly scratch: string }[]): Promise<void> {
+  const live = await liveFleet(ctx);
   const names = new Set<string>();
-  for (const { scratch } of cast) {
-    if (names.has(scratch)) throw new Fault('USAGE', `two stacks of the drill would be called ${scratch}`);
+  for (const { scratch } of members) {
+    if (names.has(scratch))
+      throw new Fault('USAGE', `cannot run the drill: two stacks would get the temporary name ${scratch}`);
     names.add(scratch);
     for (const name of [scratch, bootName(scratch)]) {
       const isDeclared = live?.fleet.stacks.has(name) || live?.fleet.broken.has(name);
-      const taken = isDeclared ? 'a stack of the fleet' : await takenBy(bench, name);
-      if (taken !== null) throw new Fault('USAGE', `a drill needs the name ${name}, and it is taken: ${taken}`);
+      const owner = isDeclared ? 'a declared stack' : await takenBy(ctx, name);
+      if (owner !== null)
+        throw new Fault('USAGE', `cannot run the drill: its temporary name ${name} is already used by ${owner}`);
     }
   }
 }
 
-/** Secrets in memory alone, no requests to anybody, no archives of what is only rehearsed. */
-function enclosedBench({ house }: Workbench): Workbench {
-  const inside = new Workbench({
-    ...house,
-    vault: drillVault(house.clock, house.hide),
+/** Creates a context that keeps secrets in memory, blocks HTTP hooks and skips `backup` hook actions. */
+function createIsolatedContext({ house: deps }: Workbench): Workbench {
+  const isolatedCtx = new Workbench({
+    ...deps,
+    vault: drillVault(deps.clock, deps.hide),
     net: {
       http: ({ url }) =>
         Promise.reject(
           new Fault(
             'HOOK_FAILED',
-            `${url} is not asked: a drill reaches nothing outside of itself; use a job in a container`,
+            `cannot request ${url}: HTTP hooks are blocked during a drill; use a job in a container`,
           ),
         ),
       lookup: async () => [],
     },
   });
-  inside.makeArchive = async () => {};
-  return inside;
+  isolatedCtx.makeArchive = async () => {};
+  return isolatedCtx;
 }
 
-/** What hooks of a cut drill left on record is nobody's to finish. At once, before anything is taken up again; a drill that another process
- * is at stays as it is. */
-export function disownDrills(house: House): void {
-  const { store } = house;
-  const leases = drillingRecords(store).length === 0 ? null : leaseUnlessHeld(house);
+/**
+ * Deletes the stack state of interrupted drills, so that their hooks are not resumed. Call it before resuming other
+ * work. It does nothing while a drill is running.
+ */
+export function disownDrills(deps: House): void {
+  const { store } = deps;
+  const leases = drillingRecords(store).length === 0 ? null : tryAcquireLease(deps);
   if (leases === null) return;
   for (const { names } of drillingRecords(store)) for (const name of names) store.forget(name);
   leases.release();
 }
 
-function leaseUnlessHeld(house: House): HeldLeases | null {
+function tryAcquireLease(deps: House): HeldLeases | null {
   try {
-    return holdLeases(house, [LEASE], undefined, { alone: true });
+    return holdLeases(deps, [DRILL_LEASE], undefined, { alone: true });
   } catch (error) {
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     throw error;
   }
 }
 
-/** Leftovers of drills whose process ended; nothing while one runs. Which were taken away. */
-export async function sweepDrills(bench: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  if (drillingRecords(bench.house.store).length === 0) return [];
-  const leases = leaseUnlessHeld(bench.house);
+/** Cleans up after interrupted drills and returns their stacks. It does nothing while a drill is running. */
+export async function sweepDrills(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
+  if (drillingRecords(ctx.house.store).length === 0) return [];
+  const leases = tryAcquireLease(ctx.house);
   if (leases === null) return [];
   try {
-    return await takeAwayAll(bench, signal);
+    return await cleanUpDrills(ctx, signal);
   } finally {
     leases.release();
   }
 }
 
-/** With the lease held. Idempotent; the record goes last. */
-async function takeAwayAll(bench: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  const { store } = bench.house;
-  const gone: string[] = [];
+/** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */
+async function cleanUpDrills(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
+  const { store } = ctx.house;
+  const cleaned: string[] = [];
   for (const record of drillingRecords(store)) {
-    // Consumers before their providers, and all containers before the first volume: a first boot mounts those of another project.
+    // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
+    // volumes of another project.
     const names = [...record.names].reverse();
     for (const name of names) {
       store.forget(name);
-      await bench.house.runtime.down(name, signal);
+      await ctx.house.runtime.down(name, signal);
     }
-    for (const name of names) await takeAway(bench, name, signal);
-    forgetRecords(store, record);
+    for (const name of names) await removeScratchStack(ctx, name, signal);
+    deleteRestoreRecords(store, record);
     store.deleteValue(drillKey(record.id));
-    gone.push(record.stack);
+    cleaned.push(record.stack);
   }
-  return gone;
+  return cleaned;
 }
 
-async function takeAway(bench: Workbench, name: string, signal: AbortSignal): Promise<void> {
-  const { house } = bench;
-  const { store, files, settings } = house;
-  const { payloads } = toolsOf(house);
-  const { volumes } = (await bench.look.fresh('known')).observed;
+async function removeScratchStack(ctx: Workbench, name: string, signal: AbortSignal): Promise<void> {
+  const { house: deps } = ctx;
+  const { store, files, settings } = deps;
+  const { payloads } = toolsOf(deps);
+  const { volumes } = (await ctx.look.fresh('known')).observed;
   for (const volume of volumes)
     if (volume.project === name) {
       await payloads.removeVolume(volume.name, signal);
@@ -312,17 +332,18 @@ async function takeAway(bench: Workbench, name: string, signal: AbortSignal): Pr
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   forgetMade(store, name, new Set());
   putGeneration(store, name, null);
-  for (const about of ['previous', 'refused', 'installing', 'heals', 'secrets']) store.deleteValue(`${about}/${name}`);
-  // Deploys of it may have ended since.
+  for (const prefix of ['previous', 'refused', 'installing', 'heals', 'secrets'])
+    store.deleteValue(`${prefix}/${name}`);
+  // A deploy may have finished and stored new state since the cleanup began.
   store.forget(name);
 }
 
-function forgetRecords(store: Store, { id, names, pinsBefore }: DrillingRecord): void {
+function deleteRestoreRecords(store: Store, { id, names, pinsBefore }: DrillingRecord): void {
   for (const key of store.values(`${recordKey(`${DRILL_IDS}${id}`)}-`).keys()) store.deleteValue(key);
-  for (const [archive, why] of Object.entries(pinsBefore)) {
-    // Whoever came to need the archive meanwhile goes on needing it.
+  for (const [archive, previousPin] of Object.entries(pinsBefore)) {
+    // Keep a pin that another operation has set in the meantime.
     if (!names.some((name) => store.value(pinKey(archive)) === restorePin(name))) continue;
-    if (why === null) store.deleteValue(pinKey(archive));
-    else store.putValue(pinKey(archive), why);
+    if (previousPin === null) store.deleteValue(pinKey(archive));
+    else store.putValue(pinKey(archive), previousPin);
   }
 }

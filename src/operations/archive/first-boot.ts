@@ -1,5 +1,4 @@
-// First boot: for data that is rebuilt from dumps. The archive's stack runs once under a name of its own, on the staged volumes, publishing
-// nothing and on networks of its own; its restore jobs replay the dumps, then it is stopped cleanly and taken away. The live stack runs on.
+// Rebuilds staged volumes from dumps by running the restore jobs in an isolated, temporary copy of the stack.
 
 import { Fault } from '../../core/fault.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
@@ -25,27 +24,27 @@ export interface BootOptions {
 const SUFFIX = '-boot1';
 export const bootName = (target: string): string => `${target.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
 
-const hooksOf = ({ restoreJobs }: RestorePlan) => ({ post_restore: restoreJobs.map((job) => ({ job })) });
+const buildRestoreHooks = ({ restoreJobs }: RestorePlan) => ({ post_restore: restoreJobs.map((job) => ({ job })) });
 
-/** The same stack under the name of the boot, with no other hooks than its restore jobs. */
-function bootCommit(plan: RestorePlan): MadeCommit {
+/** Declares the stack under its temporary name, with no published ports and only the restore jobs as hooks. */
+function buildBootCommit(plan: RestorePlan): MadeCommit {
   const name = bootName(plan.target);
   const files = plan.made.files.map((file) => {
     if (file.text === undefined || file.path === 'fleet.yaml') return file;
     const value = parseDocument(file.path, file.text).parsed?.value as Record<string, unknown> | undefined;
     if (value?.['kind'] !== 'Stack' || value['name'] !== plan.target) return file;
     const { hooks: _hooks, ports: _ports, ...rest } = value;
-    const hooks = plan.restoreJobs.length > 0 ? { hooks: hooksOf(plan) } : {};
+    const hooks = plan.restoreJobs.length > 0 ? { hooks: buildRestoreHooks(plan) } : {};
     return textFile(file.path, stringifyDocument({ ...rest, ...hooks, name, prune: false }));
   });
-  const { ports: _ports, ...made } = plan.made;
-  return { ...made, stack: name, files, isolated: true };
+  const { ports: _ports, ...synthetic } = plan.made;
+  return { ...synthetic, stack: name, files, isolated: true };
 }
 
-/** Throws what went wrong; what was made is taken away by `dropFirstBoot`. */
-export async function firstBoot(bench: Workbench, plan: RestorePlan, { signal, note }: BootOptions): Promise<void> {
-  const { house } = bench;
-  const { store, settings, clock } = house;
+/** The live stack keeps running meanwhile. The caller must call `removeFirstBoot` afterwards, also on failure. */
+export async function firstBoot(ctx: Workbench, plan: RestorePlan, { signal, note }: BootOptions): Promise<void> {
+  const { house: deps } = ctx;
+  const { store, settings, clock } = deps;
   const name = bootName(plan.target);
   const tree = treeDirOf(settings.stateDir, plan.target);
   putGeneration(store, name, {
@@ -53,71 +52,72 @@ export async function firstBoot(bench: Workbench, plan: RestorePlan, { signal, n
     folders: Object.fromEntries(plan.folders.map(({ path, to }) => [path, `${tree}/${to}`])),
   });
   putSecretsOf(store, name, plan.target);
-  const made = bootCommit(plan);
-  await protectSealed(house, made);
-  const commit = putMade(store, made);
+  const synthetic = buildBootCommit(plan);
+  await protectSealed(deps, synthetic);
+  const commit = putMade(store, synthetic);
   note(`first boot as ${name}`);
-  const judged = await deployAs(bench, await judge(bench, name, commit), 'heal', signal);
+  const evaluated = await deployAs(ctx, await judge(ctx, name, commit), 'heal', signal);
   if (plan.restoreJobs.length > 0) {
-    // An app's own hooks of this phase belong to the restored stack, not to this one.
-    const stack = { ...judged.stack, hooks: hooksOf(plan) as unknown as Judged['stack']['hooks'] };
+    // The app's own post_restore hooks run later, on the restored stack.
+    const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as Judged['stack']['hooks'] };
     note(`running ${plan.restoreJobs.join(', ')}`);
     const result = await runPhase(
-      bench,
-      { ...judged, stack, runs: 'this' },
+      ctx,
+      { ...evaluated, stack, runs: 'this' },
       { operation: 'restore', phase: 'post_restore', attempt: clock.nowMs() },
       { signal, note },
     );
-    if (result) forget(bench, result);
+    if (result) forget(ctx, result);
     if (result?.fault) throw result.fault;
   }
   note(`stopping ${name}`);
-  await stopCleanly(bench, judged.resolved.desired, signal);
+  await stopCleanly(ctx, evaluated.resolved.desired, signal);
 }
 
-/** Takes away whatever there is of a first boot, its own volumes too; the staged ones stay. Idempotent. */
-export async function dropFirstBoot(bench: Workbench, plan: RestorePlan, signal: AbortSignal): Promise<void> {
-  const { house } = bench;
-  const { runtime, store, files, settings } = house;
-  const { payloads } = toolsOf(house);
+/** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
+export async function dropFirstBoot(ctx: Workbench, plan: RestorePlan, signal: AbortSignal): Promise<void> {
+  const { house: deps } = ctx;
+  const { runtime, store, files, settings } = deps;
+  const { payloads } = toolsOf(deps);
   const name = bootName(plan.target);
-  // Nothing was ever made under it.
+  // The generation is stored first, so without it there is nothing to remove.
   if (store.value(`generation/${name}`) === undefined) return;
   await runtime.down(name, signal);
-  const { volumes } = (await bench.look.fresh('known')).observed;
+  const { volumes } = (await ctx.look.fresh('known')).observed;
   for (const volume of volumes) if (volume.project === name) await payloads.removeVolume(volume.name, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   store.forget(name);
-  store.deleteValue(`restored/${commitIdOf(bootCommit(plan))}`);
+  store.deleteValue(`restored/${commitIdOf(buildBootCommit(plan))}`);
   putSecretsOf(store, name, null);
   putGeneration(store, name, null);
 }
 
-/** Those that others wait for go last, each within its own grace period. */
-async function stopCleanly(bench: Workbench, desired: Desired, signal: AbortSignal): Promise<void> {
-  const containers = await containersOf(bench, desired.project);
+/** Stops the services in reverse dependency order, each with its own grace period. */
+async function stopCleanly(ctx: Workbench, desired: Desired, signal: AbortSignal): Promise<void> {
+  const containers = await containersOf(ctx, desired.project);
   for (const { name } of inStartOrder(desired.services).toReversed())
-    for (const one of containers)
-      if (one.service === name && one.state === 'running') await bench.house.runtime.stop(one.id, signal);
+    for (const container of containers)
+      if (container.service === name && container.state === 'running')
+        await ctx.house.runtime.stop(container.id, signal);
 }
 
-/** One deploy of one stack whose hooks are those of `operation`; a try at the same state that was begun so goes on. Throws its Fault. */
+/** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
 export async function deployAs(
-  bench: Workbench,
-  judged: Judged,
+  ctx: Workbench,
+  evaluated: Judged,
   operation: 'restore' | 'heal',
   signal: AbortSignal,
 ): Promise<Judged> {
-  const { store, clock } = bench.house;
-  const { digest } = judged.resolved.desired;
-  const before = store.attempt(judged.name);
+  const { store, clock } = ctx.house;
+  const { digest } = evaluated.resolved.desired;
+  const previous = store.attempt(evaluated.name);
   const attempt: Attempt =
-    before?.digest === digest && before.operation === operation
-      ? before
+    previous?.digest === digest && previous.operation === operation
+      ? previous
       : {
-          stack: judged.name,
+          stack: evaluated.name,
           digest,
-          revision: judged.at.revision.commit,
+          revision: evaluated.at.revision.commit,
           count: 0,
           startedAtMs: clock.nowMs(),
           operation,
@@ -127,16 +127,16 @@ export async function deployAs(
         };
   store.putAttempt(attempt);
   const outcome = await deploy({
-    bench,
-    judged: [{ ...judged, attempt }],
-    layers: [[judged.name]],
+    bench: ctx,
+    judged: [{ ...evaluated, attempt }],
+    layers: [[evaluated.name]],
     trigger: 'restore',
     operation: 'restore',
     signal,
   });
-  const fault = outcome.failures.get(judged.name);
+  const fault = outcome.failures.get(evaluated.name);
   if (fault) throw fault;
-  if (store.attempt(judged.name) !== null)
-    throw new Fault('CANCELLED', `the deploy of ${judged.name} was not done to its end`);
-  return bench.surveyor.again(judged, await bench.look.fresh([judged.resolved.desired.project]));
+  if (store.attempt(evaluated.name) !== null)
+    throw new Fault('CANCELLED', `the deploy of ${evaluated.name} did not finish`);
+  return ctx.surveyor.again(evaluated, await ctx.look.fresh([evaluated.resolved.desired.project]));
 }

@@ -1,5 +1,5 @@
-// Generations: which volumes and folders a stack's data lies in since it was restored, and which of before are still kept. Live data is
-// never written into: the reference is switched by one write, and the next deploy follows it.
+// Tracks which volumes and folders hold a stack's data. A restore writes a new generation and switches to it in one
+// write.
 
 import { projectContainers } from '../../core/diff/diff.ts';
 import type { ObservedIndex } from '../../core/diff/index-observed.ts';
@@ -8,7 +8,7 @@ import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Store } from '../../ports/store.ts';
 import type { Workbench } from '../workbench.ts';
 
-/** How long the data of before a restore stays. Source: SPEC 11. */
+/** How long the data that a restore replaced is kept. */
 export const GRACE_MS = 7 * 24 * 60 * 60_000;
 
 export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
@@ -18,81 +18,85 @@ const generationKey = (stack: string): string => `generation/${stack}`;
 export const generationOf = (store: Store, stack: string): Generation | null =>
   (store.value(generationKey(stack)) as Generation | undefined) ?? null;
 
-/** Null: as its files say. */
+/** Null resets the stack to the volumes and folders that its Compose files declare. */
 export function putGeneration(store: Store, stack: string, generation: Generation | null): void {
   if (generation === null) store.deleteValue(generationKey(stack));
   else store.putValue(generationKey(stack), generation);
 }
 
-/** After the last of its volumes is gone. Its folders may hold data that nobody asked to be removed. */
+/** Call this after the stack's volumes are removed. Folder entries stay, because the folders may still hold data. */
 export function forgetVolumes(store: Store, stack: string): void {
   const { folders } = generationOf(store, stack) ?? NO_GENERATION;
   putGeneration(store, stack, Object.keys(folders).length === 0 ? null : { volumes: {}, folders });
 }
 
-/** What the other one does not name stays where it is. */
+/** Volumes and folders that `after` does not list keep their location. */
 export const mergeGenerations = (before: Generation | null, after: Generation): Generation => ({
   volumes: { ...before?.volumes, ...after.volumes },
   folders: { ...before?.folders, ...after.folders },
 });
 
-/** Folders of a generation lie below the tree under a name of their own, so that a backup finds them there. */
+/** Each generation has its own directory inside the stack's tree, where backups can find it. */
 const GENERATION_FOLDER = /^\.generation-\d+\//;
 export const generationFolder = (number: number, path: string): string => `.generation-${number}/${path}`;
-/** The path that a mounted folder has in the stack's files, whichever generation it was captured from. */
+/** Returns the folder's declared path, without a generation prefix. */
 export const originalFolder = (path: string): string => path.replace(GENERATION_FOLDER, '');
 export const generationVolume = (project: string, key: string, number: number): string =>
   `${project}_${key}_g${number}`;
 
-/** The highest number that the live data of a stack, or what is kept of before, has in its name; 0 = none has one. */
+/** Returns the highest generation number among the stack's live and retained data, or 0 if there is none. */
 export function newestGeneration(store: Store, stack: string): number {
   const live = generationOf(store, stack) ?? NO_GENERATION;
   const names = [
     ...Object.values(live.volumes),
     ...Object.values(live.folders),
     ...keptData(store)
-      .filter((one) => one.stack === stack)
-      .map((one) => one.name),
+      .filter((retained) => retained.stack === stack)
+      .map((retained) => retained.name),
   ];
-  return Math.max(0, ...names.map(numberOf));
+  return Math.max(0, ...names.map(parseGenerationNumber));
 }
 
-/** Of a volume or folder; 0 = it is of no generation. */
-const numberOf = (name = ''): number => Number(/(?:_g|\.generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? 0);
+/** Returns 0 if the volume or folder name has no generation number. */
+const parseGenerationNumber = (name = ''): number => Number(/(?:_g|\.generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? 0);
 
 /**
- * Puts on record where the data of a stack lies, when the engine shows a restore that the store does not know: after the state was lost, or
- * put back from an older copy. The next deploy would else return to the data of before that restore, or to an empty volume.
+ * Rebuilds the generation record from Docker after the state was lost or replaced by an older copy. Otherwise the next
+ * deploy would revert to the pre-restore data or to an empty volume.
  */
 export function recallGeneration(store: Store, stack: string, treeDir: string, index: ObservedIndex): void {
-  const seen = restoredData(stack, treeDir, index);
-  if (seen.length === 0) return;
-  const known = generationOf(store, stack) ?? NO_GENERATION;
-  const newer = seen.filter(({ kind, key, name }) => numberOf(name) > numberOf(known[kind][key]));
+  const observed = listRestoredData(stack, treeDir, index);
+  if (observed.length === 0) return;
+  const stored = generationOf(store, stack) ?? NO_GENERATION;
+  const newer = observed.filter(
+    ({ kind, key, name }) => parseGenerationNumber(name) > parseGenerationNumber(stored[kind][key]),
+  );
   if (newer.length === 0) return;
-  // One that is on record says itself what counts: it may be staging, or on its way back.
+  // Ignore the data of restores that have a record: they may still be staging or rolling back.
   const restores = [...store.values('restore/').values()] as { plan: { target: string; generation: Generation } }[];
   const unknown = newer
     .filter(
       ({ kind, key, name }) =>
         !restores.some(({ plan }) => plan.target === stack && plan.generation[kind][key] === name),
     )
-    .sort((a, b) => numberOf(a.name) - numberOf(b.name));
+    .sort((a, b) => parseGenerationNumber(a.name) - parseGenerationNumber(b.name));
   const newest = (kind: keyof Generation) =>
-    Object.fromEntries(unknown.filter((one) => one.kind === kind).map(({ key, name }) => [key, name]));
+    Object.fromEntries(unknown.filter((entry) => entry.kind === kind).map(({ key, name }) => [key, name]));
   if (unknown.length > 0)
-    putGeneration(store, stack, mergeGenerations(known, { volumes: newest('volumes'), folders: newest('folders') }));
+    putGeneration(store, stack, mergeGenerations(stored, { volumes: newest('volumes'), folders: newest('folders') }));
 }
 
-/** What the containers of a stack mount of it; while it has none, all such volumes of its project. */
-function restoredData(stack: string, treeDir: string, index: ObservedIndex) {
+/**
+ * Lists the restored data that the stack mounts. If it has no containers, lists all restored volumes of its project.
+ */
+function listRestoredData(stack: string, treeDir: string, index: ObservedIndex) {
   const containers = projectContainers(index, stack);
-  const mounts = containers.flatMap((one) => one.mounts);
+  const mounts = containers.flatMap((container) => container.mounts);
   const volumes =
     containers.length === 0 ? index.observed.volumes : mounts.flatMap(({ name }) => index.volumes.get(name) ?? []);
   return [
     ...volumes
-      .filter((one) => one.isRestored && one.project === stack)
+      .filter((volume) => volume.isRestored && volume.project === stack)
       .map(({ key, name }) => ({ kind: 'volumes' as const, key, name })),
     ...mounts
       .flatMap(({ source }) => (source.startsWith(`${treeDir}/`) ? [source.slice(treeDir.length + 1)] : []))
@@ -101,7 +105,7 @@ function restoredData(stack: string, treeDir: string, index: ObservedIndex) {
   ];
 }
 
-/** Where the files of a stack are to lie: those below a mounted folder of another generation in that one too. */
+/** Returns the files to write. A file inside a restored folder is also written to that folder's current generation. */
 export function filesInPlace<File extends { readonly path: string; readonly isSealed?: boolean }>(
   files: readonly File[],
   generation: Generation | null,
@@ -116,10 +120,10 @@ export function filesInPlace<File extends { readonly path: string; readonly isSe
   ]);
 }
 
-/** Data of before a restore. */
+/** A volume or folder that a restore replaced and that is kept for a grace period. */
 export interface Kept {
   readonly kind: 'volume' | 'folder';
-  /** Of the volume in the engine, or the absolute path of the folder. */
+  /** The Docker volume name or the absolute path of the folder. */
   readonly name: string;
   readonly stack: string;
   readonly restore: string;
@@ -127,91 +131,91 @@ export interface Kept {
   readonly untilMs: number;
 }
 
-const keptKey = (name: string): string => `kept/${name}`;
+const retainedKey = (name: string): string => `kept/${name}`;
 
 export const keptData = (store: Store): readonly Kept[] => [...store.values('kept/').values()] as Kept[];
-export const keep = (store: Store, kept: Kept): void => store.putValue(keptKey(kept.name), kept);
-export const forgetKept = (store: Store, name: string): void => store.deleteValue(keptKey(name));
+export const keep = (store: Store, retained: Kept): void => store.putValue(retainedKey(retained.name), retained);
+export const forgetKept = (store: Store, name: string): void => store.deleteValue(retainedKey(name));
 
-const PINNED = /^safety archive of the restore (.+)$/;
+const SAFETY_PIN = /^safety archive of the restore (.+)$/;
 export const safetyPin = (restore: string): string => `safety archive of the restore ${restore}`;
 
-/** As long as the data of before stays, so does its archive; then retention decides. */
+/** A safety archive stays pinned as long as the replaced data is kept. After that, normal retention applies. */
 function releaseSafetyArchives(store: Store, nowMs: number): void {
-  for (const [key, why] of store.values('archive-pin/')) {
-    const [, restore] = PINNED.exec(String(why)) ?? [];
+  for (const [key, reason] of store.values('archive-pin/')) {
+    const [, restore] = SAFETY_PIN.exec(String(reason)) ?? [];
     if (restore === undefined) continue;
     const record = store.value(`restore/${restore}`) as { readonly endedAtMs: number } | undefined;
     if (!record || (record.endedAtMs > 0 && record.endedAtMs + GRACE_MS <= nowMs)) store.deleteValue(key);
   }
 }
 
-/** What became of a request is told for so long; its receipt stays. */
-const RECORD_MS = 90 * 24 * 60 * 60_000;
+/** How long the detailed result of a request is kept. Its receipt is kept forever. */
+const RECORD_RETENTION_MS = 90 * 24 * 60 * 60_000;
 
-/** Records hold whole plans. Those of a restore that did not end stay, and those that data of before is still kept for. */
-function trimRecords(store: Store, nowMs: number): void {
-  const needed = new Set(keptData(store).map((one) => one.restore));
-  for (const about of ['restore/', 'recover/', 'clone/', 'discards/'])
-    for (const [key, value] of store.values(about)) {
+/** Records are large because they contain plans. They expire unless they are unfinished or still have retained data. */
+function deleteExpiredRecords(store: Store, nowMs: number): void {
+  const needed = new Set(keptData(store).map((retained) => retained.restore));
+  for (const prefix of ['restore/', 'recover/', 'clone/', 'discards/'])
+    for (const [key, value] of store.values(prefix)) {
       const { id, endedAtMs } = value as { readonly id: string; readonly endedAtMs: number };
-      if (endedAtMs > 0 && endedAtMs + RECORD_MS <= nowMs && !needed.has(id)) store.deleteValue(key);
+      if (endedAtMs > 0 && endedAtMs + RECORD_RETENTION_MS <= nowMs && !needed.has(id)) store.deleteValue(key);
     }
 }
 
-/** Is it the data that the stack runs on, or may it be? In doubt it is. */
-function isLive({ house: { store, settings } }: Workbench, one: Kept): boolean {
-  const applied = store.applied(one.stack);
-  // Nothing says any more which data counts: a person has to.
+/** Returns true unless it is certain that the stack no longer uses this data. */
+function mayBeInUse({ house: { store, settings } }: Workbench, retained: Kept): boolean {
+  const applied = store.applied(retained.stack);
+  // Without applied state, only the operator can tell which copy of the data matters.
   if (applied === null) return true;
-  const generation = generationOf(store, one.stack) ?? NO_GENERATION;
-  if (one.kind === 'volume') {
-    if (Object.values(generation.volumes).includes(one.name)) return true;
-    return store.allApplied().some(({ desired }) => desired.volumes.some((volume) => volume.name === one.name));
+  const generation = generationOf(store, retained.stack) ?? NO_GENERATION;
+  if (retained.kind === 'volume') {
+    if (Object.values(generation.volumes).includes(retained.name)) return true;
+    return store.allApplied().some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
   }
   // A restore does not move a mount that the archive lacks, such as an excluded subfolder or a single file.
   const mounts = applied.desired.services.flatMap(listServiceMounts);
-  if (mounts.some(({ source }) => source !== null && isWithin(source, one.name))) return true;
-  const path = one.name.slice(`${settings.stateDir}/stacks/${one.stack}/tree/`.length);
+  if (mounts.some(({ source }) => source !== null && isWithin(source, retained.name))) return true;
+  const path = retained.name.slice(`${settings.stateDir}/stacks/${retained.stack}/tree/`.length);
   if (Object.values(generation.folders).includes(path)) return true;
   return !GENERATION_FOLDER.test(path) && generation.folders[path] === undefined;
 }
 
-/** Removes what was kept long enough and that nothing uses. What cannot be removed stays listed and is tried again. */
-export async function sweepKept(bench: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  const { store, clock, payloads, files, runtime } = bench.house;
+/** Removes unused data whose grace period has ended. Data that cannot be removed stays listed for a retry. */
+export async function sweepKept(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
+  const { store, clock, payloads, files, runtime } = ctx.house;
   releaseSafetyArchives(store, clock.nowMs());
-  trimRecords(store, clock.nowMs());
-  const due = keptData(store).filter((one) => one.untilMs <= clock.nowMs());
-  if (due.length === 0 || payloads === null) return [];
-  const { containers } = (await bench.look.fresh('known')).observed;
+  deleteExpiredRecords(store, clock.nowMs());
+  const expired = keptData(store).filter((retained) => retained.untilMs <= clock.nowMs());
+  if (expired.length === 0 || payloads === null) return [];
+  const { containers } = (await ctx.look.fresh('known')).observed;
   const removed: string[] = [];
-  const remove = async (one: Kept): Promise<void> => {
-    if (isLive(bench, one)) return;
+  const remove = async (retained: Kept): Promise<void> => {
+    if (mayBeInUse(ctx, retained)) return;
     const users = containers.filter((container) =>
-      container.mounts.some((mount) => mount.name === one.name || isWithin(mount.source, one.name)),
+      container.mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name)),
     );
-    // Ended jobs are kept for their logs alone.
+    // Finished job containers are kept only for their logs, so they do not count as users.
     if (users.some((user) => !user.oneOff || user.state === 'running')) return;
     for (const user of users) await runtime.remove(user.id, signal);
-    if (one.kind === 'volume') await payloads.removeVolume(one.name, signal);
-    else await files.removeFolder(one.name);
-    store.deleteValue(`owned/${one.name}`);
-    forgetKept(store, one.name);
-    removed.push(one.name);
+    if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
+    else await files.removeFolder(retained.name);
+    store.deleteValue(`owned/${retained.name}`);
+    forgetKept(store, retained.name);
+    removed.push(retained.name);
   };
   let failed: { readonly error: unknown } | null = null;
-  for (const one of due)
+  for (const retained of expired)
     try {
-      await remove(one);
+      await remove(retained);
     } catch (error) {
-      // One that cannot go keeps no other from going.
+      // Continue with the remaining items and report the first error at the end.
       failed ??= { error };
     }
   if (failed !== null) throw failed.error;
   return removed;
 }
 
-export async function containersOf(bench: Workbench, project: string) {
-  return projectContainers(await bench.look.fresh('known'), project);
+export async function containersOf(ctx: Workbench, project: string) {
+  return projectContainers(await ctx.look.fresh('known'), project);
 }

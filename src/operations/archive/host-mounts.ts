@@ -17,7 +17,7 @@ export interface HostMounts {
 }
 
 export async function inspectHostMounts(
-  house: House,
+  deps: House,
   subject: HookSubject,
   folders: readonly MountedFolder[],
   sealed: readonly SealedFile[],
@@ -27,12 +27,12 @@ export async function inspectHostMounts(
   const isSealed = (path: string): boolean => sealed.some(({ hostPath }) => hostPath === path);
   const sources = new Map<string, PayloadSource>();
   const omitted: HostMounts['omitted'][number][] = [];
-  for (const { path, overlay, isOfGit } of folders) {
+  for (const { path, overlay, isOfGit: isTracked } of folders) {
     if (overlay === undefined) continue;
     const location = join(overlay, path);
     const isWritable = mounts.some((mount) => mount.path === location && mount.isWritable);
-    if (isSealed(location) || (isOfGit && !isWritable)) continue;
-    const found = await findFolderSource(house, subject, overlay, path);
+    if (isSealed(location) || (isTracked && !isWritable)) continue;
+    const found = await findFolderSource(deps, subject, overlay, path);
     if (typeof found === 'string') omitted.push({ message: `${location} ${found}`, isWritable });
     else sources.set(path, found);
   }
@@ -40,31 +40,31 @@ export async function inspectHostMounts(
     if (
       (kind === 'secret' || kind === 'config') &&
       !isSealed(path) &&
-      !isAtOrBelow(path, homeOf(house.settings.stateDir))
+      !isAtOrBelow(path, homeOf(deps.settings.stateDir))
     )
       omitted.push({ message: `the ${kind} file ${path} stays on the host`, isWritable: false });
-  for (const { path, hostPath } of await listServiceFiles(house, subject.stack.name))
+  for (const { path, hostPath } of await listServiceFiles(deps, subject.stack.name))
     if (folders.some((mount) => mount.isOfGit && mount.path === path))
-      omitted.push({ message: `what a service wrote to the single file ${hostPath}`, isWritable: true });
+      omitted.push({ message: `changes that a service made to the mounted file ${hostPath}`, isWritable: true });
   return { sources, omitted };
 }
 
 /** Returns the reason if the path cannot be captured. */
 async function findFolderSource(
-  house: House,
+  deps: House,
   { stack, resolved }: HookSubject,
   overlay: string,
   path: string,
 ): Promise<PayloadSource | string> {
   const declared = resolved.desired.placement?.sources ?? [];
   if (path === '') return 'is the whole overlay';
-  if (leavesRepository(path)) return 'lies outside the overlay';
+  if (leavesRepository(path)) return 'is outside the overlay';
   if (!declared.some((mount) => mount.path === path)) return 'is mounted through a committed link';
   // A restore would give this stack a private copy of, say, a shared media library.
-  const others = listOtherUsers(house, stack.name, path);
+  const others = listOtherUsers(deps, stack.name, path);
   if (others.length > 0 && !isAtOrBelow(path, projectPathOf(stack))) return `is shared with ${others.join(', ')}`;
   const location = join(overlay, path);
-  const info = await house.hostFiles.inspect(location);
+  const info = await deps.hostFiles.inspect(location);
   if (info && info.kind !== 'directory') return 'is a single mounted file';
   // The operator may link a folder to another disk. A link that a container could have made is not followed.
   const outer = declared.find((mount) => mount.isWritable && mount.path !== path && isAtOrBelow(path, mount.path));
@@ -80,15 +80,15 @@ function listOtherUsers({ store }: House, stack: string, path: string): readonly
     .map((other) => other.stack);
 }
 
-/** Plan lines for the overlay mounts of a stack whose `restored` folders move to the state directory. */
-export function describeOverlayRestore(house: House, stack: string, restored: readonly string[]): readonly string[] {
-  const overlay = house.store.applied(stack)?.desired.overlay;
+/** Returns the plan lines for overlay mounts whose `restored` folders move to the state directory. */
+export function describeOverlayRestore(deps: House, stack: string, restored: readonly string[]): readonly string[] {
+  const overlay = deps.store.applied(stack)?.desired.overlay;
   if (!overlay) return [];
   return overlay.paths
     .filter((path) => restored.includes(path))
     .flatMap((path) => [
       `${join(overlay.directory, path)} is left untouched and never removed; ${stack} mounts the restored copy in the state directory instead`,
-      ...listOtherUsers(house, stack, path).map(
+      ...listOtherUsers(deps, stack, path).map(
         (other) => `${other} keeps using the overlay's ${path}, and will not see the restored copy`,
       ),
     ]);

@@ -1,5 +1,4 @@
-// Made stack: the commit that an archive stands for: its stack's own document under the name of the target with what the request overrides,
-// its files, its packaged app, and the providers as they are declared or deployed here. Says what it had to derive; deploys nothing.
+// Builds the synthetic commit for a restore from the archived stack, the request's overrides and the current providers.
 
 import type { DerivedField, FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
 import { pathMistake } from '../../core/archive/safe-path.ts';
@@ -21,9 +20,11 @@ export interface Overrides {
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   readonly integrate?: Readonly<Record<string, string>>;
   readonly skipIntegration?: readonly string[];
-  /** `mint`: the values of the archive are left alone, and what can be minted is minted anew. Default `copy`. */
+  /**
+   * `copy`, the default, restores the archived secrets. `mint` ignores them and generates new values where possible.
+   */
   readonly secrets?: 'copy' | 'mint';
-  /** Apart from everything but these projects, which are apart as well: for a drill. */
+  /** Isolates a drill's stack from everything except these projects, which are isolated too. */
   readonly enclosed?: readonly string[];
 }
 
@@ -34,18 +35,18 @@ export interface MadeStackInput {
   readonly derived: readonly DerivedField[];
   readonly target: string;
   readonly overrides: Overrides;
-  /** What is declared here now; null when no repository can be read. */
+  /** The current fleet, or null if no commit is available. */
   readonly live: FleetAt | null;
-  /** Providers that will be deployed before it → the made commit that they will run at. */
+  /** Maps the providers that are restored before this stack to their synthetic commits. */
   readonly beside: ReadonlyMap<string, string>;
-  /** Verified blobs are read again for their ids of git. */
+  /** The file blobs are read from this store to compute their git IDs. */
   readonly archives: ArchiveStore;
   readonly signal: AbortSignal;
 }
 
 export interface MadeStack {
   readonly made: MadeCommit;
-  /** plug → provider, after what the request says. */
+  /** Maps each plug to its provider, with the request's overrides applied. */
   readonly integrate: Readonly<Record<string, string>>;
   readonly lines: readonly string[];
 }
@@ -61,36 +62,37 @@ export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
   const { manifest, target, overrides, live } = input;
   const lines: string[] = [];
   const declared = live?.fleet.stacks.get(manifest.stack) ?? null;
-  const missing = (field: DerivedField): boolean => input.derived.includes(field);
+  const isMissing = (field: DerivedField): boolean => input.derived.includes(field);
   for (const field of input.derived)
     if (DERIVED_FROM_FLEET.has(field) && declared)
-      lines.push(`the archive does not say \`${field}\`: taken from the stack ${manifest.stack} as it is declared now`);
-    else lines.push(`the archive does not say \`${field}\`: taken for ${DERIVED_WORDS[field] ?? 'empty'}`);
+      lines.push(`the archive has no \`${field}\` field: using the current declaration of stack ${manifest.stack}`);
+    else
+      lines.push(`the archive has no \`${field}\` field: assuming ${DEFAULT_DESCRIPTIONS[field] ?? 'an empty value'}`);
 
   const isApp =
-    missing('app') && missing('layout') && declared ? declared.layout.kind === 'app' : manifest.app !== null;
-  const integrate = edgesOf(manifest, missing('integrate') ? declared : null, overrides);
-  const own = await ownFiles(input, declared, isApp);
-  for (const { path, sealed } of own)
+    isMissing('app') && isMissing('layout') && declared ? declared.layout.kind === 'app' : manifest.app !== null;
+  const integrate = resolveIntegrations(manifest, isMissing('integrate') ? declared : null, overrides);
+  const stackFiles = await collectStackFiles(input, declared, isApp);
+  for (const { path, sealed } of stackFiles)
     if (sealed)
       lines.push(
         `host file ${path} comes from the archive until the stack follows git again; the host's copy is not changed`,
       );
-  const folder = isApp ? '' : projectFolder(manifest, declared, own);
-  const document = documentOf(input, { declared, isApp, integrate, missing });
+  const folder = isApp ? '' : findProjectFolder(manifest, declared, stackFiles);
+  const document = buildStackDocument(input, { declared, isApp, integrate, isMissing });
   const docPath = isApp ? `stacks/${target}.yaml` : join(folder, 'stack.yaml');
 
   const byPath = new Map<string, MadeFile>();
   const folders = new Set<string>(isApp ? [] : [folder]);
-  for (const provider of await providerFiles(input, integrate, folders)) byPath.set(provider.path, provider);
-  for (const file of own) byPath.set(file.path, file);
+  for (const provider of await collectProviderFiles(input, integrate, folders)) byPath.set(provider.path, provider);
+  for (const file of stackFiles) byPath.set(file.path, file);
   for (const name of ['stack.yaml', 'stack.yml']) if (!isApp) byPath.delete(join(folder, name));
   byPath.set(docPath, textFile(docPath, stringifyDocument(document)));
   byPath.delete('fleet.yml');
-  byPath.set('fleet.yaml', textFile('fleet.yaml', stringifyDocument(await fleetDocument(input, folders))));
+  byPath.set('fleet.yaml', textFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))));
   const { enclosed } = overrides;
   const ports = portsOver(manifest.requestedPorts, overrides.ports);
-  const made: MadeCommit = {
+  const synthetic: MadeCommit = {
     archive: input.archive,
     stack: target,
     subject: `archive ${input.archive.slice(0, 12)} of ${manifest.stack}`,
@@ -98,9 +100,9 @@ export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
     ...(Object.keys(ports).length > 0 ? { ports } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
-    ...mintedOf(manifest, overrides),
+    ...collectMintExpressions(manifest, overrides),
   };
-  return { made, integrate, lines };
+  return { made: synthetic, integrate, lines };
 }
 
 const DERIVED_FROM_FLEET = new Set<DerivedField>([
@@ -114,30 +116,30 @@ const DERIVED_FROM_FLEET = new Set<DerivedField>([
   'files',
   'group',
 ]);
-const DERIVED_WORDS: Partial<Record<DerivedField, string>> = {
+const DEFAULT_DESCRIPTIONS: Partial<Record<DerivedField, string>> = {
   purpose: 'a backup',
-  project: 'the name of the stack',
+  project: 'the stack name',
   node: '`local`',
   runtime: '`compose`',
-  volumes: 'those whose data it holds, each of the driver `local`',
-  boot: 'two boots, since in doubt there are two',
+  volumes: 'one `local` volume per volume payload',
+  boot: 'two boots, which is the safe default',
 };
 
-function edgesOf(
+function resolveIntegrations(
   manifest: Manifest,
   declared: LoadedStack | null,
   { integrate = {}, skipIntegration = [] }: Overrides,
 ): Record<string, string> {
-  const said = declared
+  const original = declared
     ? declared.integrate
     : Object.fromEntries(Object.entries(manifest.integrate).map(([plug, edge]) => [plug, edge.provider]));
-  const edges: Record<string, string> = { ...said, ...integrate };
+  const edges: Record<string, string> = { ...original, ...integrate };
   for (const plug of skipIntegration) delete edges[plug];
   return edges;
 }
 
-async function ownFiles(
-  { manifest, derived, live, archives, signal, bench }: MadeStackInput,
+async function collectStackFiles(
+  { manifest, derived, live, archives, signal, bench: ctx }: MadeStackInput,
   declared: LoadedStack | null,
   isApp: boolean,
 ): Promise<readonly MadeFile[]> {
@@ -145,43 +147,46 @@ async function ownFiles(
   if (fromFleet) {
     const directory = declared.layout.kind === 'app' ? declared.layout.app.directory : null;
     const entries =
-      directory === null ? declared.files : live.listing.entries.filter((one) => one.path.startsWith(`${directory}/`));
+      directory === null
+        ? declared.files
+        : live.listing.entries.filter((entry) => entry.path.startsWith(`${directory}/`));
     const files: MadeFile[] = entries.flatMap(({ path, mode, oid }) =>
       mode === '160000' ? [] : [{ path, mode, oid }],
     );
     if (files.length > 0 || declared.layout.kind !== 'app') return files;
     const { name } = declared.layout.app;
-    return Object.entries(bench.house.settings.bundled).flatMap(([path, text]) =>
+    return Object.entries(ctx.house.settings.bundled).flatMap(([path, text]) =>
       path.startsWith(`${name}/`) ? [textFile(`apps/${path}`, text)] : [],
     );
   }
   const name = manifest.app?.name ?? '';
   const records: FileRecord[] = isApp
-    ? (manifest.app?.source ?? []).map((one) => ({
-        ...one,
-        path: one.path.startsWith(`apps/${name}/`) ? one.path : `apps/${name}/${one.path}`,
+    ? (manifest.app?.source ?? []).map((file) => ({
+        ...file,
+        path: file.path.startsWith(`apps/${name}/`) ? file.path : `apps/${name}/${file.path}`,
       }))
     : [...manifest.files];
   if (isApp) records.push(...manifest.files.filter(({ path }) => path.startsWith(SEALED_PREFIX)));
   const files: MadeFile[] = [];
   for (const { path, mode, blob } of records) {
     if (blob.sizeBytes > FILE_BYTES)
-      throw new Fault('ARCHIVE_INVALID', `${path} has ${blob.sizeBytes} bytes, more than a file of a project may have`);
+      throw new Fault('ARCHIVE_INVALID', `the archived project file ${path} is too large: ${blob.sizeBytes} bytes`);
     const bytes = await readWhole(archives, blob.digest, blob.sizeBytes, signal);
     const file = { path, mode: mode as MadeFile['mode'], oid: blobOid(bytes), blob: { ...blob } };
     if (path.startsWith(SEALED_PREFIX)) {
       const restoredPath = path.slice(SEALED_PREFIX.length);
-      const opened = await openContent(bench.house, restoredPath, bytes);
+      const opened = await openContent(ctx.house, restoredPath, bytes);
       files.push({ ...file, path: restoredPath, oid: blobOid(opened.bytes), sealed: { salt: opened.salt } });
     } else files.push(file);
   }
   return files;
 }
 
-/** The folder in which the loader finds the project: that of its Compose file, or of the `.env` that names it. */
-function projectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly MadeFile[]): string {
+/** Returns the folder where the loader discovers the project: the one with its Compose file or `.env`. */
+function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly MadeFile[]): string {
   const layout = manifest.layout.kind === 'compose' ? manifest.layout : declared?.layout;
-  if (layout?.kind !== 'compose') throw new Fault('ARCHIVE_INVALID', 'the archive holds neither an app nor a project');
+  if (layout?.kind !== 'compose')
+    throw new Fault('ARCHIVE_INVALID', 'the archive contains neither an app nor a Compose project');
   const pinned = manifest.spec[FOLDER_KEY];
   if (typeof pinned === 'string' && (pinned === '' || pathMistake(pinned) === null)) return pinned;
   if (pinned !== undefined) throw new Fault('ARCHIVE_HOSTILE', 'the manifest names an unsafe project folder');
@@ -196,36 +201,38 @@ function projectFolder(manifest: Manifest, declared: LoadedStack | null, files: 
   }
 }
 
-function documentOf(
+function buildStackDocument(
   { manifest, target, overrides, live }: MadeStackInput,
   facts: {
     readonly declared: LoadedStack | null;
     readonly isApp: boolean;
     readonly integrate: Readonly<Record<string, string>>;
-    readonly missing: (field: DerivedField) => boolean;
+    readonly isMissing: (field: DerivedField) => boolean;
   },
 ): Doc {
-  const { declared, isApp, missing } = facts;
-  const from = <K extends 'ports' | 'replicas'>(key: K): Doc =>
-    (missing(key) && declared ? declared[key] : manifest[key]) as Doc;
-  // What is about git and its clock, not about what runs.
+  const { declared, isApp, isMissing } = facts;
+  const readField = <K extends 'ports' | 'replicas'>(key: K): Doc =>
+    (isMissing(key) && declared ? declared[key] : manifest[key]) as Doc;
+  // Drop the settings that control how git changes are rolled out. They do not apply to a restore.
   const { suspend: _suspend, windows: _windows, adopt: _adopt, onFailure: _onFailure, ...spec } = manifest.spec as Doc;
   // The synthetic commit does not hold the stacks that `dependsOn` names.
   delete spec['dependsOn'];
   delete spec[FOLDER_KEY];
   const vars: Doc =
-    missing('vars') && declared
+    isMissing('vars') && declared
       ? { ...declared.vars }
       : Object.fromEntries(
-          Object.entries(manifest.vars).flatMap(([name, one]) => {
-            if (one.kind !== 'secret' || overrides.secrets !== 'mint') return [[name, varOf(one, manifest, target)]];
-            const mint = mintSaid(manifest, name);
-            // What its document does not say, its app does, and goes on to.
+          Object.entries(manifest.vars).flatMap(([name, variable]) => {
+            if (variable.kind !== 'secret' || overrides.secrets !== 'mint')
+              return [[name, varOf(variable, manifest, target)]];
+            const mint = findMintExpression(manifest, name);
+            // If the Stack document has no expression for this secret, the app's default still applies.
             return mint !== null ? [[name, mint]] : isApp ? [] : [[name, '@secret!']];
           }),
         );
-  const hooks = spec['hooks'] ?? (missing('spec') && declared?.layout.kind === 'compose' ? declared.hooks : undefined);
-  const group = manifest.group ?? (missing('group') ? declared?.group : null);
+  const hooks =
+    spec['hooks'] ?? (isMissing('spec') && declared?.layout.kind === 'compose' ? declared.hooks : undefined);
+  const group = manifest.group ?? (isMissing('group') ? declared?.group : null);
   return {
     ...spec,
     apiVersion: 'windlass/v1',
@@ -238,75 +245,81 @@ function documentOf(
     vars: { ...vars, ...overrides.vars },
     integrate: facts.integrate,
     ports: Object.fromEntries(
-      Object.entries(from('ports')).filter(
-        // A host port alone is one for the port that stands here.
+      Object.entries(readField('ports')).filter(
+        // Keep the declared mapping for a bare host port, which takes its container port from it.
         ([service]) => !Object.hasOwn(overrides.ports ?? {}, service) || isHostPort(overrides.ports?.[service] ?? []),
       ),
     ),
-    replicas: from('replicas'),
+    replicas: readField('replicas'),
     ...(hooks === undefined ? {} : { hooks }),
-    // What the fleet does not declare would else be taken for something that left it.
+    // Without this, a target that git does not declare would be pruned.
     ...(live?.fleet.stacks.has(target) || live?.fleet.broken.has(target) ? {} : { prune: false }),
   };
 }
 
-/** As the stack's own document asks for it; null where only its app does. */
-function mintSaid(manifest: Manifest, name: string): string | null {
-  const said = (manifest.spec as { vars?: Record<string, unknown> }).vars?.[name];
-  return typeof said === 'string' && said.startsWith('@secret') ? said : null;
+/** Returns the `@secret` expression from the Stack document, or null if only the app declares it. */
+function findMintExpression(manifest: Manifest, name: string): string | null {
+  const value = (manifest.spec as { vars?: Record<string, unknown> }).vars?.[name];
+  return typeof value === 'string' && value.startsWith('@secret') ? value : null;
 }
 
-/** So that an archive of what is restored asks for its secrets as this one does. */
-function mintedOf(manifest: Manifest, { vars = {}, secrets }: Overrides): Pick<MadeCommit, 'minted'> {
+/** Preserves the `@secret` expressions, so that a backup of the restored stack contains them too. */
+function collectMintExpressions(manifest: Manifest, { vars = {}, secrets }: Overrides): Pick<MadeCommit, 'minted'> {
   if (secrets === 'mint') return {};
-  const said = Object.entries(manifest.vars).flatMap(([name, { kind }]) => {
-    const mint = kind === 'secret' && !Object.hasOwn(vars, name) ? mintSaid(manifest, name) : null;
+  const expressions = Object.entries(manifest.vars).flatMap(([name, { kind }]) => {
+    const mint = kind === 'secret' && !Object.hasOwn(vars, name) ? findMintExpression(manifest, name) : null;
     return mint === null ? [] : [[name, mint] as const];
   });
-  return said.length === 0 ? {} : { minted: Object.fromEntries(said) };
+  return expressions.length === 0 ? {} : { minted: Object.fromEntries(expressions) };
 }
 
-/** As the target's document declares it, its secrets taken along. */
-export function varOf(one: ManifestVar, manifest: Manifest, target: string): unknown {
-  if (one.kind === 'plain') return one.value;
-  if (one.kind === 'secret') return `ref+vault://${scopeFor(one.scope, manifest.stack, target)}/${one.key}`;
-  return one.ref.replace(`ref+vault://stack/${manifest.stack}/`, `ref+vault://stack/${target}/`);
+/** Returns the variable's value for the target's Stack document. Secrets refer to the target's vault scope. */
+export function varOf(variable: ManifestVar, manifest: Manifest, target: string): unknown {
+  if (variable.kind === 'plain') return variable.value;
+  if (variable.kind === 'secret')
+    return `ref+vault://${scopeFor(variable.scope, manifest.stack, target)}/${variable.key}`;
+  return variable.ref.replace(`ref+vault://stack/${manifest.stack}/`, `ref+vault://stack/${target}/`);
 }
 
-/** What a request says over what an earlier one gave the stack. A host port alone keeps the address that was given then, which the files of
- * the stack do not know. Throws USAGE. */
+/**
+ * Merges a request's ports over those of an earlier request. A bare host port keeps the earlier bind address, which the
+ * stack's files do not contain. Throws USAGE if a port is ambiguous.
+ */
 export function portsOver(
   earlier: Overrides['ports'] = {},
-  asked: Overrides['ports'] = {},
+  requested: Overrides['ports'] = {},
 ): NonNullable<Overrides['ports']> {
-  const ports = { ...earlier, ...asked };
-  for (const [service, before] of Object.entries(earlier)) {
-    const now = asked[service] ?? [];
-    if (!isHostPort(now) || isHostPort(before)) continue;
-    refuseBarePorts({ [service]: now }, () => before.length === 1);
-    ports[service] = before.map((one) => one.replace(/(?:[\d-]*:)?([^:]+)$/, `${now[0]}:$1`));
+  const ports = { ...earlier, ...requested };
+  for (const [service, previous] of Object.entries(earlier)) {
+    const next = requested[service] ?? [];
+    if (!isHostPort(next) || isHostPort(previous)) continue;
+    refuseBarePorts({ [service]: next }, () => previous.length === 1);
+    ports[service] = previous.map((mapping) => mapping.replace(/(?:[\d-]*:)?([^:]+)$/, `${next[0]}:$1`));
   }
   return ports;
 }
 
-/** Throws USAGE for a number alone where it does not say which port it is for. `found`: the service's published ports as they would be. */
-export function refuseBarePorts(ports: Overrides['ports'], found: (service: string, port: number) => boolean): void {
+/** Throws USAGE for a bare host port, unless `isUnambiguous` confirms that the service publishes exactly one port. */
+export function refuseBarePorts(
+  ports: Overrides['ports'],
+  isUnambiguous: (service: string, port: number) => boolean,
+): void {
   for (const [service, published] of Object.entries(ports ?? {}))
     for (const port of published)
-      if (/^[0-9]+$/.test(port) && !(isHostPort(published) && found(service, Number(port))))
+      if (/^[0-9]+$/.test(port) && !(isHostPort(published) && isUnambiguous(service, Number(port))))
         throw new Fault(
           'USAGE',
-          `the port ${port} of ${service} does not say which of its container it is for, as ${service} does not publish exactly one: write it as ${port}:CONTAINERPORT, or ADDRESS:${port}:CONTAINERPORT`,
+          `port ${port} is ambiguous because service ${service} does not publish exactly one port: use ${port}:CONTAINERPORT or ADDRESS:${port}:CONTAINERPORT`,
           { data: { service, port } },
         );
 }
 
-/** What was the stack's own is the target's. */
+/** Maps the archived stack's vault scope to the target's. Group and fleet scopes are unchanged. */
 export const scopeFor = (scope: string, stack: string, target: string): string =>
   scope === `stack/${stack}` ? `stack/${target}` : scope;
 
-async function fleetDocument({ live, bench }: MadeStackInput, folders: ReadonlySet<string>): Promise<Doc> {
-  const defaults = (await readDocument(bench, live, FLEET_FILES))['defaults'];
+async function buildFleetDocument({ live, bench: ctx }: MadeStackInput, folders: ReadonlySet<string>): Promise<Doc> {
+  const defaults = (await readDocument(ctx, live, FLEET_FILES))['defaults'];
   return {
     apiVersion: 'windlass/v1',
     kind: 'Fleet',
@@ -315,40 +328,44 @@ async function fleetDocument({ live, bench }: MadeStackInput, folders: ReadonlyS
   };
 }
 
-/** Files of the providers and of theirs, as they are declared here, or deployed where they are not declared. Throws NOT_FOUND. */
-async function providerFiles(
-  { bench, live, beside, target, manifest }: MadeStackInput,
+/**
+ * Collects the files of all direct and indirect providers, from git or else from their deployed revision. Throws
+ * NOT_FOUND.
+ */
+async function collectProviderFiles(
+  { bench: ctx, live, beside: plannedProviders, target, manifest }: MadeStackInput,
   integrate: Readonly<Record<string, string>>,
   folders: Set<string>,
 ): Promise<readonly MadeFile[]> {
   const files: MadeFile[] = [];
   const seen = new Set<string>([target]);
-  const open = Object.entries(integrate);
-  for (let edge = open.pop(); edge !== undefined; edge = open.pop()) {
+  const pending = Object.entries(integrate);
+  for (let edge = pending.pop(); edge !== undefined; edge = pending.pop()) {
     const [plug, name] = edge;
     if (seen.has(name)) continue;
     seen.add(name);
-    const at = await declaredAt(bench, live, beside, name);
-    const stack = at?.fleet.stacks.get(name);
-    if (!at || !stack) {
-      const was = manifest.integrate[plug]?.app;
+    const snapshot = await findProviderSnapshot(ctx, live, plannedProviders, name);
+    const stack = snapshot?.fleet.stacks.get(name);
+    if (!snapshot || !stack) {
+      const app = manifest.integrate[plug]?.app;
       throw new Fault(
         'NOT_FOUND',
-        `the plug \`${plug}\` needs the stack ${name}${was ? ` (an instance of ${was})` : ''}, which is not here; name another one with \`integrate\`, or leave it out with \`skipIntegration\``,
+        `plug \`${plug}\` needs stack ${name}${app ? ` (an instance of ${app})` : ''}, which is neither declared nor deployed; choose another provider with \`integrate\`, or skip the plug with \`skipIntegration\``,
         { data: { plug, provider: name } },
       );
     }
     const { layout } = stack;
-    const isOurs = (path: string): boolean =>
+    const belongsToProvider = (path: string): boolean =>
       path === stack.place.file ||
       stack.files.some((file) => file.path === path) ||
       (layout.kind === 'app' && path.startsWith(`${layout.app.directory}/`));
-    for (const { path, mode, oid, isSealed } of at.listing.entries)
-      if (mode !== '160000' && isOurs(path)) files.push({ path, mode, oid, ...(isSealed ? { sealed: {} } : {}) });
-    files.push(...(await detachProvider(bench, at, stack)));
+    for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
+      if (mode !== '160000' && belongsToProvider(path))
+        files.push({ path, mode, oid, ...(isSealed ? { sealed: {} } : {}) });
+    files.push(...(await detachProvider(ctx, snapshot, stack)));
     if (layout.kind === 'compose') folders.add(layout.directory);
     if (stack.place.file.endsWith('/stack.yaml')) folders.add(dirname(stack.place.file));
-    open.push(...Object.entries(stack.integrate));
+    pending.push(...Object.entries(stack.integrate));
   }
   return files;
 }
@@ -361,22 +378,26 @@ async function detachProvider(ctx: Workbench, snapshot: FleetAt, stack: LoadedSt
   return [textFile(stack.place.file, stringifyDocument({ ...document, vars: stack.vars }))];
 }
 
-async function readDocument({ house }: Workbench, snapshot: FleetAt | null, paths: readonly string[]): Promise<Doc> {
+async function readDocument(
+  { house: deps }: Workbench,
+  snapshot: FleetAt | null,
+  paths: readonly string[],
+): Promise<Doc> {
   const entry = snapshot?.listing.entries.find(({ path }) => paths.includes(path));
   if (!entry) return {};
-  const text = Buffer.from(await house.source.blob(entry.oid, FILE_BYTES)).toString('utf8');
+  const text = Buffer.from(await deps.source.blob(entry.oid, FILE_BYTES)).toString('utf8');
   return (parseDocument(entry.path, text).parsed?.value as Doc | null | undefined) ?? {};
 }
 
-async function declaredAt(
-  bench: Workbench,
+async function findProviderSnapshot(
+  ctx: Workbench,
   live: FleetAt | null,
-  beside: ReadonlyMap<string, string>,
+  plannedProviders: ReadonlyMap<string, string>,
   name: string,
 ): Promise<FleetAt | null> {
-  const made = beside.get(name);
-  if (made !== undefined) return bench.reader.read(made);
+  const synthetic = plannedProviders.get(name);
+  if (synthetic !== undefined) return ctx.reader.read(synthetic);
   if (live?.fleet.stacks.has(name)) return live;
-  const applied = bench.house.store.applied(name);
-  return applied ? bench.reader.read(applied.revision) : null;
+  const applied = ctx.house.store.applied(name);
+  return applied ? ctx.reader.read(applied.revision) : null;
 }

@@ -5,7 +5,7 @@ import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { dirname, isBelow } from '../../core/spec/repository-path.ts';
 
-/** Not a Stack key: the repository folder that the archived paths are relative to. */
+/** An archive-only key that names the repository folder to which the archived paths are relative. */
 export const FOLDER_KEY = 'x-folder';
 
 type Document = Record<string, unknown>;

@@ -1,6 +1,4 @@
-// Plan of a restore: reads every blob, renders what the archive holds under the name of its target, and looks at everything that could stand
-// in its way, before anything is touched. Changes nothing, and remembers an archive that it found damaged; its answer is plain JSON without
-// secrets.
+// Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
 
 import { blobsOf, type Manifest, type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
 import { fieldChanges, projectContainers } from '../../core/diff/diff.ts';
@@ -52,44 +50,45 @@ import { copiesTold, openVaultValues, vaultWith, vaultWrites } from './vault-val
 
 export interface RestoreRequest extends Overrides {
   readonly stack: string;
-  /** Default: the stack itself. */
+  /** Defaults to `stack`, which restores in place. */
   readonly target?: string;
-  /** Full id. */
+  /** The full archive ID. */
   readonly archive: string;
-  /** Default `archive`. */
+  /** Whether to back up the live data first. Defaults to `archive`. */
   readonly safety?: 'archive' | 'none';
-  /** Default `hold`. */
+  /** What happens after the restore. Defaults to `hold`. */
   readonly then?: 'hold' | 'follow-git';
 }
 
 export interface StagedVolume {
   readonly key: string;
-  /** In the engine. */
+  /** The Docker volume name. */
   readonly name: string;
-  /** Name of the payload; null = made empty, for the first boot and its jobs to fill. */
+  /** The payload name, or null for an empty volume that the first boot fills. */
   readonly payload: string | null;
-  /** Compose's hash of its definition, for its label. */
+  /** The value of the volume's Compose config-hash label. */
   readonly hash: string;
   readonly driverOpts: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
 }
 
 export interface StagedFolder {
-  /** Below the tree, as the files of the stack mount it. */
+  /** The declared mount path, relative to the stack's tree. */
   readonly path: string;
-  /** Below the tree. */
+  /** Where the restored copy is written, relative to the stack's tree. */
   readonly to: string;
   readonly payload: string;
 }
 
-/** Plain JSON without secrets. */
+/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
 export interface RestorePlan {
   readonly archive: string;
   readonly stack: string;
   readonly target: string;
   readonly commit: string;
+  /** The synthetic commit to deploy. `commit` is its ID. */
   readonly made: MadeCommit;
-  /** Digest of what is deployed under the target's name; null = nothing is. */
+  /** The digest of the deployed target stack, or null if it is not deployed. */
   readonly live: string | null;
   readonly safety: boolean;
   readonly followGit: boolean;
@@ -97,185 +96,202 @@ export interface RestorePlan {
   readonly restoreJobs: readonly string[];
   readonly volumes: readonly StagedVolume[];
   readonly folders: readonly StagedFolder[];
-  /** Where the restored data will lie. */
+  /** The volumes and folders that will hold the restored data. */
   readonly generation: Generation;
-  /** Data that is live now and is replaced. */
+  /** The live data that the restore replaces. */
   readonly replaced: readonly Replaced[];
-  /** Keys that are put back into the vault, under the target's name. */
+  /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
-  /** For people; not part of what the digest names. */
+  /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
 }
 
 export type RestorePlanned =
   | { readonly kind: 'plan'; readonly plan: RestorePlan; readonly desired: Desired }
-  /** Nothing is wrong; it can be done later. */
+  /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };
 
-/** Names everything that the restore will do; what is told of sizes and ages is left out. */
+/** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
 export const restoreDigest = ({ lines: _lines, ...content }: RestorePlan): string => sha256(canonicalJson(content));
 
-interface Tools {
+interface ArchiveTools {
   readonly archives: ArchiveHouse;
   readonly payloads: Payloads;
 }
 
-export function toolsOf({ archives, payloads }: House): Tools {
-  if (!archives) throw new Fault('USAGE', 'there is no archive store here');
-  if (!payloads) throw new Fault('USAGE', 'volumes cannot be reached from here');
+export function toolsOf({ archives, payloads }: House): ArchiveTools {
+  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
+  if (!payloads) throw new Fault('USAGE', 'this process has no access to volume data');
   return { archives, payloads };
 }
 
-/** Throws ARCHIVE_* for an archive that is not whole or not trusted, and the Fault of whatever stands in the way. Touches nothing. */
+/**
+ * Changes no stack, but records an archive that it finds damaged. Throws ARCHIVE_* for a damaged or untrusted archive,
+ * or the Fault of another failed check.
+ */
 export async function planRestore(
-  bench: Workbench,
+  ctx: Workbench,
   request: RestoreRequest,
   signal: AbortSignal,
-  /** Providers that are restored before it → their made commits, which the source of `bench` knows. */
-  beside: ReadonlyMap<string, string> = new Map(),
-  /** What is stopped before the restore begins, and runs again only when nothing of it stays: its ports are free. */
+  /** Maps the providers that are restored first to their synthetic commits, which the context's source must serve. */
+  plannedProviders: ReadonlyMap<string, string> = new Map(),
+  /** The stacks that stay stopped while the target exists. Their ports count as free. */
   stopped: readonly Applied[] = [],
 ): Promise<RestorePlanned> {
-  const { house } = bench;
-  const { archives, payloads } = toolsOf(house);
-  const { store } = house;
+  const { house: deps } = ctx;
+  const { archives, payloads } = toolsOf(deps);
+  const { store } = deps;
   const target = request.target ?? request.stack;
   const { id, manifest, derived } = await readArchive(archives, request.archive);
   if (manifest.stack !== request.stack)
-    throw new Fault(
-      'USAGE',
-      `the archive ${id.slice(0, 12)} is one of the stack ${manifest.stack}, not of ${request.stack}`,
-    );
+    throw new Fault('USAGE', `archive ${id.slice(0, 12)} belongs to stack ${manifest.stack}, not ${request.stack}`);
   if (manifest.runtime !== 'compose')
-    throw new Fault('USAGE', `the archive is of a stack on ${manifest.runtime}, which is not restored by this version`);
+    throw new Fault('USAGE', `this version cannot restore an archive of a ${manifest.runtime} stack`);
   const safety = store.applied(target) !== null && request.safety !== 'none';
-  // First: what stands in the way is asked for again and again, and reading all of it takes long. Of a vault that has nothing to do with it
-  // nothing is asked: its own server may be what is to be restored.
-  if (manifest.vault.keys.length > 0 || (safety && isOfVault(house, target))) await house.vault?.check();
-  const uncounted = await checkRoom(bench, [{ manifest, target, safety }], signal);
+  // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
+  // vault only if it is needed: the stack being restored may be the vault server itself.
+  if (manifest.vault.keys.length > 0 || (safety && isOfVault(deps, target))) await deps.vault?.check();
+  const spaceWarnings = await checkRoom(ctx, [{ manifest, target, safety }], signal);
   const verified = await archives.store.verify(id, signal);
   if (verified.wrong.length > 0) {
-    const own = archives.own ?? archives.store;
-    // That it is damaged is what is told, also where the others that share it cannot be.
-    const untold = await putWrongWithOthers(store, own, id, verified.wrong, house.clock.nowMs()).then(
+    const primary = archives.own ?? archives.store;
+    // Report the damage even if the other affected archives cannot be marked.
+    const markingError = await putWrongWithOthers(store, primary, id, verified.wrong, deps.clock.nowMs()).then(
       () => '',
-      (error: unknown) => `; which others share that is not known: ${asFault(error, 'ARCHIVE_FAILED').message}`,
+      (error: unknown) =>
+        `; could not check which other archives are affected: ${asFault(error, 'ARCHIVE_FAILED').message}`,
     );
     throw new Fault(
       'ARCHIVE_DAMAGED',
-      `${verified.wrong.length === 1 ? '1 blob' : `${verified.wrong.length} blobs`} of the archive ${id.slice(0, 12)} ${verified.wrong.length === 1 ? 'is' : 'are'} missing or damaged${untold}`,
+      `${verified.wrong.length === 1 ? '1 blob' : `${verified.wrong.length} blobs`} of the archive ${id.slice(0, 12)} ${verified.wrong.length === 1 ? 'is' : 'are'} missing or damaged${markingError}`,
       {
-        data: { archive: id, digests: verified.wrong.map((one) => one.digest) },
+        data: { archive: id, digests: verified.wrong.map((blob) => blob.digest) },
       },
     );
   }
-  // Opened once, so that it is known to open; nothing of it is kept.
+  // Decrypt the secrets now to detect a wrong key early. They are not stored in the plan.
   const isMinted = request.secrets === 'mint';
-  const values = isMinted ? [] : await openVaultValues(house, manifest, signal);
+  const values = isMinted ? [] : await openVaultValues(deps, manifest, signal);
 
-  const live = await liveFleet(bench);
+  const live = await liveFleet(ctx);
   const {
-    made,
+    made: synthetic,
     integrate,
-    lines: said,
+    lines: commitNotes,
   } = await madeStack({
-    bench,
+    bench: ctx,
     archive: id,
     manifest,
     derived,
     target,
     overrides: request,
     live,
-    beside,
+    beside: plannedProviders,
     archives: archives.store,
     signal,
   });
-  const lines = [...said, ...uncounted];
+  const lines = [...commitNotes, ...spaceWarnings];
   const waiting = Object.values(integrate).find(
-    (provider) => !beside.has(provider) && store.applied(provider) === null,
+    (provider) => !plannedProviders.has(provider) && store.applied(provider) === null,
   );
-  if (waiting !== undefined) return { kind: 'wait', why: `its provider ${waiting} is not deployed yet` };
+  if (waiting !== undefined) return { kind: 'wait', why: `provider ${waiting} is not deployed yet` };
 
   const applied = store.applied(target);
-  recallGeneration(store, target, treeDirOf(house.settings.stateDir, target), await bench.look.fresh('known'));
-  const staged = await stagedOf(house, payloads, manifest, target, newestGeneration(house.store, target), signal);
+  recallGeneration(store, target, treeDirOf(deps.settings.stateDir, target), await ctx.look.fresh('known'));
+  const staged = await allocateGeneration(
+    deps,
+    payloads,
+    manifest,
+    target,
+    newestGeneration(deps.store, target),
+    signal,
+  );
   const generation: Generation = {
     volumes: Object.fromEntries(staged.volumes.map(({ key, name }) => [key, name])),
     folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
   };
-  const offering = new ArchiveSource(house, archives.store);
-  const commit = offering.offer(made, mergeGenerations(generationOf(store, target), generation));
-  const { vault } = house;
+  const planSource = new ArchiveSource(deps, archives.store);
+  const commit = planSource.offer(synthetic, mergeGenerations(generationOf(store, target), generation));
+  const { vault } = deps;
   const content = { values, stack: manifest.stack, target, group: manifest.group };
   const { writes } = await vaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
-  const planning = { ...house, source: offering, vault: vault && vaultWith(vault, writes, house.clock) };
+  const planDeps = { ...deps, source: planSource, vault: vault && vaultWith(vault, writes, deps.clock) };
   for (const { item, state } of copiesTold(writes)) lines.push(`${item} ${state}`);
-  const judged = await judge(new Workbench(planning), target, commit, stopped);
-  const resting = stacksAtRest(bench).flatMap((name) => store.applied(name) ?? []);
-  const clash = restingClash(
-    judged,
-    resting.map((one) => ({ name: one.stack, resolved: one })),
+  const evaluated = await judge(new Workbench(planDeps), target, commit, stopped);
+  const quiesced = stacksAtRest(ctx).flatMap((name) => store.applied(name) ?? []);
+  const conflict = restingClash(
+    evaluated,
+    quiesced.map((state) => ({ name: state.stack, resolved: state })),
   );
-  if (clash) throw clash;
+  if (conflict) throw conflict;
   const layout = manifest.layout;
-  if (layout.kind === 'compose' && judged.stack.layout.kind === 'compose') {
-    const read = judged.stack.layout.files;
-    if (JSON.stringify(read) !== JSON.stringify(layout.files))
+  if (layout.kind === 'compose' && evaluated.stack.layout.kind === 'compose') {
+    const loadedFiles = evaluated.stack.layout.files;
+    if (JSON.stringify(loadedFiles) !== JSON.stringify(layout.files))
       throw new Fault(
         'ARCHIVE_INVALID',
-        `its Compose files would be read as ${read.join(', ')}, not as ${layout.files.join(', ')}`,
+        `the restored stack would load the Compose files ${loadedFiles.join(', ')}, but the archive lists ${layout.files.join(', ')}`,
       );
   }
-  // Its original runs on beside it, and what it replaces beside its first boot.
+  // The original stack runs alongside a renamed copy, and the live target runs alongside its first boot.
   const others = [
     ...(target === manifest.stack ? [] : [manifest.stack]),
     ...(manifest.boot.kind === 'double' ? [target] : []),
   ];
   const devices = manifest.volumes
-    .filter((one) => !request.enclosed && !one.external && one.payload === null && isElsewhere(one) && !isInMemory(one))
+    .filter(
+      (volume) =>
+        !request.enclosed && !volume.external && volume.payload === null && isElsewhere(volume) && !isInMemory(volume),
+    )
     .map(({ name }) => name);
   for (const other of others) {
     const why = stopped.some(({ stack }) => stack === other)
       ? null
-      : await sharedData(bench, other, judged.resolved, signal, devices);
+      : await sharedData(ctx, other, evaluated.resolved, signal, devices);
     if (why !== null) return { kind: 'wait', why };
   }
-  // Its signers were promised an archive of the live data, and only what is on record can be archived.
-  if (!applied && !judged.attempt && request.safety !== 'none' && projectContainers(judged.index, target).length > 0)
+  // The approvers signed for a safety archive, but only a stack with applied state can be backed up.
+  if (
+    !applied &&
+    !evaluated.attempt &&
+    request.safety !== 'none' &&
+    projectContainers(evaluated.index, target).length > 0
+  )
     return {
       kind: 'wait',
-      why: `${target} has containers but is not on record here, so its live data cannot be archived first: withdraw this request, or it runs later too, and ask anew with --safety none; its volumes of now stay`,
+      why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
     };
-  const split = splitVolume(judged);
-  if (split !== null) return { kind: 'wait', why: split };
-  const { desired, unminted } = judged.resolved;
+  const sharedVolume = splitVolume(evaluated);
+  if (sharedVolume !== null) return { kind: 'wait', why: sharedVolume };
+  const { desired, unminted } = evaluated.resolved;
   if (unminted.length > 0) await vault?.check();
   refuseBarePorts(request.ports, (service, port) => {
     const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
     return ports.length === 1 && ports[0]?.published === port;
   });
   const volumes: StagedVolume[] = [];
-  for (const one of staged.volumes) {
-    const wanted = desired.volumes.find(({ key }) => key === one.key);
-    if (wanted && !wanted.external) volumes.push({ ...one, hash: wanted.hash });
-    else if (one.payload !== null && !isReshaped(request)) throw homeless('volume', one.payload);
-    else lines.push(`volume ${one.key} is in the archive, but the stack does not mount it: left out`);
+  for (const volume of staged.volumes) {
+    const declared = desired.volumes.find(({ key }) => key === volume.key);
+    if (declared && !declared.external) volumes.push({ ...volume, hash: declared.hash });
+    else if (volume.payload !== null && !mayChangeMounts(request))
+      throw unmountedPayloadFault('volume', volume.payload);
+    else lines.push(`skipping archived volume ${volume.key}: the stack does not mount it`);
   }
-  if (derived.includes('volumes')) refuseUntoldVolumes(manifest, desired.volumes);
-  const shown = await judged.resolved.shown(signal);
-  const mounted = new Set(mountsOf(house.settings.stateDir, judged.stack, shown).folders.map(({ path }) => path));
+  if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
+  const model = await evaluated.resolved.shown(signal);
+  const mounted = new Set(mountsOf(deps.settings.stateDir, evaluated.stack, model).folders.map(({ path }) => path));
   const folders: StagedFolder[] = [];
-  for (const one of staged.folders) {
-    if (mounted.has(one.to)) folders.push(one);
-    else if (!isReshaped(request)) throw homeless('bind', one.payload);
-    else lines.push(`folder ${one.path} is in the archive, but the stack does not mount it: left out`);
+  for (const folder of staged.folders) {
+    if (mounted.has(folder.to)) folders.push(folder);
+    else if (!mayChangeMounts(request)) throw unmountedPayloadFault('bind', folder.payload);
+    else lines.push(`skipping archived folder ${folder.path}: the stack does not mount it`);
   }
   const plan: RestorePlan = {
     archive: id,
     stack: manifest.stack,
     target,
     commit,
-    made,
+    made: synthetic,
     live: applied?.desired.digest ?? null,
     safety,
     followGit: request.then === 'follow-git',
@@ -287,7 +303,7 @@ export async function planRestore(
       volumes: Object.fromEntries(volumes.map(({ key, name }) => [key, name])),
       folders: Object.fromEntries(folders.map(({ path, to }) => [path, to])),
     },
-    replaced: replacedBy(house, applied, {
+    replaced: replacedBy(deps, applied, {
       volumes: Object.keys(generation.volumes),
       folders: folders.map(({ path }) => path),
     }),
@@ -296,143 +312,151 @@ export async function planRestore(
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: scopeFor(scope, manifest.stack, target), key })),
     lines: [],
   };
-  const told = [
-    ...(await words(bench, plan, manifest, live, signal)),
-    ...(await whereGitDiffers(bench, judged, live, signal)),
+  const description = [
+    ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
+    ...(await describeGitDifferences(ctx, evaluated, live, signal)),
     ...describeOverlayRestore(
-      house,
+      deps,
       target,
       folders.map(({ path }) => path),
     ),
-    ...imageWords(judged, manifest),
+    ...describeImageChanges(evaluated, manifest),
     ...lines,
   ];
-  return { kind: 'plan', plan: { ...plan, lines: told }, desired };
+  return { kind: 'plan', plan: { ...plan, lines: description }, desired };
 }
 
-/** Throws ARCHIVE_UNTRUSTED for a signature that does not count here. */
+/** Reads a stack's manifest. Throws ARCHIVE_UNTRUSTED if its signing key is not trusted. */
 export async function readArchive(archives: ArchiveHouse, id: string): Promise<ReadArchive> {
   const { bytes, signature } = await archives.store.manifest(id);
   archives.check(bytes, signature);
-  const read = readManifest(bytes);
-  if (read.kind !== 'archive')
-    throw new Fault('USAGE', `${id.slice(0, 12)} is the archive of a group; its stacks are recovered, not restored`);
-  return read;
+  const parsed = readManifest(bytes);
+  if (parsed.kind !== 'archive')
+    throw new Fault('USAGE', `${id.slice(0, 12)} is a group archive: use a recover request instead of a restore`);
+  return parsed;
 }
 
-/** What is declared here now: the accepted commit, or the last one that was fetched; null when there is none, as on a bare machine. */
-export async function liveFleet(bench: Workbench): Promise<FleetAt | null> {
-  const { source, store } = bench.house;
+/** Reads the accepted commit, or else the last fetched one. Returns null if there is neither, as on a new host. */
+export async function liveFleet(ctx: Workbench): Promise<FleetAt | null> {
+  const { source, store } = ctx.house;
   const accepted = store.value(acceptedKey(source.spec.name));
   const commit = typeof accepted === 'string' ? accepted : await source.tip();
-  return commit === null ? null : bench.reader.read(commit);
+  return commit === null ? null : ctx.reader.read(commit);
 }
 
-/** The stack at a made commit, or the Fault that says why it cannot be deployed. */
+/** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
 export async function judge(
-  bench: Workbench,
+  ctx: Workbench,
   stack: string,
   commit: string,
   stopped: readonly Applied[] = [],
 ): Promise<Judged> {
-  const at = await bench.reader.read(commit);
+  const snapshot = await ctx.reader.read(commit);
   const leaving = { ...NONE_LEAVING, resting: stopped };
-  const [one] = await bench.surveyor.survey([stack], at, await bench.look.fresh([stack]), leaving);
-  if (one?.kind === 'judged') return one;
-  if (one?.kind === 'refused') throw one.fault;
-  const [wrong] = one?.diagnostics ?? at.fleet.diagnostics;
-  throw new Fault('ARCHIVE_INVALID', `the stack cannot be restored so: ${wrong?.summary ?? 'it cannot be read'}`, {
-    data: { stack, code: wrong?.code ?? '', detail: wrong?.detail ?? '' },
-  });
+  const [result] = await ctx.surveyor.survey([stack], snapshot, await ctx.look.fresh([stack]), leaving);
+  if (result?.kind === 'judged') return result;
+  if (result?.kind === 'refused') throw result.fault;
+  const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;
+  throw new Fault(
+    'ARCHIVE_INVALID',
+    `cannot restore stack ${stack}: ${diagnostic?.summary ?? 'its declaration is unreadable'}`,
+    {
+      data: { stack, code: diagnostic?.code ?? '', detail: diagnostic?.detail ?? '' },
+    },
+  );
 }
 
-/** What is mounted may then depend on what the request says, and the plan tells what is left out. */
-const isReshaped = ({ vars = {}, integrate = {}, skipIntegration = [] }: Overrides): boolean =>
+/** These overrides may change the mounts, so the plan reports an unmounted payload instead of rejecting it. */
+const mayChangeMounts = ({ vars = {}, integrate = {}, skipIntegration = [] }: Overrides): boolean =>
   Object.keys(vars).length + Object.keys(integrate).length + skipIntegration.length > 0;
 
-/** Left out in silence, it would be taken for restored. */
-const homeless = (kind: 'volume' | 'bind', name: string): Fault =>
-  new Fault('ARCHIVE_INVALID', `the payload ${kind} ${JSON.stringify(name)} is mounted by nothing of the stack`, {
+/** Skipping such a payload silently would let the operator believe that it was restored. */
+const unmountedPayloadFault = (kind: 'volume' | 'bind', name: string): Fault =>
+  new Fault('ARCHIVE_INVALID', `cannot restore ${kind} payload ${JSON.stringify(name)}: no service mounts it`, {
     data: { payload: name },
   });
 
-/** A first boot rebuilds the volumes that the archive holds no data of; an archive that does not name them would let it have the live ones. */
-function refuseUntoldVolumes(manifest: Manifest, wanted: readonly DesiredVolume[]): void {
+/**
+ * A first boot rebuilds volumes that have no payload. If the manifest does not list them, it could mount the live ones.
+ */
+function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVolume[]): void {
   if (manifest.boot.kind !== 'double') return;
-  const untold = wanted.find(({ key, external }) => !external && manifest.volumes.every((one) => one.key !== key));
-  if (untold !== undefined)
+  const unlisted = declared.find(
+    ({ key, external }) => !external && manifest.volumes.every((volume) => volume.key !== key),
+  );
+  if (unlisted !== undefined)
     throw new Fault(
       'ARCHIVE_INVALID',
-      `the archive does not say \`volumes\` and is booted twice, and it holds no data of the volume ${untold.key}: whether the first boot is to rebuild that is not known`,
-      { data: { volume: untold.key } },
+      `cannot tell whether the first boot must rebuild volume ${unlisted.key}: the archive has neither its data nor a \`volumes\` field`,
+      { data: { volume: unlisted.key } },
     );
 }
 
-/** Names that nothing bears yet, whether volumes or folders: the live ones are of an earlier generation. */
-async function stagedOf(
+/** Picks unused volume and folder names, in a generation newer than the live one. */
+async function allocateGeneration(
   { files, settings }: Workbench['house'],
   payloads: Payloads,
   manifest: Manifest,
   target: string,
-  taken: number,
+  newestNumber: number,
   signal: AbortSignal,
 ) {
-  const data = volumesMade(manifest);
-  for (const one of data)
-    if (isElsewhere(one) && target === manifest.stack)
+  const volumes = volumesMade(manifest);
+  for (const volume of volumes)
+    if (isElsewhere(volume) && target === manifest.stack)
       throw new Fault(
         'PAYLOAD_NO_WAY',
-        `volume ${one.key} lies outside of the engine (driver ${one.driver}${one.driverOpts['device'] ? `, device ${one.driverOpts['device']}` : ''}): a second one would be the same data, so it is not restored in place; under another name (--target) its data comes into an ordinary volume`,
-        { data: { volume: one.name, cure: 'restore it under another name, and copy the data from there' } },
+        `cannot restore volume ${volume.key} in place: it is stored outside Docker (driver ${volume.driver}${volume.driverOpts['device'] ? `, device ${volume.driverOpts['device']}` : ''}), so a new volume would point to the live data; use --target to restore it to a local volume under another name`,
+        { data: { volume: volume.name, cure: 'restore it under another name, and copy the data from there' } },
       );
   const tree = treeDirOf(settings.stateDir, target);
   const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => originalFolder(name));
-  let number = taken + 1;
+  let number = newestNumber + 1;
   for (; ; number++) {
     // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
     const existing = await Promise.all(binds.map((path) => files.exists(`${tree}/${generationFolder(number, path)}`)));
     if (existing.includes(true)) continue;
     const found = await Promise.all(
-      data.map((one) => payloads.inspectVolume(generationVolume(target, one.key, number), signal)),
+      volumes.map((volume) => payloads.inspectVolume(generationVolume(target, volume.key, number), signal)),
     );
-    if (found.every((one) => one === null)) break;
+    if (found.every((volume) => volume === null)) break;
   }
   return {
-    volumes: data.map((one) => ({
-      key: one.key,
-      name: generationVolume(target, one.key, number),
-      payload: one.payload,
-      driverOpts: isElsewhere(one) ? {} : { ...one.driverOpts },
+    volumes: volumes.map((volume) => ({
+      key: volume.key,
+      name: generationVolume(target, volume.key, number),
+      payload: volume.payload,
+      driverOpts: isElsewhere(volume) ? {} : { ...volume.driverOpts },
       labels: Object.fromEntries(
-        Object.entries(one.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
+        Object.entries(volume.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
       ),
     })),
     folders: manifest.payloads
-      .filter((one) => one.kind === 'bind')
-      .map((one) => {
-        const path = originalFolder(one.name);
-        return { path, to: generationFolder(number, path), payload: one.name };
+      .filter((payload) => payload.kind === 'bind')
+      .map((payload) => {
+        const path = originalFolder(payload.name);
+        return { path, to: generationFolder(number, path), payload: payload.name };
       }),
   };
 }
 
-async function words(
-  bench: Workbench,
+async function describeRestorePlan(
+  ctx: Workbench,
   plan: RestorePlan,
   manifest: Manifest,
   live: FleetAt | null,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { store, clock } = bench.house;
+  const { store, clock } = ctx.house;
   const { target } = plan;
   const bytes = blobsOf({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
-    (sum, one) => sum + one.sizeBytes,
+    (sum, blob) => sum + blob.sizeBytes,
     0,
   );
   const lines = [
-    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, made ${instant(manifest.madeAtMs)}, ${formatSize(bytes)}, all of it read and found right`,
+    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${instant(manifest.madeAtMs)}, ${formatSize(bytes)}, all digests verified`,
     plan.boot.kind === 'double'
-      ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first time apart from everything, publishing nothing`
+      ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
       : `boots once: ${plan.boot.why}`,
   ];
   const current = store.applied(target);
@@ -440,90 +464,88 @@ async function words(
     const last = store.value(`last-backup/${target}`) as { readonly atMs?: number } | undefined;
     lines.push(
       plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
-      last?.atMs
-        ? `the newest archive of the live data is of ${instant(last.atMs)}`
-        : 'there is no archive of the live data yet',
+      last?.atMs ? `the live data was last backed up at ${instant(last.atMs)}` : 'the live data has no backup yet',
     );
     const keptUntil = instant(clock.nowMs() + 7 * 24 * 60 * 60_000);
-    for (const discard of await measured(bench.house, target, plan.replaced, manifest.madeAtMs, signal))
+    for (const discard of await measured(ctx.house, target, plan.replaced, manifest.madeAtMs, signal))
       lines.push(
-        `${formatDiscard(discard)}, and it stays as it is${isInOverlay(bench.house, discard) ? '' : ` until ${keptUntil}`}`,
+        `${formatDiscard(discard)}; the old copy is kept${isInOverlay(ctx.house, discard) ? '' : ` until ${keptUntil}`}`,
       );
-    for (const one of current.desired.volumes)
-      if (!one.external && !Object.hasOwn(plan.generation.volumes, one.key))
-        lines.push(`volume ${one.name} is not in the archive and stays as it is`);
-  } else lines.push(`nothing is deployed as ${target}: it is made anew`);
-  for (const one of plan.volumes)
-    if (one.payload === null)
+    for (const volume of current.desired.volumes)
+      if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))
+        lines.push(`volume ${volume.name} is not in the archive and is left unchanged`);
+  } else lines.push(`${target} is not deployed and will be created`);
+  for (const volume of plan.volumes)
+    if (volume.payload === null)
       lines.push(
-        `volume ${one.key} is not in the archive: it is made empty, for the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''} to fill`,
+        `volume ${volume.key} is not in the archive: it is created empty and filled by the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''}`,
       );
   for (const { key } of volumesMade(manifest).filter(isElsewhere))
-    lines.push(`volume ${key} lay outside of the engine: its data comes into an ordinary volume on the engine's disk`);
-  for (const said of manifest.notCaptured) lines.push(`not in the archive: ${said}`);
-  for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is put back into the vault`);
+    lines.push(`volume ${key} was stored outside Docker: its data is restored to a local volume`);
+  for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
+  for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
   const declared = live?.fleet.stacks.get(target);
   lines.push(
     plan.followGit
       ? declared
-        ? 'afterwards it follows git: what git declares is deployed on the restored data'
-        : `git does not declare ${target}: it stays as it is restored`
+        ? 'afterwards the stack follows git: the declared version is deployed on the restored data'
+        : `git does not declare ${target}: it stays at the restored version`
       : declared
-        ? `afterwards it is held as it is restored, until ${declared.place.file} changes or somebody resumes it`
+        ? `afterwards the stack is held at the restored version until ${declared.place.file} changes or you resume it`
         : `git does not declare ${target}: add it to the fleet to keep it up to date`,
   );
   return lines;
 }
 
-/** The tag that the archive names may be another image by now; the digest is known, not kept. */
-function imageWords({ index }: Judged, manifest: Manifest): readonly string[] {
+/** An archive records image IDs but does not contain the images, so a tag may have moved since the backup. */
+function describeImageChanges({ index }: Judged, manifest: Manifest): readonly string[] {
   return manifest.images.flatMap(({ service, reference, imageId }) => {
-    const there = imageNamed(index, reference);
-    if (!there) return [`image ${reference} of ${service} is not on the engine: it is pulled, or built`];
-    if (imageId !== null && there.id !== imageId)
-      return [`image ${reference} of ${service} is another one now than when the archive was made`];
+    const image = imageNamed(index, reference);
+    if (!image) return [`image ${reference} of ${service} is not present and will be pulled or built`];
+    if (imageId !== null && image.id !== imageId)
+      return [`image ${reference} of ${service} has changed since the backup`];
     return [];
   });
 }
 
-const MOST_DIFFERENCES = 20;
+const MAX_DIFFERENCES = 20;
 
-/** What the first deploy from git would change again. */
-async function whereGitDiffers(
-  bench: Workbench,
-  judged: Judged,
+/** Describes what the next deploy from git would change in the restored stack. */
+async function describeGitDifferences(
+  ctx: Workbench,
+  evaluated: Judged,
   live: FleetAt | null,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const declared = live?.fleet.stacks.get(judged.name);
+  const declared = live?.fleet.stacks.get(evaluated.name);
   if (!live || !declared) return [];
   let services: readonly DesiredService[];
   try {
-    services = (await bench.resolver.resolve(declared, live, signal)).desired.services;
+    services = (await ctx.resolver.resolve(declared, live, signal)).desired.services;
   } catch (error) {
     signal.throwIfAborted();
-    return [`what git declares cannot be compared: ${bench.house.redact((error as Error).message)}`];
+    return [`cannot compare the archive with git: ${ctx.house.redact((error as Error).message)}`];
   }
-  const restored = judged.resolved.desired.services;
-  // Where the data of a generation lies is nothing that git says: it is the folder that it declares.
-  const tree = `${treeDirOf(bench.house.settings.stateDir, judged.name)}/`;
-  const declaredAs = (value: string | null): string =>
+  const restored = evaluated.resolved.desired.services;
+  // Git does not know about generations, so compare the declared folder paths.
+  const tree = `${treeDirOf(ctx.house.settings.stateDir, evaluated.name)}/`;
+  const formatValue = (value: string | null): string =>
     value === null ? 'nothing' : value.startsWith(tree) ? tree + originalFolder(value.slice(tree.length)) : value;
   const lines: string[] = [];
   for (const service of services) {
-    const before = restored.find((one) => one.name === service.name);
-    if (!before) lines.push(`git differs: it has the service ${service.name} too`);
-    // A secret that differs now is that of the archive afterwards.
+    const before = restored.find((candidate) => candidate.name === service.name);
+    if (!before) lines.push(`git differs: it adds service ${service.name}`);
+    // Skip Windlass labels: a secret that differs now will match the archive after the restore.
     else
       for (const { path, ...values } of fieldChanges(before, service)) {
-        const [old, after] = [declaredAs(values.before), declaredAs(values.after)];
+        const [old, after] = [formatValue(values.before), formatValue(values.after)];
         if (old !== after && !/\.dev\.windlass\./.test(path))
           lines.push(`git differs: ${service.name} ${path}: ${old} → ${after}`);
       }
   }
   for (const { name } of restored)
-    if (!services.some((one) => one.name === name)) lines.push(`git differs: it has no service ${name}`);
-  return lines.length <= MOST_DIFFERENCES
+    if (!services.some((candidate) => candidate.name === name)) lines.push(`git differs: it removes service ${name}`);
+  return lines.length <= MAX_DIFFERENCES
     ? lines
-    : [...lines.slice(0, MOST_DIFFERENCES), `git differs in ${lines.length - MOST_DIFFERENCES} more places`];
+    : [...lines.slice(0, MAX_DIFFERENCES), `git differs in ${lines.length - MAX_DIFFERENCES} more places`];
 }

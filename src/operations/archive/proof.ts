@@ -1,15 +1,15 @@
-// Proof: what is on record of an archive having been found right: read as a whole, or rehearsed. Whatever finds it wrong takes that back and says
-// so, so that retention never keeps it in the place of a good one.
+// Records which archives are verified or damaged, so that retention never keeps a damaged archive instead of a good
+// one.
 import { blobsOf, readManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, Verification } from '../../ports/archive.ts';
 import type { Store } from '../../ports/store.ts';
 import { drilledKey } from './drill-record.ts';
 
-/** On disk: when it was last read as a whole and found right. */
+/** The state key for the time at which an archive last passed `backups verify`. */
 export const readKey = (id: string): string => `archive-verified/${id}`;
 
-/** When it was last found wrong, and not found right or brought in anew since. */
+/** The state key for the time at which damage was found. A successful verification or import deletes it. */
 export const damagedKey = (id: string): string => `archive-damaged/${id}`;
 
 export function putRight(store: Store, id: string, atMs: number): void {
@@ -17,38 +17,41 @@ export function putRight(store: Store, id: string, atMs: number): void {
   store.deleteValue(damagedKey(id));
 }
 
-function putWrong(store: Store, id: string, atMs: number): void {
+function markDamaged(store: Store, id: string, atMs: number): void {
   store.putValue(damagedKey(id), atMs);
   forgetProof(store, id);
 }
 
-/** Archives share their blobs: whatever of `own` names a wrong one is no longer known to be right either, and none is pruned for its sake. Throws
- * what keeps one from being read: it may be among them. */
+/**
+ * Marks the archive as damaged, along with every archive in `primary` that shares a damaged blob. Throws if a manifest
+ * cannot be read, because that archive may be affected too.
+ */
 export async function putWrongWithOthers(
   store: Store,
-  own: Pick<ArchiveStore, 'list' | 'manifest'>,
+  primary: Pick<ArchiveStore, 'list' | 'manifest'>,
   id: string,
-  wrong: Verification['wrong'],
+  damagedBlobs: Verification['wrong'],
   atMs: number,
 ): Promise<void> {
-  // First: the others may not be told now.
-  putWrong(store, id, atMs);
-  const all = await own.list();
-  // What is wrong in a replica alone says nothing of these.
-  if (!all.some((one) => one.id === id)) return;
-  const digests = new Set(wrong.map((one) => one.digest));
-  const found: string[] = [];
-  for (const one of all) {
-    if (digests.has(one.id)) found.push(one.id);
-    if (one.kind !== 'archive') continue;
-    const read = await own.manifest(one.id).catch((error: unknown) => {
-      // Removed meanwhile, or listed as damaged from now on.
+  // Mark this archive first, because listing the others may fail.
+  markDamaged(store, id, atMs);
+  const entries = await primary.list();
+  // Damage in an archive that only a replica has does not affect the primary store.
+  if (!entries.some((entry) => entry.id === id)) return;
+  const digests = new Set(damagedBlobs.map((blob) => blob.digest));
+  const affected: string[] = [];
+  for (const entry of entries) {
+    if (digests.has(entry.id)) affected.push(entry.id);
+    if (entry.kind !== 'archive') continue;
+    const stored = await primary.manifest(entry.id).catch((error: unknown) => {
+      // The archive was removed in the meantime, or the store will list it as damaged anyway.
       if (error instanceof Fault && (error.code === 'ARCHIVE_MISSING' || error.code === 'ARCHIVE_DAMAGED')) return null;
       throw error;
     });
-    if (read !== null && blobsOf(readManifest(read.bytes)).some((blob) => digests.has(blob.digest))) found.push(one.id);
+    if (stored !== null && blobsOf(readManifest(stored.bytes)).some((blob) => digests.has(blob.digest)))
+      affected.push(entry.id);
   }
-  for (const spoilt of found) putWrong(store, spoilt, atMs);
+  for (const affectedId of affected) markDamaged(store, affectedId, atMs);
 }
 
 export function forgetProof(store: Store, id: string): void {

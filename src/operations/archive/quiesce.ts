@@ -1,140 +1,147 @@
-// Quiesce: brings services to rest while their data is read or while they are restarted, and back. What was touched is on record before it is
-// touched, so that it comes back also after a crash: whoever works on the stack next brings it back first. What a move brought to rest only the
-// move itself wakes.
+// Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
+// crash.
 import { projectContainers } from '../../core/diff/diff.ts';
 import type { Quiesce } from '../../core/spec/backup.ts';
 import type { Workbench } from '../workbench.ts';
 
-interface Rested {
+interface QuiescedContainer {
   readonly id: string;
   readonly how: 'stop' | 'pause';
-  /** Absent: of a backup. */
+  /** Absent if a backup quiesced the container. */
   readonly by?: 'restart';
 }
 
-const restKey = (stack: string): string => `quiesced/${stack}`;
-/** The move for whose sake it rests. */
-interface Moving {
+const quiescedKey = (stack: string): string => `quiesced/${stack}`;
+/** Identifies the move that stopped a stack. Only that move may restart it. */
+interface MoveMarker {
   readonly move: string;
-  /** Container of the project → when it was started last, as it was when they were brought to rest; '' = not told. */
+  /**
+   * The start time of each container when the stack was stopped, by container ID. Empty if Docker did not report it.
+   */
   readonly starts: Readonly<Record<string, string>>;
 }
 
 const movingKey = (stack: string): string => `moving/${stack}`;
 
-/** Stacks that a dead process left at rest. One that rests until a move of it is over is none. */
+/** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
 export const stacksAtRest = ({ house: { store } }: Workbench): readonly string[] =>
   [...store.values('quiesced/').keys()]
     .map((key) => key.slice('quiesced/'.length))
     .filter((stack) => store.value(movingKey(stack)) === undefined);
 
-/** An older version wrote down the id alone. */
-function movingOf({ house: { store } }: Workbench, stack: string): Moving | null {
-  const found = store.value(movingKey(stack)) as Moving | string | undefined;
-  return typeof found === 'string' ? { move: found, starts: {} } : (found ?? null);
+/** Also reads the older format, which stored only the move's ID. */
+function getMoveMarker({ house: { store } }: Workbench, stack: string): MoveMarker | null {
+  const stored = store.value(movingKey(stack)) as MoveMarker | string | undefined;
+  return typeof stored === 'string' ? { move: stored, starts: {} } : (stored ?? null);
 }
 
-/** The id of the move that it rests for, or null. */
-export const movedBy = (bench: Workbench, stack: string): string | null => movingOf(bench, stack)?.move ?? null;
+/** Returns the ID of the move that stopped the stack, or null. */
+export const movedBy = (ctx: Workbench, stack: string): string | null => getMoveMarker(ctx, stack)?.move ?? null;
 
-/** Whether something of it, by the names of its services, was started after it had been brought to rest for a move, and be it that it ended
- * again: a restart of the engine, or of the machine, starts also what was stopped, where its restart policy says so. */
+/**
+ * Returns true if any of the services started after the move stopped it, even if it has exited since. Depending on the
+ * restart policy, a restart of Docker or the host also starts stopped containers.
+ */
 export async function hasStarted(
-  bench: Workbench,
+  ctx: Workbench,
   stack: string,
   project: string,
   services: ReadonlySet<string>,
 ): Promise<boolean> {
-  const moving = movingOf(bench, stack);
-  const containers = projectContainers(await bench.look.fresh([project]), project);
+  const moving = getMoveMarker(ctx, stack);
+  const containers = projectContainers(await ctx.look.fresh([project]), project);
   return containers.some(({ id, service, oneOff, state, detail }) => {
     if (!services.has(service) || oneOff) return false;
     if (state === 'running' || state === 'restarting') return true;
-    const before = moving?.starts[id];
-    return before !== undefined && before !== '' && (detail?.startedAt ?? before) !== before;
+    const previous = moving?.starts[id];
+    return previous !== undefined && previous !== '' && (detail?.startedAt ?? previous) !== previous;
   });
 }
 
-/** Nobody goes on with the move: what rests for it is woken by whoever looks after what rests. */
+/** Releases the stack from an abandoned move, so that normal recovery restarts its containers. */
 export const forgetMove = ({ house: { store } }: Workbench, stack: string): void => store.deleteValue(movingKey(stack));
 
-/** `how`: service → what is done with its running containers, in the order in which they start again. `move`: they rest until that is over. */
+/** `modes` lists the services in start order. With `move`, the containers stay quiesced until that move ends. */
 export async function rest(
-  bench: Workbench,
+  ctx: Workbench,
   stack: string,
   project: string,
-  how: ReadonlyMap<string, Quiesce>,
+  modes: ReadonlyMap<string, Quiesce>,
   signal: AbortSignal,
   move?: string,
 ): Promise<void> {
-  const { store, runtime } = bench.house;
-  const containers = projectContainers(await bench.look.fresh(move === undefined ? 'known' : [project]), project);
-  const running = containers.filter((one) => one.state === 'running' || one.state === 'restarting');
-  const rested: Rested[] = [];
-  for (const [service, way] of how)
-    for (const one of running) {
-      // One that crashes and comes up again would write at its next start; it cannot be paused.
-      if (one.service === service && way !== 'none')
-        rested.push({ id: one.id, how: one.state === 'restarting' ? 'stop' : way });
+  const { store, runtime } = ctx.house;
+  const containers = projectContainers(await ctx.look.fresh(move === undefined ? 'known' : [project]), project);
+  const running = containers.filter((container) => container.state === 'running' || container.state === 'restarting');
+  const quiesced: QuiescedContainer[] = [];
+  for (const [service, mode] of modes)
+    for (const container of running) {
+      // A crash-looping container cannot be paused and would write on its next start, so stop it.
+      if (container.service === service && mode !== 'none')
+        quiesced.push({ id: container.id, how: container.state === 'restarting' ? 'stop' : mode });
     }
-  // Taken up again, there are those that rest already.
-  const before =
-    move === undefined ? [] : restedOf(bench, stack).filter((one) => !rested.some(({ id }) => id === one.id));
-  if (rested.length > 0) store.putValue(restKey(stack), [...before, ...rested]);
+  // A resumed move must keep the containers that it has already recorded.
+  const previous =
+    move === undefined
+      ? []
+      : listQuiescedContainers(ctx, stack).filter((container) => !quiesced.some(({ id }) => id === container.id));
+  if (quiesced.length > 0) store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
   if (move !== undefined) {
     const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
-    store.putValue(movingKey(stack), { move, starts } satisfies Moving);
+    store.putValue(movingKey(stack), { move, starts } satisfies MoveMarker);
   }
-  for (const one of rested.toReversed()) {
+  for (const container of quiesced.toReversed()) {
     signal.throwIfAborted();
-    await runtime[one.how](one.id, signal);
+    await runtime[container.how](container.id, signal);
   }
 }
 
-const restedOf = ({ house: { store } }: Workbench, stack: string): readonly Rested[] =>
-  (store.value(restKey(stack)) as readonly Rested[] | undefined) ?? [];
+const listQuiescedContainers = ({ house: { store } }: Workbench, stack: string): readonly QuiescedContainer[] =>
+  (store.value(quiescedKey(stack)) as readonly QuiescedContainer[] | undefined) ?? [];
 
-/** What brought it to rest, for people. */
-export const restedBy = (bench: Workbench, stack: string): 'backup' | 'restart' =>
-  restedOf(bench, stack).every(({ by }) => by === 'restart') ? 'restart' : 'backup';
+/** Returns the operation that quiesced the stack, for use in messages. */
+export const restedBy = (ctx: Workbench, stack: string): 'backup' | 'restart' =>
+  listQuiescedContainers(ctx, stack).every(({ by }) => by === 'restart') ? 'restart' : 'backup';
 
-/** Containers that `restart` stops, and starts before it ends: where it does not get that far, they are woken as after a backup. */
+/** Records the containers as quiesced while `restart` runs, so that recovery starts them if it is interrupted. */
 export async function throughRest(
-  bench: Workbench,
+  ctx: Workbench,
   stack: string,
   ids: readonly string[],
   restart: () => Promise<void>,
 ): Promise<void> {
-  const { store } = bench.house;
-  const before = restedOf(bench, stack);
-  const rested = ids.map((id): Rested => ({ id, how: 'stop', by: 'restart' }));
-  store.putValue(restKey(stack), [...before, ...rested]);
+  const { store } = ctx.house;
+  const previous = listQuiescedContainers(ctx, stack);
+  const quiesced = ids.map((id): QuiescedContainer => ({ id, how: 'stop', by: 'restart' }));
+  store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
   await restart();
-  if (before.length > 0) store.putValue(restKey(stack), before);
-  else store.deleteValue(restKey(stack));
+  if (previous.length > 0) store.putValue(quiescedKey(stack), previous);
+  else store.deleteValue(quiescedKey(stack));
 }
 
-/** Whatever is on record as brought to rest runs again, unless it rests for another move than `move`. Idempotent; a container that is gone
- * needs nothing. */
-export async function wake(bench: Workbench, stack: string, signal: AbortSignal, move?: string): Promise<void> {
-  const { store, runtime } = bench.house;
-  const moving = movedBy(bench, stack);
+/**
+ * Restarts the quiesced containers, unless a move other than `move` stopped them. It is idempotent and skips removed
+ * containers.
+ */
+export async function wake(ctx: Workbench, stack: string, signal: AbortSignal, move?: string): Promise<void> {
+  const { store, runtime } = ctx.house;
+  const moving = movedBy(ctx, stack);
   if (moving !== null && moving !== move) return;
-  const rested = restedOf(bench, stack);
-  // First: from here on it may write, and whoever comes after a crash wakes the rest of it.
+  const quiesced = listQuiescedContainers(ctx, stack);
+  // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
   if (moving !== null) store.deleteValue(movingKey(stack));
-  if (rested.length === 0) return;
-  const { containers } = (await bench.look.fresh('known')).observed;
-  for (const { id } of rested) {
-    const one = containers.find((container) => container.id === id);
-    if (one?.state === 'paused') await runtime.unpause(id, signal);
-    else if (one && one.state !== 'running') await runtime.start(id, signal);
+  if (quiesced.length === 0) return;
+  const { containers } = (await ctx.look.fresh('known')).observed;
+  for (const { id } of quiesced) {
+    const observed = containers.find((container) => container.id === id);
+    if (observed?.state === 'paused') await runtime.unpause(id, signal);
+    else if (observed && observed.state !== 'running') await runtime.start(id, signal);
   }
-  store.deleteValue(restKey(stack));
+  store.deleteValue(quiescedKey(stack));
 }
 
-/** What rests is not to run again: something else has taken its place. */
+/** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
 export function leaveAtRest({ house: { store } }: Workbench, stack: string): void {
-  store.deleteValue(restKey(stack));
+  store.deleteValue(quiescedKey(stack));
   store.deleteValue(movingKey(stack));
 }

@@ -1,5 +1,4 @@
-// Recover: restores of the stacks of a group archive, providers before their consumers. All of it is planned, on what it will itself have
-// deployed, before anything is touched. A stack that fails blocks only those that need it; what became of each is on record.
+// Restores the stacks of a group archive, providers first. A failed stack blocks only the stacks that depend on it.
 import { type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
 import { type RecoverEdge, type RecoverNode, recoverOrder } from '../../core/archive/recover-order.ts';
 import { indexObserved } from '../../core/diff/index-observed.ts';
@@ -29,23 +28,23 @@ export type RecoverRequest = Pick<
 export interface RecoverStep {
   readonly stack: string;
   readonly target: string;
-  /** Targets that must have been recovered before it. */
+  /** The targets that must be recovered first. */
   readonly needs: readonly string[];
   readonly restore: RestorePlan;
 }
 
-/** Plain JSON without secrets. */
+/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
 export interface RecoverPlan {
-  /** Of the group, or of a single stack. */
+  /** The ID of a group archive or of a single stack's archive. */
   readonly archive: string;
   readonly layers: readonly (readonly RecoverStep[])[];
-  /** For people; not part of what the digest names. */
+  /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
 }
 
 export type RecoverPlanned =
   | { readonly kind: 'plan'; readonly plan: RecoverPlan }
-  /** Nothing is wrong; it can be done later. */
+  /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };
 
 export const recoverDigest = ({ archive, layers }: RecoverPlan): string =>
@@ -59,29 +58,31 @@ export const recoverDigest = ({ archive, layers }: RecoverPlan): string =>
 
 export const stepsOf = ({ layers }: RecoverPlan): readonly RecoverStep[] => layers.flat();
 
-/** Throws ARCHIVE_* for what is not whole or not trusted, NOT_FOUND for a provider that is neither here, recovered nor left out, and the
- * Fault of whatever else stands in the way. Touches nothing. */
+/**
+ * Changes no stack. Throws ARCHIVE_* for a damaged or untrusted archive, NOT_FOUND for a provider that is not present,
+ * recovered or skipped, or the Fault of another failed check.
+ */
 export async function planRecover(
-  bench: Workbench,
+  ctx: Workbench,
   request: RecoverRequest,
   signal: AbortSignal,
 ): Promise<RecoverPlanned> {
-  const { house } = bench;
-  const { archives } = toolsOf(house);
+  const { house: deps } = ctx;
+  const { archives } = toolsOf(deps);
   const { members, edges } = await groupOf(archives, request.archive);
-  const read = new Map<string, ReadArchive>();
+  const parsedByStack = new Map<string, ReadArchive>();
   for (const { stack, archive } of members)
-    if (request.stacks.includes(stack)) read.set(stack, await readArchive(archives, archive));
+    if (request.stacks.includes(stack)) parsedByStack.set(stack, await readArchive(archives, archive));
   const order = recoverOrder({
     members,
-    edges: [...read].flatMap(([stack, one]) => edgesOf(stack, one, edges)),
+    edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges)),
     stacks: request.stacks,
     ...(request.rename ? { rename: request.rename } : {}),
     ...(request.skipIntegration ? { skipIntegration: request.skipIntegration } : {}),
   });
   await checkRoom(
-    bench,
-    [...read].map(([stack, { manifest }]) => ({
+    ctx,
+    [...parsedByStack].map(([stack, { manifest }]) => ({
       manifest,
       target: request.rename?.[stack] ?? stack,
       safety: request.safety !== 'none',
@@ -89,67 +90,73 @@ export async function planRecover(
     signal,
   );
 
-  const source = new ArchiveSource(house, archives.store);
-  const beside = new Map<string, string>();
-  const lent = new Map<string, MadeFile>();
-  let { vault } = house;
+  const source = new ArchiveSource(deps, archives.store);
+  const plannedProviders = new Map<string, string>();
+  const providerFiles = new Map<string, MadeFile>();
+  let { vault } = deps;
   const layers: RecoverStep[][] = [];
-  const coming: { readonly name: string; readonly resolved: { readonly desired: Desired } }[] = [];
+  const plannedStacks: { readonly name: string; readonly resolved: { readonly desired: Desired } }[] = [];
   for (const layer of order) {
     const steps: RecoverStep[] = [];
     for (const node of layer) {
-      const planned = await planOne(new Workbench({ ...house, source, vault }), node, request, beside, signal);
+      const planned = await planMember(
+        new Workbench({ ...deps, source, vault }),
+        node,
+        request,
+        plannedProviders,
+        signal,
+      );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
-      const plan = ownFiles(planned.plan, lent);
-      coming.push({ name: node.target, resolved: { desired: planned.desired } });
+      const plan = embedProviderFiles(planned.plan, providerFiles);
+      plannedStacks.push({ name: node.target, resolved: { desired: planned.desired } });
       steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan });
-      for (const file of plan.made.files) if (file.blob || file.text !== undefined) lent.set(file.oid, file);
-      beside.set(node.target, source.offer(plan.made, null));
-      const manifest = read.get(node.stack)?.manifest;
+      for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
+      plannedProviders.set(node.target, source.offer(plan.made, null));
+      const manifest = parsedByStack.get(node.stack)?.manifest;
       if (manifest && vault) {
-        const values = await openVaultValues(house, manifest, signal);
-        const behind = vault;
+        const values = await openVaultValues(deps, manifest, signal);
+        const baseVault = vault;
         const content = { values, stack: node.stack, target: node.target, group: manifest.group };
-        const { writes } = await vaultWrites(content, (key, scope) => behind.find(key, [scope]));
-        vault = vaultWith(behind, writes, house.clock);
+        const { writes } = await vaultWrites(content, (key, scope) => baseVault.find(key, [scope]));
+        vault = vaultWith(baseVault, writes, deps.clock);
       }
     }
     layers.push(steps);
   }
-  // Each of them was compared with what runs.
-  const [clash] = clashesOf(coming, indexObserved(NOTHING)).values();
-  if (clash) throw clash;
+  // Each plan was already checked against the running containers. Now check the plans against each other.
+  const [conflict] = clashesOf(plannedStacks, indexObserved(EMPTY_ENGINE)).values();
+  if (conflict) throw conflict;
   const steps = layers.flat();
   const lines = [
-    `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${layers.map((layer) => layer.map((one) => one.target).join(', ')).join('; then ')}`,
-    ...steps.flatMap(({ target, restore: { lines: said } }) => said.map((line) => `${target}: ${line}`)),
+    `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${layers.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
+    ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
   ];
   return { kind: 'plan', plan: { archive: request.archive, layers, lines } };
 }
 
-const NOTHING: Observed = { engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] };
+const EMPTY_ENGINE: Observed = { engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] };
 
-/** The group's own manifest, or that of one stack as a group of one. Throws ARCHIVE_UNTRUSTED for a signature that does not count here. */
+/** Treats a single stack's archive as a group of one. Throws ARCHIVE_UNTRUSTED if the signing key is not trusted. */
 export async function groupOf(archives: ArchiveHouse, id: string) {
   const { bytes, signature } = await archives.store.manifest(id);
   archives.check(bytes, signature);
-  const read = readManifest(bytes);
-  return read.kind === 'group'
-    ? { members: read.manifest.members, edges: read.manifest.edges as readonly RecoverEdge[] }
-    : { members: [{ stack: read.manifest.stack, archive: id }], edges: [] };
+  const parsed = readManifest(bytes);
+  return parsed.kind === 'group'
+    ? { members: parsed.manifest.members, edges: parsed.manifest.edges as readonly RecoverEdge[] }
+    : { members: [{ stack: parsed.manifest.stack, archive: id }], edges: [] };
 }
 
-/** What the stack was rendered with; of an older archive, what the group says. */
-function edgesOf(consumer: string, { manifest, derived }: ReadArchive, group: readonly RecoverEdge[]): RecoverEdge[] {
+/** Uses the integrations in the stack's manifest, or those in the group's manifest for an older archive. */
+function listEdges(consumer: string, { manifest, derived }: ReadArchive, group: readonly RecoverEdge[]): RecoverEdge[] {
   if (derived.includes('integrate')) return group.filter((edge) => edge.consumer === consumer);
   return Object.entries(manifest.integrate).map(([plug, { provider }]) => ({ consumer, plug, provider }));
 }
 
-const planOne = (
-  bench: Workbench,
+const planMember = (
+  ctx: Workbench,
   node: RecoverNode,
   { ports, skipIntegration, safety, then }: RecoverRequest,
-  beside: ReadonlyMap<string, string>,
+  plannedProviders: ReadonlyMap<string, string>,
   signal: AbortSignal,
 ) => {
   const request = {
@@ -162,19 +169,19 @@ const planOne = (
     ...(safety ? { safety } : {}),
     ...(then ? { then } : {}),
   };
-  return planRestore(bench, request, signal, beside);
+  return planRestore(ctx, request, signal, plannedProviders);
 };
 
-/** Files that a provider lends are held by whoever uses them, so that the provider may go on to another revision. */
-function ownFiles(plan: RestorePlan, lent: ReadonlyMap<string, MadeFile>): RestorePlan {
+/** Embeds the providers' files in the consumer's commit, so that a provider can later move to another revision. */
+function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string, MadeFile>): RestorePlan {
   const files = plan.made.files.map((file) => {
-    const found = file.blob || file.text !== undefined ? undefined : lent.get(file.oid);
+    const found = file.blob || file.text !== undefined ? undefined : providerFiles.get(file.oid);
     if (!found) return file;
     const { blob, text } = found;
     return { ...file, ...(blob ? { blob } : {}), ...(text === undefined ? {} : { text }) };
   });
-  const made = { ...plan.made, files };
-  return { ...plan, made, commit: commitIdOf(made) };
+  const synthetic = { ...plan.made, files };
+  return { ...plan, made: synthetic, commit: commitIdOf(synthetic) };
 }
 
 export interface RecoverOutcome {
@@ -183,132 +190,142 @@ export interface RecoverOutcome {
   readonly phases: readonly string[];
 }
 
-/** On disk as `recover/<id>`. */
+/** The progress of a recovery, stored as `recover/<id>`. */
 export interface RecoverRecord {
   readonly id: string;
   readonly archive: string;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
   readonly holdsBefore: Readonly<Record<string, Hold | null>>;
-  /** By target. */
+  /** The outcome for each target stack. */
   readonly outcomes: Readonly<Record<string, RecoverOutcome>>;
 }
 
-const restoreIdOf = (id: string, target: string): string => `${id}-${target}`;
-const recordKey = (id: string): string => `recover/${id}`;
+const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
+const recoverKey = (id: string): string => `recover/${id}`;
 
-export const recoverRecord = (house: Pick<House, 'store'>, id: string): RecoverRecord | null =>
-  (house.store.value(recordKey(id)) as RecoverRecord | undefined) ?? null;
+export const recoverRecord = (deps: Pick<House, 'store'>, id: string): RecoverRecord | null =>
+  (deps.store.value(recoverKey(id)) as RecoverRecord | undefined) ?? null;
 
 /**
- * With the leases of all targets held. A second call with the same `id` finishes what the first left. What was done, in words. Throws
- * RESTORE_FAILED with what became of each when one of them failed; CANCELLED, ENGINE_UNREACHABLE or LOCK_HELD when it is to be gone on with.
+ * Runs the plan and returns a summary. The caller must hold the leases of all targets. Throws RESTORE_FAILED with every
+ * outcome if a stack failed. After CANCELLED, ENGINE_UNREACHABLE or LOCK_HELD, call it again with the same `id` to
+ * resume.
  */
 export async function recover(
-  bench: Workbench,
+  ctx: Workbench,
   plan: RecoverPlan,
   options: RestoreOptions & { readonly id: string },
 ): Promise<string> {
-  const { store, clock, redact } = bench.house;
+  const { store, clock, redact } = ctx.house;
   const { id, signal } = options;
   const steps = stepsOf(plan);
-  let record = recoverRecord(bench.house, id) ?? begin(bench.house, id, plan);
+  let record = recoverRecord(ctx.house, id) ?? beginRecovery(ctx.house, id, plan);
   const save = (change: Partial<RecoverRecord>): void => {
     record = { ...record, ...change };
-    store.putValue(recordKey(id), record);
+    store.putValue(recoverKey(id), record);
   };
-  const outcomeOf = (target: string): RecoverOutcome =>
+  const getOutcome = (target: string): RecoverOutcome =>
     record.outcomes[target] ?? { state: 'waits', message: '', phases: [] };
-  const say = (target: string, change: Partial<RecoverOutcome>): void => {
-    save({ outcomes: { ...record.outcomes, [target]: { ...outcomeOf(target), ...change } } });
+  const updateOutcome = (target: string, change: Partial<RecoverOutcome>): void => {
+    save({ outcomes: { ...record.outcomes, [target]: { ...getOutcome(target), ...change } } });
     if (change.state !== undefined)
       options.note?.(`${target}: ${change.state}${change.message ? `: ${change.message}` : ''}`);
   };
 
   if (record.endedAtMs === 0) {
-    for (const { target } of steps) putHold(bench.house, id, target);
+    for (const { target } of steps) holdTarget(ctx.house, id, target);
     for (const step of steps) {
       const { target } = step;
-      if (outcomeOf(target).state !== 'waits') continue;
+      if (getOutcome(target).state !== 'waits') continue;
       signal.throwIfAborted();
-      const lost = step.needs.find((name) => outcomeOf(name).state !== 'done');
-      if (lost !== undefined) {
-        say(target, { state: 'blocked', message: `it needs ${lost}, which was not recovered; nothing was changed` });
+      const failedProvider = step.needs.find((name) => getOutcome(name).state !== 'done');
+      if (failedProvider !== undefined) {
+        updateOutcome(target, {
+          state: 'blocked',
+          message: `its provider ${failedProvider} was not recovered; nothing was changed`,
+        });
         continue;
       }
-      const memory = {
-        has: (phase: string) => outcomeOf(target).phases.includes(phase),
-        add: (phase: string) => say(target, { phases: [...outcomeOf(target).phases, phase] }),
+      const completedPhases = {
+        has: (phase: string) => getOutcome(target).phases.includes(phase),
+        add: (phase: string) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
       };
       try {
         await around(
-          bench,
+          ctx,
           'recover',
           { from: target, to: target },
-          { ...options, startedAtMs: record.startedAtMs, memory },
+          { ...options, startedAtMs: record.startedAtMs, memory: completedPhases },
           () =>
-            restoreToEnd(bench, step.restore, {
+            restoreToEnd(ctx, step.restore, {
               ...options,
-              id: restoreIdOf(id, target),
+              id: toRestoreId(id, target),
               note: (line) => options.note?.(`${target}: ${line}`),
             }),
         );
-        say(target, { state: 'done', message: `is what archive ${step.restore.archive.slice(0, 12)} holds` });
+        updateOutcome(target, { state: 'done', message: `restored from archive ${step.restore.archive.slice(0, 12)}` });
       } catch (error) {
         const fault = asFault(error, 'RESTORE_FAILED');
-        // Somebody else has the stack: nothing was begun, and its turn comes.
+        // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
         if (signal.aborted || isPassing(fault.code) || fault.code === 'LOCK_HELD') throw fault;
-        say(target, { state: 'failed', message: redact(fault.message) });
+        updateOutcome(target, { state: 'failed', message: redact(fault.message) });
       }
     }
-    for (const { target } of steps) takeHold(bench.house, record, target);
+    for (const { target } of steps) releaseTarget(ctx.house, record, target);
     save({ endedAtMs: clock.nowMs() });
   }
-  const told = steps
-    .map(({ target }) => `${target}: ${outcomeOf(target).state}${inBrackets(outcomeOf(target).message)}`)
+  const summary = steps
+    .map(({ target }) => `${target}: ${getOutcome(target).state}${parenthesize(getOutcome(target).message)}`)
     .join('; ');
-  if (steps.every(({ target }) => outcomeOf(target).state === 'done')) return told;
-  throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${told}`, {
-    data: { recover: id, done: steps.map((one) => one.target).filter((name) => outcomeOf(name).state === 'done') },
+  if (steps.every(({ target }) => getOutcome(target).state === 'done')) return summary;
+  throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${summary}`, {
+    data: { recover: id, done: steps.map((step) => step.target).filter((name) => getOutcome(name).state === 'done') },
   });
 }
 
-const inBrackets = (message: string): string => (message === '' ? '' : ` (${message})`);
+const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);
 
-function begin(house: House, id: string, plan: RecoverPlan): RecoverRecord {
-  const { store, clock } = house;
+function beginRecovery(deps: House, id: string, plan: RecoverPlan): RecoverRecord {
+  const { store, clock } = deps;
   const steps = stepsOf(plan);
-  for (const { target, restore: one } of steps)
-    if ((store.applied(target)?.desired.digest ?? null) !== one.live)
-      throw new Fault('PLAN_STALE', `the stack ${target} was changed since the plan was made`);
+  for (const { target, restore: restorePlan } of steps)
+    if ((store.applied(target)?.desired.digest ?? null) !== restorePlan.live)
+      throw new Fault('PLAN_STALE', `stack ${target} has changed since the plan was created`);
   const record: RecoverRecord = {
     id,
     archive: plan.archive,
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
-    holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, heldAs(house, target)])),
+    holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, getCurrentHold(deps, target)])),
     outcomes: {},
   };
-  store.putValue(recordKey(id), record);
+  store.putValue(recoverKey(id), record);
   return record;
 }
 
-const heldAs = ({ store }: House, target: string): Hold | null =>
-  store.holds(target).find((one) => one.kind === 'held' && one.service === '') ?? null;
+const getCurrentHold = ({ store }: House, target: string): Hold | null =>
+  store.holds(target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
 
-const reasonOf = (id: string): string => `the recover ${id} is under way`;
+const formatHoldReason = (id: string): string => `the recover ${id} is under way`;
 
-/** Nobody else deploys one of them meanwhile: its turn comes. A restore that was begun has put its own, or put this one back. */
-function putHold(house: House, id: string, target: string): void {
-  if (restoreRecord(house, restoreIdOf(id, target)) !== null) return;
-  const { store, clock } = house;
-  store.putHold(target, { kind: 'held', reason: reasonOf(id), sinceMs: clock.nowMs(), untilMs: 0, service: '' });
+/** Keeps other deploys away from a waiting target. Once its restore has started, the restore manages the hold. */
+function holdTarget(deps: House, id: string, target: string): void {
+  if (restoreRecord(deps, toRestoreId(id, target)) !== null) return;
+  const { store, clock } = deps;
+  store.putHold(target, {
+    kind: 'held',
+    reason: formatHoldReason(id),
+    sinceMs: clock.nowMs(),
+    untilMs: 0,
+    service: '',
+  });
 }
 
-/** What a restore put in its place stays. */
-function takeHold(house: House, { id, holdsBefore }: RecoverRecord, target: string): void {
-  if (heldAs(house, target)?.reason !== reasonOf(id)) return;
-  const before = holdsBefore[target];
-  if (before) house.store.putHold(target, before);
-  else house.store.deleteHold(target, 'held', '');
+/** Reinstates the previous hold, unless a restore has replaced the recovery's hold. */
+function releaseTarget(deps: House, { id, holdsBefore }: RecoverRecord, target: string): void {
+  if (getCurrentHold(deps, target)?.reason !== formatHoldReason(id)) return;
+  const previous = holdsBefore[target];
+  if (previous) deps.store.putHold(target, previous);
+  else deps.store.deleteHold(target, 'held', '');
 }

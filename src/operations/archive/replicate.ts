@@ -1,5 +1,4 @@
-// Replicate: copies to another store what it lacks, blobs before the manifest that names them; cut off anywhere, the next run goes on with
-// what is missing. It makes no archive, removes none, and copies only what a key that counts here has signed.
+// Copies missing archives to a replica, fetches them back, and tracks each replica's status. It never deletes archives.
 import { type BlobRef, blobsOf, readManifest } from '../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
@@ -8,10 +7,10 @@ import type { ArchiveHouse, Replica } from '../../ports/archive-house.ts';
 import type { House } from '../house.ts';
 import { damagedKey } from './proof.ts';
 
-/** Blobs under way at once: small ones wait for answers, large ones for memory. */
-const WIDTH = 3;
-const BLOB_TRIES = 3;
-const BLOB_PAUSE_MS = 2_000;
+/** Small blobs are limited by latency and large ones by memory, so only a few are copied in parallel. */
+const COPY_CONCURRENCY = 3;
+const MAX_BLOB_ATTEMPTS = 3;
+const RETRY_DELAY_MS = 2_000;
 
 export interface CopyOptions {
   readonly from: ArchiveStore;
@@ -19,43 +18,48 @@ export interface CopyOptions {
   readonly check: ArchiveHouse['check'];
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
   readonly signal: AbortSignal;
-  /** What is there is read, and put again where it is damaged or missing; else it is taken for whole. */
+  /**
+   * Verifies existing blobs and replaces damaged or missing ones. By default, existing blobs are assumed to be intact.
+   */
   readonly repair?: boolean;
 }
 
 export interface Copied {
-  /** Put by this call; what was there already is not counted. */
+  /** The number of blobs written. Blobs that already existed are not counted. */
   readonly blobs: number;
   readonly sizeBytes: number;
-  /** Manifests, of a group also those of its members. */
+  /** The number of manifests written, including those of group members. */
   readonly manifests: number;
 }
 
-/** One archive, or a group with its members. Faults: those of both stores, ARCHIVE_UNTRUSTED; then the archive is not listed in `to`. */
+/**
+ * Copies an archive, or a group and its members. Throws ARCHIVE_UNTRUSTED or a store's Fault. The manifest is written
+ * last, so a partial copy is never listed.
+ */
 export async function copyArchive(id: string, options: CopyOptions): Promise<Copied> {
   const { from, to, check } = options;
   const { bytes, signature } = await from.manifest(id);
   check(bytes, signature);
-  const read = readManifest(bytes);
-  const isListed = await isThere(to, id);
+  const parsed = readManifest(bytes);
+  const isListed = await hasManifest(to, id);
   if (isListed && options.repair !== true) return { blobs: 0, sizeBytes: 0, manifests: 0 };
   let [blobs, sizeBytes, manifests] = [0, 0, 0];
-  if (read.kind === 'group')
-    for (const { archive } of read.manifest.members) {
+  if (parsed.kind === 'group')
+    for (const { archive } of parsed.manifest.members) {
       const member = await copyArchive(archive, options);
       blobs += member.blobs;
       sizeBytes += member.sizeBytes;
       manifests += member.manifests;
     }
-  if (isListed && read.kind === 'group') return { blobs, sizeBytes, manifests };
-  const wrong = isListed ? new Set((await to.verify(id, options.signal)).wrong.map((one) => one.digest)) : null;
-  const all = blobsOf(read).filter((blob) => wrong === null || wrong.has(blob.digest));
+  if (isListed && parsed.kind === 'group') return { blobs, sizeBytes, manifests };
+  const damaged = isListed ? new Set((await to.verify(id, options.signal)).wrong.map((blob) => blob.digest)) : null;
+  const toCopy = blobsOf(parsed).filter((blob) => damaged === null || damaged.has(blob.digest));
   try {
-    const queue = [...all];
+    const queue = [...toCopy];
     const work = async (): Promise<void> => {
       for (let blob = queue.shift(); blob !== undefined; blob = queue.shift())
         try {
-          if (!(await copyBlob(blob, options, wrong !== null))) continue;
+          if (!(await copyBlob(blob, options, damaged !== null))) continue;
           blobs += 1;
           sizeBytes += blob.sizeBytes;
         } catch (error) {
@@ -63,32 +67,32 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Cop
           throw error;
         }
     };
-    const ended = await Promise.allSettled(Array.from({ length: WIDTH }, work));
-    for (const one of ended) if (one.status === 'rejected') throw one.reason;
+    const results = await Promise.allSettled(Array.from({ length: COPY_CONCURRENCY }, work));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
     if (!isListed) await to.putManifest(bytes, signature);
   } finally {
-    // Named by the manifest, or left for the next run: it finds them unless somebody collects there before.
-    await to.release(all.map((blob) => blob.digest)).catch(() => {});
+    // After a failure, the next run reuses the released blobs unless they are garbage-collected first.
+    await to.release(toCopy.map((blob) => blob.digest)).catch(() => {});
   }
   return { blobs, sizeBytes, manifests: manifests + (isListed ? 0 : 1) };
 }
 
-/** False when it was there. */
-async function copyBlob(blob: BlobRef, options: CopyOptions, isWrong: boolean): Promise<boolean> {
+/** Returns false if the destination already had the blob. */
+async function copyBlob(blob: BlobRef, options: CopyOptions, isDamaged: boolean): Promise<boolean> {
   const { from, to, sleep, signal } = options;
-  for (let tried = 1; ; tried++)
+  for (let attempt = 1; ; attempt++)
     try {
-      if (!isWrong && (await to.hasBlob(blob.digest, blob.sizeBytes)))
-        if (options.repair !== true || (await isRight(blob, options))) return false;
+      if (!isDamaged && (await to.hasBlob(blob.digest, blob.sizeBytes)))
+        if (options.repair !== true || (await isBlobIntact(blob, options))) return false;
       await to.putBlob(from.readBlob(blob.digest, signal), signal, blob);
       return true;
     } catch (error) {
-      if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_UNREACHABLE' || tried >= BLOB_TRIES) throw error;
-      await sleep(BLOB_PAUSE_MS * tried, signal);
+      if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_UNREACHABLE' || attempt >= MAX_BLOB_ATTEMPTS) throw error;
+      await sleep(RETRY_DELAY_MS * attempt, signal);
     }
 }
 
-async function isRight({ digest }: BlobRef, { to, signal }: CopyOptions): Promise<boolean> {
+async function isBlobIntact({ digest }: BlobRef, { to, signal }: CopyOptions): Promise<boolean> {
   try {
     for await (const _ of to.readBlob(digest, signal));
     return true;
@@ -99,79 +103,80 @@ async function isRight({ digest }: BlobRef, { to, signal }: CopyOptions): Promis
   }
 }
 
-async function isThere(store: ArchiveStore, id: string): Promise<boolean> {
+async function hasManifest(store: ArchiveStore, id: string): Promise<boolean> {
   try {
     await store.manifest(id);
     return true;
   } catch (error) {
     const { code } = asFault(error, 'ARCHIVE_FAILED');
-    // A damaged one is written anew.
+    // A damaged manifest counts as missing, so that it is rewritten.
     if (code === 'ARCHIVE_MISSING' || code === 'ARCHIVE_DAMAGED') return false;
     throw error;
   }
 }
 
-// --- what is on record
-
-/** Runs that failed, one after the other. */
+/** Tracks consecutive replication failures. */
 export interface FailingReplica {
   readonly failures: number;
   readonly sinceMs: number;
-  /** Not before. */
+  /** The earliest time of the next retry. */
   readonly nextMs: number;
   readonly code: string;
-  /** Redacted. */
+  /** The last error message, with secrets redacted. */
   readonly message: string;
 }
 
 export interface ReplicaStatus {
   readonly name: string;
-  /** When the last run ended well; null = never. */
+  /** When replication last succeeded, or null if it never has. */
   readonly lastMs: number | null;
   readonly failing: FailingReplica | null;
-  /** Archives that were seen there. */
+  /** The IDs of the archives that the replica is known to have. */
   readonly has: ReadonlySet<string>;
 }
 
 const lastKey = (name: string): string => `replica-last/${name}`;
 const failingKey = (name: string): string => `replica-failing/${name}`;
-const hasPrefix = (name: string): string => `replica-has/${name}/`;
+const replicatedPrefix = (name: string): string => `replica-has/${name}/`;
 
-/** From what is on record: no store is asked. */
+/** Reads only the stored state and contacts no replica. */
 export function replicaStatuses({ archives, store }: Pick<House, 'archives' | 'store'>): readonly ReplicaStatus[] {
   return (archives?.replicas ?? []).map(({ name }) => ({
     name,
     lastMs: (store.value(lastKey(name)) as number | undefined) ?? null,
     failing: (store.value(failingKey(name)) as FailingReplica | undefined) ?? null,
-    has: new Set([...store.values(hasPrefix(name)).keys()].map((key) => key.slice(hasPrefix(name).length))),
+    has: new Set(
+      [...store.values(replicatedPrefix(name)).keys()].map((key) => key.slice(replicatedPrefix(name).length)),
+    ),
   }));
 }
 
-/** Is everything there, as far as is known? Safety archives are for their restore only. */
+/**
+ * Returns true if a backup or group is not known to be in the replica. Safety archives are not replicated by default.
+ */
 export const lacksAny = (status: ReplicaStatus, listed: readonly Listed[]): boolean =>
-  listed.some((one) => isWanted(one) && !status.has.has(one.id));
+  listed.some((entry) => shouldReplicate(entry) && !status.has.has(entry.id));
 
-const isWanted = (one: Listed): boolean => one.kind === 'group' || (one.kind === 'archive' && one.purpose === 'backup');
-
-// --- a run
+const shouldReplicate = (entry: Listed): boolean =>
+  entry.kind === 'group' || (entry.kind === 'archive' && entry.purpose === 'backup');
 
 export interface Replicated extends Copied {
   readonly replica: string;
   /** Archives and groups that were copied. */
   readonly archives: readonly string[];
-  /** Of single archives; the others went on. */
+  /** The archives that could not be copied. They did not stop the run. */
   readonly failures: readonly { readonly id: string; readonly code: string; readonly message: string }[];
 }
 
 export interface ReplicateOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
-  /** Only these, also safety archives, and what is there of them is read and repaired; default: every backup and group. */
+  /** Copies and repairs only these archives, which may be safety archives. The default is every backup and group. */
   readonly ids?: readonly string[];
 }
 
-/** Of the archive itself: another one may still be copied. */
-const OF_THE_ARCHIVE: ReadonlySet<string> = new Set([
+/** These errors affect a single archive, so the run continues with the next one. */
+const PER_ARCHIVE_ERRORS: ReadonlySet<string> = new Set([
   'ARCHIVE_MISSING',
   'ARCHIVE_DAMAGED',
   'ARCHIVE_INVALID',
@@ -180,44 +185,46 @@ const OF_THE_ARCHIVE: ReadonlySet<string> = new Set([
   'ARCHIVE_UNTRUSTED',
 ]);
 
-/** Looks what the replica lacks and copies that, the newest first. Throws what keeps it from going on; what was copied is on record then. */
-export async function replicate(house: House, replica: Replica, options: ReplicateOptions): Promise<Replicated> {
-  const { archives, store, clock } = house;
-  if (!archives) throw new Fault('USAGE', 'there is no archive store here');
+/** Copies the missing archives, newest first. Progress is stored after each one, so it survives a later error. */
+export async function replicate(deps: House, replica: Replica, options: ReplicateOptions): Promise<Replicated> {
+  const { archives, store, clock } = deps;
+  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const { signal, note = () => {} } = options;
-  const prefix = hasPrefix(replica.name);
+  const prefix = replicatedPrefix(replica.name);
   const from = archives.own ?? archives.store;
-  const before = await from.list();
-  const there = new Set((await replica.store.list()).flatMap((one) => (one.kind === 'damaged' ? [] : [one.id])));
-  // What was removed there, by whomever, is no longer on record as being there; nor is what is gone here.
-  const known = new Set(before.map((one) => one.id));
+  const listed = await from.list();
+  const replicaIds = new Set(
+    (await replica.store.list()).flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])),
+  );
+  // Delete the records of archives that either store no longer has.
+  const primaryIds = new Set(listed.map((entry) => entry.id));
   for (const key of store.values(prefix).keys()) {
     const id = key.slice(prefix.length);
-    if (!there.has(id) || !known.has(id)) store.deleteValue(key);
+    if (!replicaIds.has(id) || !primaryIds.has(id)) store.deleteValue(key);
   }
-  const wanted = options.ids ?? before.filter(isWanted).map((one) => one.id);
+  const wanted = options.ids ?? listed.filter(shouldReplicate).map((entry) => entry.id);
   const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
   const copied: string[] = [];
   const failures: { id: string; code: string; message: string }[] = [];
   const check = (bytes: Uint8Array, signature: string): string => archives.check(bytes, signature);
-  const sleep = (ms: number, of: AbortSignal) => clock.sleep(ms, of);
+  const sleep = (ms: number, sleepSignal: AbortSignal) => clock.sleep(ms, sleepSignal);
   for (const id of wanted) {
     signal.throwIfAborted();
     const repair = options.ids !== undefined;
-    if (!there.has(id) || repair)
+    if (!replicaIds.has(id) || repair)
       try {
-        const one = await copyArchive(id, { from, to: replica.store, check, sleep, signal, repair });
-        sum.blobs += one.blobs;
-        sum.sizeBytes += one.sizeBytes;
-        sum.manifests += one.manifests;
-        if (one.manifests + one.blobs > 0) copied.push(id);
-        note(`${replica.name}: archive ${id.slice(0, 12)}: ${one.blobs} blobs copied`);
+        const result = await copyArchive(id, { from, to: replica.store, check, sleep, signal, repair });
+        sum.blobs += result.blobs;
+        sum.sizeBytes += result.sizeBytes;
+        sum.manifests += result.manifests;
+        if (result.manifests + result.blobs > 0) copied.push(id);
+        note(`${replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
       } catch (error) {
         const fault = asFault(error, 'ARCHIVE_FAILED');
-        if (!OF_THE_ARCHIVE.has(fault.code)) throw fault;
-        // Removed here since it was listed: nothing is left to copy.
-        if (fault.code === 'ARCHIVE_MISSING' && options.ids === undefined && !(await stillHas(from, id))) continue;
-        failures.push({ id, code: fault.code, message: house.redact(fault.message) });
+        if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
+        // The archive was removed from the primary store after it was listed.
+        if (fault.code === 'ARCHIVE_MISSING' && options.ids === undefined && !(await isStillListed(from, id))) continue;
+        failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
         continue;
       }
     store.putValue(`${prefix}${id}`, clock.nowMs());
@@ -225,21 +232,23 @@ export async function replicate(house: House, replica: Replica, options: Replica
   return { replica: replica.name, ...sum, archives: copied, failures };
 }
 
-const stillHas = async (store: ArchiveStore, id: string): Promise<boolean> =>
-  (await store.list()).some((one) => one.id === id);
+const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>
+  (await store.list()).some((entry) => entry.id === id);
 
-/** A run and what becomes of it on record. `isNews`: people must be told, the first time and when it fails otherwise than before. */
+/**
+ * Replicates and stores the result. It asks the caller to report a first failure, a changed error code and a recovery.
+ */
 export async function replicateOnRecord(
-  house: House,
+  deps: House,
   replica: Replica,
   options: ReplicateOptions,
 ): Promise<{ readonly done: Replicated | null; readonly fault: Fault | null; readonly isNews: boolean }> {
-  const { store, clock } = house;
-  const before = (store.value(failingKey(replica.name)) as FailingReplica | undefined) ?? null;
+  const { store, clock } = deps;
+  const previous = (store.value(failingKey(replica.name)) as FailingReplica | undefined) ?? null;
   let done: Replicated | null = null;
   let fault: Fault | null = null;
   try {
-    done = await replicate(house, replica, options);
+    done = await replicate(deps, replica, options);
     const [first] = done.failures;
     if (first !== undefined)
       fault = new Fault('ARCHIVE_FAILED', `archive ${first.id.slice(0, 12)} could not be copied: ${first.message}`);
@@ -250,56 +259,58 @@ export async function replicateOnRecord(
   if (fault === null) {
     store.putValue(lastKey(replica.name), clock.nowMs());
     store.deleteValue(failingKey(replica.name));
-    return { done, fault, isNews: before !== null };
+    return { done, fault, isNews: previous !== null };
   }
-  const failures = (before?.failures ?? 0) + 1;
+  const failures = (previous?.failures ?? 0) + 1;
   const failing: FailingReplica = {
     failures,
-    sinceMs: before?.sinceMs ?? clock.nowMs(),
+    sinceMs: previous?.sinceMs ?? clock.nowMs(),
     nextMs: clock.nowMs() + backoffMs(failures, clock.random()),
     code: fault.code,
-    message: house.redact(fault.message),
+    message: deps.redact(fault.message),
   };
   store.putValue(failingKey(replica.name), failing);
-  return { done, fault, isNews: before?.code !== fault.code };
+  return { done, fault, isNews: previous?.code !== fault.code };
 }
 
-/** The other way: an archive of a replica into the store; what is there is read, and repaired. `also`: keys that count this time. Throws
- * ARCHIVE_UNTRUSTED, and the Faults of both. */
+/**
+ * Copies an archive from a replica to the primary store and repairs damaged blobs. `extraKeys` are trusted for this
+ * call only. Throws ARCHIVE_UNTRUSTED or a store's Fault.
+ */
 export async function bringBack(
-  house: House,
+  deps: House,
   replica: Replica,
   id: string,
   signal: AbortSignal,
-  also: readonly string[] = [],
+  extraKeys: readonly string[] = [],
 ): Promise<Copied> {
-  const { archives, clock } = house;
-  if (!archives) throw new Fault('USAGE', 'there is no archive store here');
+  const { archives, clock } = deps;
+  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const to = archives.own ?? archives.store;
   const copied = await copyArchive(id, {
     from: replica.store,
     to,
-    check: (bytes, signature) => archives.check(bytes, signature, also),
-    sleep: (ms, of) => clock.sleep(ms, of),
+    check: (bytes, signature) => archives.check(bytes, signature, extraKeys),
+    sleep: (ms, sleepSignal) => clock.sleep(ms, sleepSignal),
     signal,
     repair: true,
   });
-  const read = readManifest((await to.manifest(id)).bytes);
-  const members = read.kind === 'group' ? read.manifest.members.map((one) => one.archive) : [];
-  for (const one of [id, ...members]) house.store.deleteValue(damagedKey(one));
+  const parsed = readManifest((await to.manifest(id)).bytes);
+  const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
+  for (const archiveId of [id, ...members]) deps.store.deleteValue(damagedKey(archiveId));
   return copied;
 }
 
-/** Throws USAGE with the names that there are. */
+/** Throws USAGE, listing the configured replicas, if the name is unknown. */
 export function replicaNamed({ archives }: Pick<House, 'archives'>, name: string): Replica {
   const replicas = archives?.replicas ?? [];
-  const found = replicas.find((one) => one.name === name);
+  const found = replicas.find((replica) => replica.name === name);
   if (found) return found;
-  const names = replicas.map((one) => one.name).join(', ');
+  const names = replicas.map((replica) => replica.name).join(', ');
   throw new Fault(
     'USAGE',
     names === ''
-      ? `there is no replica ${name}: windlass.yaml names none under archives.replicas`
-      : `there is no replica ${name}; there are ${names}`,
+      ? `unknown replica ${name}: windlass.yaml has no archives.replicas`
+      : `unknown replica ${name}; configured replicas: ${names}`,
   );
 }

@@ -1,4 +1,4 @@
-// Restore report: the restored stack beside what its archive says, field by field, in words and without a secret. Reads only, changes nothing.
+// Compares a restored stack with its manifest, field by field. The report never contains a secret.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { projectContainers } from '../../core/diff/diff.ts';
 import { parseMint } from '../../core/spec/ref.ts';
@@ -12,83 +12,86 @@ import { openVaultValues } from './vault-values.ts';
 
 export interface RestoreReport {
   readonly same: number;
-  /** `field: what the archive says → what is`. */
+  /** One line per difference, in the form `field: archived value → current value`. */
   readonly differing: readonly string[];
 }
 
 export async function reportRestore(
-  bench: Workbench,
+  ctx: Workbench,
   plan: RestorePlan,
   manifest: Manifest,
   { stack, resolved }: Judged,
   signal: AbortSignal,
 ): Promise<RestoreReport> {
-  const { house } = bench;
+  const { house: deps } = ctx;
   let same = 0;
   const differing: string[] = [];
-  const compare = (field: string, before: unknown, now: unknown, shown = true): void => {
-    const [left, right] = [before ?? null, now ?? null].map((one) => canonicalJson(one)) as [string, string];
+  const compare = (field: string, archived: unknown, current: unknown, showValues = true): void => {
+    const [left, right] = [archived ?? null, current ?? null].map((value) => canonicalJson(value)) as [string, string];
     if (left === right) same++;
-    else differing.push(shown ? `${field}: ${left} → ${right}` : `${field}: another value`);
+    else differing.push(showValues ? `${field}: ${left} → ${right}` : `${field}: changed`);
   };
-  const each = (
-    what: string,
-    before: Readonly<Record<string, unknown>>,
-    now: Readonly<Record<string, unknown>>,
+  const compareEntries = (
+    label: string,
+    archived: Readonly<Record<string, unknown>>,
+    current: Readonly<Record<string, unknown>>,
   ): void => {
-    for (const key of new Set([...Object.keys(before), ...Object.keys(now)]))
-      compare(`${what} ${key}`, before[key], now[key]);
+    for (const key of new Set([...Object.keys(archived), ...Object.keys(current)]))
+      compare(`${label} ${key}`, archived[key], current[key]);
   };
-  // A host port alone keeps the address and the container's port of its original, which nobody reads in it.
-  const published = Object.entries(plan.made.ports ?? {}).map(([service, asked]) => {
-    if (asked.join() === manifest.requestedPorts?.[service]?.join()) return [service, asked] as const;
+  // Show the full mapping, because a bare host port hides the address and container port that it inherited.
+  const published = Object.entries(plan.made.ports ?? {}).map(([service, requested]) => {
+    if (requested.join() === manifest.requestedPorts?.[service]?.join()) return [service, requested] as const;
     const { ports = [] } = resolved.desired.services.find(({ name }) => name === service) ?? {};
     return [service, ports.map(formatPort)] as const;
   });
-  each(
+  compareEntries(
     'ports',
     { ...manifest.ports, ...manifest.requestedPorts },
     { ...stack.ports, ...Object.fromEntries(published) },
   );
-  each('replicas', manifest.replicas, stack.replicas);
-  each(
+  compareEntries('replicas', manifest.replicas, stack.replicas);
+  compareEntries(
     'plug',
     Object.fromEntries(Object.entries(manifest.integrate).map(([plug, { provider }]) => [plug, provider])),
     stack.integrate,
   );
   for (const name of new Set([...Object.keys(manifest.vars), ...Object.keys(stack.vars)])) {
-    const [one, now] = [manifest.vars[name], stack.vars[name]];
-    if (one === undefined) differing.push(`var ${name}: not in the archive`);
-    else if (one.kind === 'secret' && isMinted(now)) differing.push(`var ${name}: minted anew`);
-    else compare(`var ${name}`, varOf(one, manifest, plan.target), now, false);
+    const [archived, current] = [manifest.vars[name], stack.vars[name]];
+    if (archived === undefined) differing.push(`var ${name}: not in the archive`);
+    else if (archived.kind === 'secret' && isMinted(current)) differing.push(`var ${name}: regenerated`);
+    else compare(`var ${name}`, varOf(archived, manifest, plan.target), current, false);
   }
   if (manifest.app && stack.layout.kind === 'app') compare('app', manifest.app.version, stack.layout.app.version);
-  const containers = projectContainers(await bench.look.fresh('known'), resolved.desired.project);
+  const containers = projectContainers(await ctx.look.fresh('known'), resolved.desired.project);
   for (const { service, reference, imageId } of manifest.images) {
-    const running = containers.filter((one) => one.service === service);
+    const running = containers.filter((container) => container.service === service);
     if (imageId === null) continue;
-    for (const one of running) compare(`image ${reference} of ${one.name}`, imageId, one.imageId);
+    for (const container of running) compare(`image ${reference} of ${container.name}`, imageId, container.imageId);
   }
-  // By key: the name in the engine is that of a generation.
-  const owners = (list: readonly VolumeOwner[], volumes: readonly { readonly key: string; readonly name: string }[]) =>
+  // Compare by volume key, because the Docker volume name changes with each generation.
+  const indexOwners = (
+    list: readonly VolumeOwner[],
+    volumes: readonly { readonly key: string; readonly name: string }[],
+  ) =>
     Object.fromEntries(
       list.map(({ volume, mode, uid, gid }) => [
-        volumes.find((one) => one.name === volume)?.key ?? volume,
+        volumes.find((candidate) => candidate.name === volume)?.key ?? volume,
         { mode, uid, gid },
       ]),
     );
-  each(
+  compareEntries(
     'owner of',
-    owners(manifest.owners, manifest.volumes),
-    owners(resolved.desired.owners, resolved.desired.volumes),
+    indexOwners(manifest.owners, manifest.volumes),
+    indexOwners(resolved.desired.owners, resolved.desired.volumes),
   );
-  if (house.vault && plan.vaultKeys.length > 0)
-    for (const { scope, key, value } of await openVaultValues(house, manifest, signal)) {
-      const at = scopeFor(scope, plan.stack, plan.target) as Parameters<typeof house.vault.find>[1][number];
-      compare(`secret ${key} of ${at}`, value, await house.vault.find(key, [at]), false);
+  if (deps.vault && plan.vaultKeys.length > 0)
+    for (const { scope, key, value } of await openVaultValues(deps, manifest, signal)) {
+      const targetScope = scopeFor(scope, plan.stack, plan.target) as Parameters<typeof deps.vault.find>[1][number];
+      compare(`secret ${key} of ${targetScope}`, value, await deps.vault.find(key, [targetScope]), false);
     }
-  // Each was read again after it was written, and found to be what was captured.
-  same += plan.volumes.filter((one) => one.payload !== null).length + plan.folders.length;
+  // Staging has already read back and verified each payload.
+  same += plan.volumes.filter((candidate) => candidate.payload !== null).length + plan.folders.length;
   return { same, differing };
 }
 
@@ -100,4 +103,4 @@ const formatPort = ({ hostIp, published, target, protocol }: PublishedPort): str
 const isMinted = (value: unknown): boolean => typeof value === 'string' && parseMint(value) !== null;
 
 export const formatReport = ({ same, differing }: RestoreReport): string =>
-  `${same} fields are the same${differing.length === 0 ? ', none differs' : `; ${differing.length} differ: ${differing.join('; ')}`}`;
+  `${same} fields match the archive${differing.length === 0 ? ', none differs' : `; ${differing.length} differ: ${differing.join('; ')}`}`;

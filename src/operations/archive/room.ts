@@ -1,4 +1,4 @@
-// Room: is there space for what is to be restored, before anything of it is written. It knows what can be seen from here, and reserves nothing.
+// Checks that the disks visible to this process have enough free space for a restore. It reserves nothing.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import { captures, effectiveSettings, isForRestic } from '../../core/spec/backup.ts';
@@ -10,125 +10,140 @@ import type { Workbench } from '../workbench.ts';
 
 export interface Coming {
   readonly manifest: Manifest;
-  /** The name that it is restored under. */
+  /** The name of the restored stack. */
   readonly target: string;
-  /** What is deployed under that name is archived before, when something is. */
+  /** Whether the target, if it is deployed, is backed up first. */
   readonly safety: boolean;
 }
 
-interface Need {
+interface SpaceRequirement {
   readonly disk: Disk;
   readonly bytes: number;
 }
 
-/** Of all of them together: each alone may fit. What could not be counted, for people. Throws PAYLOAD_NO_SPACE, ARCHIVE_NO_SPACE. */
+/**
+ * Checks the combined size of the restores and returns a warning for each unknown size. Throws PAYLOAD_NO_SPACE or
+ * ARCHIVE_NO_SPACE.
+ */
 export async function checkRoom(
-  bench: Workbench,
-  coming: readonly Coming[],
+  ctx: Workbench,
+  restores: readonly Coming[],
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   signal.throwIfAborted();
-  const { archives, payloads, settings } = bench.house;
-  if (!archives || !payloads) throw new Error('room is asked for where nothing can be restored');
-  const bytesOf = ({ payloads: all }: Manifest, isFolder: boolean): number =>
-    all.filter((one) => (one.kind === 'bind') === isFolder).reduce((sum, one) => sum + one.plainBytes, 0);
-  const needed = new Map<string, Need>();
-  const need = (disk: Disk | null, bytes: number): void => {
+  const { archives, payloads, settings } = ctx.house;
+  if (!archives || !payloads) throw new Error('checking free space requires an archive store and volume access');
+  const sumPayloadBytes = ({ payloads: records }: Manifest, isFolder: boolean): number =>
+    records
+      .filter((payload) => (payload.kind === 'bind') === isFolder)
+      .reduce((sum, payload) => sum + payload.plainBytes, 0);
+  const needed = new Map<string, SpaceRequirement>();
+  const addRequirement = (disk: Disk | null, bytes: number): void => {
     if (disk)
       needed.set(disk.id, {
         disk: needed.get(disk.id)?.disk ?? disk,
         bytes: bytes + (needed.get(disk.id)?.bytes ?? 0),
       });
   };
-  const volumes = await payloads.diskOf('volumes', signal);
-  for (const { manifest, target } of coming) {
-    need(volumes, bytesOf(manifest, false));
-    // A disk may be mounted at the folder of one stack.
-    need(await payloads.diskOf({ folder: treeDirOf(settings.stateDir, target) }, signal), bytesOf(manifest, true));
+  const volumeDisk = await payloads.diskOf('volumes', signal);
+  for (const { manifest, target } of restores) {
+    addRequirement(volumeDisk, sumPayloadBytes(manifest, false));
+    // A stack's directory may be on its own disk.
+    addRequirement(
+      await payloads.diskOf({ folder: treeDirOf(settings.stateDir, target) }, signal),
+      sumPayloadBytes(manifest, true),
+    );
   }
   for (const { disk, bytes } of needed.values())
-    if (disk.freeBytes < bytes) throw noRoom(`the data needs ${mebibytes(bytes)} at ${disk.path}`, bytes, disk);
-  const uncounted = await checkSafety(bench, coming, needed, signal);
-  if (volumes !== null || archives.isRemote) return uncounted;
-  // The engine's disk is not to be seen; a store on this machine most often lies on the same one.
+    if (disk.freeBytes < bytes)
+      throw noSpaceFault(`the restore needs ${formatMebibytes(bytes)} at ${disk.path}`, bytes, disk);
+  const warnings = await checkSafetyArchiveSpace(ctx, restores, needed, signal);
+  if (volumeDisk !== null || archives.isRemote) return warnings;
+  // Docker's disk is not visible. A local archive store is usually on the same disk, so check that instead.
   const freeBytes = await archives.store.freeBytes();
-  const neededBytes = coming.reduce((sum, one) => sum + bytesOf(one.manifest, false) + bytesOf(one.manifest, true), 0);
+  const neededBytes = restores.reduce(
+    (sum, restore) => sum + sumPayloadBytes(restore.manifest, false) + sumPayloadBytes(restore.manifest, true),
+    0,
+  );
   if (freeBytes !== null && freeBytes < neededBytes)
     throw new Fault(
       'ARCHIVE_NO_SPACE',
-      `the data needs ${mebibytes(neededBytes)}, and ${mebibytes(freeBytes)} are free`,
+      `the restore needs ${formatMebibytes(neededBytes)}, but only ${formatMebibytes(freeBytes)} are free`,
       { data: { neededBytes, freeBytes } },
     );
-  return uncounted;
+  return warnings;
 }
 
 /**
- * The archive of the live data that is made before, where it lies on a disk that the data comes to as well. It takes no more than the live
- * volumes hold, which the engine adds up. What cannot be known is not counted: the size of folders, and, which is told, a volume whose size
- * the engine does not tell and a stack whose `backup.yaml` cannot be read now. Such an archive that finds no room changes nothing.
+ * Adds the safety archives if they share a disk with the restored data, using the live volume sizes as an upper bound.
+ * Folders are not counted. An unknown volume size or unreadable backup.yaml gives a warning. Underestimating is safe:
+ * if the safety archive runs out of space, the restore fails before it changes anything.
  */
-async function checkSafety(
-  bench: Workbench,
-  coming: readonly Coming[],
-  needed: ReadonlyMap<string, Need>,
+async function checkSafetyArchiveSpace(
+  ctx: Workbench,
+  restores: readonly Coming[],
+  needed: ReadonlyMap<string, SpaceRequirement>,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { archives, payloads } = bench.house;
+  const { archives, payloads } = ctx.house;
   const directory = archives?.directory;
   if (directory === undefined || !payloads) return [];
-  const where = await payloads.diskOf({ folder: directory }, signal);
-  const need = where && needed.get(where.id);
-  if (!need || need.bytes === 0) return [];
-  const uncounted: string[] = [];
+  const storeDisk = await payloads.diskOf({ folder: directory }, signal);
+  const required = storeDisk && needed.get(storeDisk.id);
+  if (!required || required.bytes === 0) return [];
+  const warnings: string[] = [];
   let bytes = 0;
-  for (const { target } of coming.filter(({ safety }) => safety)) {
-    const { names, unread } = await archivedVolumes(bench, target);
-    if (unread !== null)
-      uncounted.push(`whether the archive of the live data of ${target} finds room is not known: ${unread}`);
+  for (const { target } of restores.filter(({ safety }) => safety)) {
+    const { names, readError } = await listBackedUpVolumes(ctx, target);
+    if (readError !== null) warnings.push(`cannot check free space for the safety archive of ${target}: ${readError}`);
     for (const name of names) {
       signal.throwIfAborted();
       const size = await payloads.volumeSizeBytes(name, signal).catch(() => null);
       if (size === null)
-        uncounted.push(
-          `whether the archive of the live data of ${target} finds room is not known: the engine does not tell the size of ${name}`,
+        warnings.push(
+          `cannot check free space for the safety archive of ${target}: Docker did not report the size of ${name}`,
         );
       bytes += size ?? 0;
     }
   }
   signal.throwIfAborted();
-  const { disk } = need;
-  if (disk.freeBytes < need.bytes + bytes)
-    throw noRoom(
-      `the data needs ${mebibytes(need.bytes)} at ${disk.path}, and the archive of the live data that is made before it up to ${mebibytes(bytes)} (none is made with \`safety: none\`)`,
-      need.bytes + bytes,
+  const { disk } = required;
+  if (disk.freeBytes < required.bytes + bytes)
+    throw noSpaceFault(
+      `the restore needs ${formatMebibytes(required.bytes)} at ${disk.path}, plus up to ${formatMebibytes(bytes)} for the safety archive (skip it with \`safety: none\`)`,
+      required.bytes + bytes,
       disk,
     );
-  return uncounted;
+  return warnings;
 }
 
-/** Those of the live stack whose data comes into the archive store; `unread`: why that is not known. */
-async function archivedVolumes(
-  bench: Workbench,
+/**
+ * Lists the live volumes that a backup writes to the archive store. `readError` is set if they cannot be determined.
+ */
+async function listBackedUpVolumes(
+  ctx: Workbench,
   target: string,
-): Promise<{ readonly names: readonly string[]; readonly unread: string | null }> {
-  const applied = bench.house.store.applied(target);
-  if (!applied) return { names: [], unread: null };
+): Promise<{ readonly names: readonly string[]; readonly readError: string | null }> {
+  const applied = ctx.house.store.applied(target);
+  if (!applied) return { names: [], readError: null };
   try {
-    const { stack } = await stackAt(bench, applied.revision, target);
+    const { stack } = await stackAt(ctx, applied.revision, target);
     const settings = effectiveSettings(backupOf(stack), stack.backup);
     const names = applied.desired.volumes.flatMap(({ key, name, external }) => {
-      const one = { kind: 'volume', name: key } as const;
-      return external || !captures(settings, one) || isForRestic(settings, one) ? [] : [name];
+      const volume = { kind: 'volume', name: key } as const;
+      return external || !captures(settings, volume) || isForRestic(settings, volume) ? [] : [name];
     });
-    return { names, unread: null };
+    return { names, readError: null };
   } catch (error) {
     if (error instanceof Fault || error instanceof InvalidStack)
-      return { names: [], unread: bench.house.redact(error.message) };
+      return { names: [], readError: ctx.house.redact(error.message) };
     throw error;
   }
 }
 
-const noRoom = (words: string, neededBytes: number, { freeBytes }: Disk): Fault =>
-  new Fault('PAYLOAD_NO_SPACE', `${words}, and ${mebibytes(freeBytes)} are free`, { data: { neededBytes, freeBytes } });
+const noSpaceFault = (message: string, neededBytes: number, { freeBytes }: Disk): Fault =>
+  new Fault('PAYLOAD_NO_SPACE', `${message}, but only ${formatMebibytes(freeBytes)} are free`, {
+    data: { neededBytes, freeBytes },
+  });
 
-const mebibytes = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
+const formatMebibytes = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`;

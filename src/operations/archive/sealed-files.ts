@@ -10,9 +10,9 @@ import type { MadeCommit } from './archive-source.ts';
 import { sealContent } from './sealed-content.ts';
 
 export interface SealedFile {
-  /** Its repository path in a restored stack. */
+  /** The file's repository path in a restored stack. */
   readonly path: string;
-  /** Null if it came from an earlier archive. */
+  /** Null if the file came from an earlier archive. */
   readonly hostPath: string | null;
   /** `hostPath` with its links resolved. */
   readonly realPath: string | null;
@@ -21,17 +21,17 @@ export interface SealedFile {
 }
 
 export async function sealHostFiles(
-  house: House,
-  { stack, at, resolved }: HookSubject,
+  deps: House,
+  { stack, at: snapshot, resolved }: HookSubject,
   signal: AbortSignal,
 ): Promise<readonly SealedFile[]> {
-  const { hostFiles, source, settings } = house;
+  const { hostFiles, source, settings } = deps;
   const sealed = new Map<string, SealedFile>();
   const treeDir = treeDirOf(settings.stateDir, stack.name);
-  for (const { path, mode, oid } of at.listing.entries.filter(({ isSealed }) => isSealed)) {
+  for (const { path, mode, oid } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
     const mounts = listMountSources(await resolved.shown(signal));
     const isSecret = mounts.some((mount) => mount.kind === 'secret' && mount.path === join(treeDir, path));
-    const ciphertext = await sealContent(house, await source.blob(oid, FILE_BYTES), isSecret);
+    const ciphertext = await sealContent(deps, await source.blob(oid, FILE_BYTES), isSecret);
     sealed.set(path, { path, hostPath: null, realPath: null, mode, ciphertext });
   }
   const { overlay } = hostFiles;
@@ -39,7 +39,7 @@ export async function sealHostFiles(
     const path =
       repositoryPath === null ? archivedHostPath(hostPath) : findRestoredPath(hostPath, repositoryPath, kind);
     if (leavesRepository(path)) continue;
-    const ciphertext = await sealContent(house, await hostFiles.read(hostPath, FILE_BYTES), kind === 'secret');
+    const ciphertext = await sealContent(deps, await hostFiles.read(hostPath, FILE_BYTES), kind === 'secret');
     const realPath = (await hostFiles.inspect(hostPath))?.realPath ?? hostPath;
     let mode = '100644';
     for await (const entry of hostFiles.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
@@ -69,19 +69,22 @@ export function findSealedIn(
 }
 
 /** Call this before any plaintext is written: a state directory that the operator created may be open to other users. */
-export async function protectSealed({ plaintextFiles, settings }: House, made: MadeCommit): Promise<void> {
-  if (made.files.some(({ sealed }) => sealed))
-    await plaintextFiles.protect(join(homeOf(settings.stateDir), made.stack));
+export async function protectSealed({ plaintextFiles, settings }: House, synthetic: MadeCommit): Promise<void> {
+  if (synthetic.files.some(({ sealed }) => sealed))
+    await plaintextFiles.protect(join(homeOf(settings.stateDir), synthetic.stack));
 }
 
-/** Puts back what the folder's payload left out. These copies are data from now on, so they stay when the stack follows git again. */
+/**
+ * Writes the sealed files that the folder's payload excluded. They count as data, so they stay when the stack follows
+ * git again.
+ */
 export async function restoreSealedIn(
   { files, source }: House,
-  made: MadeCommit,
+  synthetic: MadeCommit,
   folder: string,
   directory: string,
 ): Promise<void> {
-  const missing = made.files.flatMap(({ path, mode, oid, sealed }) => {
+  const missing = synthetic.files.flatMap(({ path, mode, oid, sealed }) => {
     const inside = sealed && pathWithin(folder, path);
     return inside ? [{ path: inside, mode, oid }] : [];
   });

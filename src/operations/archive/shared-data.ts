@@ -1,5 +1,4 @@
-// Shared data: external volumes and folders of the host are in no archive, so a second instance of a stack would mount the very ones that the
-// running one works on. Two database servers on one folder ruin it. Reads only.
+// Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
 import { declaredMounts } from '../../core/render/mount-targets.ts';
 import type { ContainerState } from '../../core/state/observed.ts';
 import { homeOf, type Resolved } from '../resolve.ts';
@@ -7,46 +6,52 @@ import type { Judged } from '../survey.ts';
 import type { Workbench } from '../workbench.ts';
 import { containersOf } from './generations.ts';
 
-/** What people mount without `:ro`, although no service keeps data in it. */
-const OF_THE_SYSTEM = /^\/(?:dev|proc|sys|run|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
+/** System paths that are often mounted without `:ro` but hold no service data. */
+const SYSTEM_PATHS = /^\/(?:dev|proc|sys|run|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
 
-const isAlive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
+const isActive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
 
-/** Why `second` has to wait while the stack `live` runs; null when it writes to nothing of that. `devices`: volumes of `live` that lie on a
- * device which `second` mounts under another name. */
+/**
+ * External volumes and host folders are not archived, so a second instance mounts the originals. Returns a reason to
+ * wait if `second` would write to one that the running stack `live` mounts. `devices` lists the volumes of `live` whose
+ * device `second` mounts under another name.
+ */
 export async function sharedData(
-  bench: Workbench,
+  ctx: Workbench,
   live: string,
   second: Resolved,
   signal: AbortSignal,
   devices: readonly string[] = [],
 ): Promise<string | null> {
-  const home = `${homeOf(bench.house.settings.stateDir)}/`;
-  const written = declaredMounts(await second.shown(signal)).flatMap(({ type, source, isReadOnly }) => {
+  const home = `${homeOf(ctx.house.settings.stateDir)}/`;
+  const writable = declaredMounts(await second.shown(signal)).flatMap(({ type, source, isReadOnly }) => {
     if (isReadOnly) return [];
-    if (type === 'bind') return source.startsWith(home) || OF_THE_SYSTEM.test(source) ? [] : [source];
+    if (type === 'bind') return source.startsWith(home) || SYSTEM_PATHS.test(source) ? [] : [source];
     return second.desired.volumes.filter(({ key, external }) => external && key === source).map(({ name }) => name);
   });
-  written.push(...devices);
-  if (written.length === 0) return null;
-  for (const { name, state, mounts } of await containersOf(bench, live)) {
-    const shared = written.find((one) => mounts.some((mount) => (mount.name || mount.source) === one));
-    if (shared !== undefined && isAlive(state))
-      return `${shared} is in no archive, and a second instance would write to it beside ${name}: \`windlass stack stop ${live}\` first, if it is to have that very data`;
+  writable.push(...devices);
+  if (writable.length === 0) return null;
+  for (const { name, state, mounts } of await containersOf(ctx, live)) {
+    const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
+    if (shared !== undefined && isActive(state))
+      return `${shared} is not archived, so a second instance would write to it while ${name} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
   }
   return null;
 }
 
-/** Why a restore has to wait for a container of another project, which would go on with a volume that it replaces; null when none runs. */
+/** Returns a reason to wait if a running container of another project mounts a volume that the restore replaces. */
 export function splitVolume({ name: stack, applied, resolved, index }: Judged): string | null {
   for (const { key, name, external } of applied?.desired.volumes ?? []) {
-    const next = resolved.desired.volumes.find((one) => one.key === key)?.name ?? name;
+    const next = resolved.desired.volumes.find((volume) => volume.key === key)?.name ?? name;
     if (external || next === name) continue;
-    const guest = index.observed.containers.find(
-      (one) => one.project !== stack && isAlive(one.state) && one.mounts.some((mount) => mount.name === name),
+    const dependent = index.observed.containers.find(
+      (container) =>
+        container.project !== stack &&
+        isActive(container.state) &&
+        container.mounts.some((mount) => mount.name === name),
     );
-    if (guest)
-      return `${guest.name} mounts the volume ${name} too, and would go on with the data of before: stop it first, and let it mount ${next} afterwards`;
+    if (dependent)
+      return `container ${dependent.name} also mounts volume ${name} and would keep using the old data: stop it first, and mount ${next} after the restore`;
   }
   return null;
 }

@@ -1,4 +1,4 @@
-// Vault values of an archive: opened in memory, put under the name of the target, and seen by a plan as if they were in the vault already.
+// Decrypts an archive's secrets and plans how they are written to the vault for the target stack.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -13,7 +13,7 @@ export interface VaultValue {
   readonly value: string;
 }
 
-/** In memory only. Throws VAULT_KEY_WRONG when this controller is no recipient. */
+/** Decrypts in memory only. Throws VAULT_KEY_WRONG if this controller is not a recipient. */
 export async function openVaultValues(
   { archives, vault, envelope, hide }: House,
   { vault: sealed }: Manifest,
@@ -21,27 +21,28 @@ export async function openVaultValues(
 ): Promise<readonly VaultValue[]> {
   if (sealed.sealed === null) return [];
   if (!vault || !envelope || !archives)
-    throw new Fault('VAULT_UNREACHABLE', 'there is no vault for the secrets of the archive');
+    throw new Fault('VAULT_UNREACHABLE', 'cannot restore the archived secrets: no vault is configured');
   const { digest, sizeBytes } = sealed.sealed;
   const text = (await readWhole(archives.store, digest, sizeBytes, signal)).toString('utf8');
-  const invalid = () => new Fault('ARCHIVE_INVALID', 'the sealed secrets of the archive are malformed');
+  const invalid = () => new Fault('ARCHIVE_INVALID', "the archive's encrypted secrets are malformed");
   let values: unknown;
   try {
     values = JSON.parse(await envelope.open(text));
   } catch (error) {
     if (!(error instanceof Fault)) throw invalid();
     if (error.code !== 'VAULT_KEY_WRONG') throw error;
-    const needed = `the archive needs the age key of ${sealed.recipients.join(' or ')} (age.key of the controller that made it)`;
+    const needed = `the archive needs the age key of ${sealed.recipients.join(' or ')} (age.key of the controller that created it)`;
     throw new Fault(error.code, `${needed}: ${error.message}`, { cause: error });
   }
-  const isValue = (one: Partial<VaultValue> | null): one is VaultValue =>
-    typeof one?.scope === 'string' &&
-    /^(?:(?:stack|group)\/[a-z0-9][a-z0-9_-]{0,62}|fleet)$/.test(one.scope) &&
-    typeof one.key === 'string' &&
-    typeof one.value === 'string';
+  const isValue = (entry: Partial<VaultValue> | null): entry is VaultValue =>
+    typeof entry?.scope === 'string' &&
+    /^(?:(?:stack|group)\/[a-z0-9][a-z0-9_-]{0,62}|fleet)$/.test(entry.scope) &&
+    typeof entry.key === 'string' &&
+    typeof entry.value === 'string';
   if (!Array.isArray(values) || !values.every(isValue)) throw invalid();
-  const named = new Set(sealed.keys.map(({ scope, key }) => `${scope} ${key}`));
-  if (values.length !== named.size || !values.every(({ scope, key }) => named.has(`${scope} ${key}`))) throw invalid();
+  const expectedKeys = new Set(sealed.keys.map(({ scope, key }) => `${scope} ${key}`));
+  if (values.length !== expectedKeys.size || !values.every(({ scope, key }) => expectedKeys.has(`${scope} ${key}`)))
+    throw invalid();
   for (const { value } of values) hide(value);
   return values;
 }
@@ -50,70 +51,75 @@ export interface VaultWrite {
   readonly scope: Scope;
   readonly key: string;
   readonly value: string;
-  /** Of a group or the fleet: only where there is none. */
+  /** True for a group or fleet secret, which is written only if it is unset. */
   readonly isOthers: boolean;
-  /** Of a value that came from a group or the fleet, which holds another one by now. */
+  /** Set on a stack-scoped copy of a shared secret that has changed since the backup. Names the original scope. */
   readonly copyOf?: Scope;
 }
 
-/** What the vault holds before anything of the archive is put into it. */
+/** A vault entry as it was before the restore. It is stored, encrypted, for the rollback. */
 export interface VaultBefore {
   readonly scope: Scope;
   readonly key: string;
   readonly value: string | null;
-  /** What is put where a group or the fleet had none: another one that is found there later is a person's. */
+  /** The value that the restore wrote to an unset shared key. Any other value found later was set by the operator. */
   readonly written?: string;
-  /** Nothing is written there, so nothing is to be brought back. */
+  /** True if the restore does not write this key, so the rollback skips it. */
   readonly isSpared?: boolean;
 }
 
-/** What is taken out of an archive, for whom. */
+/** The decrypted secrets of an archive and the stack that receives them. */
 export interface VaultContent {
   readonly values: readonly VaultValue[];
   readonly stack: string;
   readonly target: string;
-  /** Its secrets hide those of the fleet. */
+  /** The stack's group, whose secrets take precedence over fleet secrets. */
   readonly group: string | null;
 }
 
-/** What belongs to a group or the fleet is others' too. It is put back where there is none, and left alone where it is the same: whoever
- * changes it later reaches the target as well. Where the target would read another value, it gets a copy of its own. */
+/**
+ * Group and fleet secrets are shared, so they are restored only if unset. An unchanged one stays shared, so that a
+ * later rotation reaches the target. If the target would read a different value, it gets a copy in its own scope.
+ */
 export async function vaultWrites(
   { values, stack, target, group }: VaultContent,
   find: (key: string, scope: Scope) => Promise<string | null>,
 ): Promise<{ readonly writes: readonly VaultWrite[]; readonly before: readonly VaultBefore[] }> {
-  const own: Scope = `stack/${target}`;
-  const placed = values.map((one) => ({ ...one, scope: scopeFor(one.scope, stack, target) as Scope }));
-  const writes: VaultWrite[] = placed.filter((one) => one.scope === own).map((one) => ({ ...one, isOthers: false }));
-  const hasOwn = new Set(writes.map((one) => one.key));
+  const targetScope: Scope = `stack/${target}`;
+  const rescoped = values.map((entry) => ({ ...entry, scope: scopeFor(entry.scope, stack, target) as Scope }));
+  const writes: VaultWrite[] = rescoped
+    .filter((entry) => entry.scope === targetScope)
+    .map((entry) => ({ ...entry, isOthers: false }));
+  const hasOwn = new Set(writes.map((entry) => entry.key));
   const before: VaultBefore[] = [];
-  const look = async (key: string, scope: Scope): Promise<string | null> => {
-    const known = before.find((one) => one.key === key && one.scope === scope);
+  const readAndRemember = async (key: string, scope: Scope): Promise<string | null> => {
+    const known = before.find((entry) => entry.key === key && entry.scope === scope);
     if (known) return known.value;
     const value = await find(key, scope);
     before.push({ scope, key, value });
     return value;
   };
-  for (const { key } of writes) await look(key, own);
-  for (const { scope, key, value } of placed.filter((one) => one.scope !== own)) {
-    const there = await look(key, scope);
-    if (there === null) writes.push({ scope, key, value, isOthers: true });
+  for (const { key } of writes) await readAndRemember(key, targetScope);
+  for (const { scope, key, value } of rescoped.filter((entry) => entry.scope !== targetScope)) {
+    const current = await readAndRemember(key, scope);
+    if (current === null) writes.push({ scope, key, value, isOthers: true });
     if (hasOwn.has(key)) continue;
-    const nearer: readonly Scope[] = scope === 'fleet' && group !== null ? [own, `group/${group}`] : [own];
+    const nearerScopes: readonly Scope[] =
+      scope === 'fleet' && group !== null ? [targetScope, `group/${group}`] : [targetScope];
     const found: (string | null)[] = [];
-    for (const one of nearer) found.push(await look(key, one));
-    const read = [...found, there].find((one) => one !== null) ?? value;
-    if (read !== value) writes.push({ scope: own, key, value, isOthers: false, copyOf: scope });
+    for (const nearerScope of nearerScopes) found.push(await readAndRemember(key, nearerScope));
+    const effective = [...found, current].find((candidate) => candidate !== null) ?? value;
+    if (effective !== value) writes.push({ scope: targetScope, key, value, isOthers: false, copyOf: scope });
   }
-  const noted = (one: VaultBefore): VaultBefore => {
-    const write = writes.find(({ scope, key }) => scope === one.scope && key === one.key);
-    if (write === undefined) return { ...one, isSpared: true };
-    return write.isOthers ? { ...one, written: write.value } : one;
+  const annotate = (entry: VaultBefore): VaultBefore => {
+    const write = writes.find(({ scope, key }) => scope === entry.scope && key === entry.key);
+    if (write === undefined) return { ...entry, isSpared: true };
+    return write.isOthers ? { ...entry, written: write.value } : entry;
   };
-  return { writes, before: before.map(noted) };
+  return { writes, before: before.map(annotate) };
 }
 
-/** For people. */
+/** Describes each shared secret that is copied into the target's scope. */
 export const copiesTold = (
   writes: readonly VaultWrite[],
 ): readonly { readonly item: string; readonly state: string }[] =>
@@ -123,36 +129,40 @@ export const copiesTold = (
       : [
           {
             item: `secret ${key}`,
-            state: `came from ${copyOf}; another value is read there by now, so ${scope} has a copy of its own, which a change in ${copyOf} does not reach`,
+            state: `from ${copyOf} now resolves to a different value, so ${scope} gets its own copy; later changes in ${copyOf} will not affect it`,
           },
         ],
   );
 
-/** The vault as it will be. Nothing is written; a mark of what is not there yet equals no other. */
+/**
+ * Returns a read-only view of the vault with the writes applied. Planned values get unique marks, so they count as
+ * changed.
+ */
 export function vaultWith(vault: Vault, writes: readonly VaultWrite[], clock: Clock): Vault {
-  const written = (key: string, scope: Scope, isOthers: boolean) =>
-    writes.find((one) => one.key === key && one.scope === scope && one.isOthers === isOthers)?.value ?? null;
-  const refuse = (): Promise<never> => Promise.reject(new Error('a plan writes nothing into the vault'));
+  const findPlanned = (key: string, scope: Scope, isShared: boolean) =>
+    writes.find((write) => write.key === key && write.scope === scope && write.isOthers === isShared)?.value ?? null;
+  const rejectWrite = (): Promise<never> => Promise.reject(new Error('the vault is read-only during planning'));
   return {
     async find(key, scopes) {
       for (const scope of scopes) {
-        const value = written(key, scope, false) ?? (await vault.find(key, [scope])) ?? written(key, scope, true);
+        const value =
+          findPlanned(key, scope, false) ?? (await vault.find(key, [scope])) ?? findPlanned(key, scope, true);
         if (value !== null) return value;
       }
       return null;
     },
     async mark(key, scopes) {
       for (const scope of scopes) {
-        if (written(key, scope, false) !== null) return `planned ${clock.id()}`;
+        if (findPlanned(key, scope, false) !== null) return `planned ${clock.id()}`;
         const mark = await vault.mark(key, [scope]);
         if (mark !== null) return mark;
-        if (written(key, scope, true) !== null) return `planned ${clock.id()}`;
+        if (findPlanned(key, scope, true) !== null) return `planned ${clock.id()}`;
       }
       return null;
     },
-    mint: refuse,
-    put: refuse,
-    remove: refuse,
+    mint: rejectWrite,
+    put: rejectWrite,
+    remove: rejectWrite,
     list: () => vault.list(),
     check: () => vault.check(),
   };
