@@ -1,5 +1,4 @@
-// Life: the states of one request as a statechart in plain JSON, and the pure step from one to the next. Terminal states are never left,
-// and nothing but `scheduled` leads to `claimed`. What an event means for the world is decided elsewhere.
+// Defines the request lifecycle as a statechart in plain JSON, and the stored snapshot of a request.
 import type { RequestStateCode } from '../state/trust/authority.ts';
 import type { RequestEvaluation } from '../state/trust/evaluate-request.ts';
 
@@ -21,9 +20,9 @@ export const LIFE_STATES = [
 export type LifeState = (typeof LIFE_STATES)[number];
 
 export const LIFE_EVENTS = [
-  /** Judge it, or judge it again. */
+  /** Starts or repeats the evaluation. */
   'VERIFY',
-  /** The file was changed: everything begins anew. */
+  /** The request file changed, so the lifecycle restarts. */
   'AMEND',
   'AWAIT',
   'SCHEDULE',
@@ -35,97 +34,98 @@ export const LIFE_EVENTS = [
   'EXPIRE',
   'WITHDRAW',
   'REFUSE',
-  /** Whether it happened can not be told: it is never run again by itself. */
+  /** The outcome is unknown. The request is never retried automatically. */
   'DOUBT',
 ] as const;
 export type LifeEvent = (typeof LIFE_EVENTS)[number];
 
-interface LifeNode {
+interface LifecycleNode {
   readonly description: string;
   readonly type?: 'final';
   readonly on?: Readonly<Partial<Record<LifeEvent, { readonly target: LifeState }>>>;
 }
 
 const to = (target: LifeState) => ({ target });
-/** Ways out that are open until it is claimed. */
-const stops = {
+/** These transitions can end a request until it is claimed. */
+const earlyExits = {
   REJECT: to('rejected'),
   EXPIRE: to('expired'),
   WITHDRAW: to('withdrawn'),
   REFUSE: to('refused'),
 } as const;
-const final = (description: string): LifeNode => ({ description, type: 'final' });
+const final = (description: string): LifecycleNode => ({ description, type: 'final' });
 
+/** Terminal states have no transitions, and only `scheduled` leads to `claimed`. The chart has no side effects. */
 export const LIFE_CHART = {
   id: 'request',
-  description: 'the life of a request',
+  description: 'the request lifecycle',
   initial: 'observed',
   states: {
-    observed: { description: 'the file is there', on: { VERIFY: to('verifying'), AMEND: to('observed') } },
+    observed: { description: 'the request file was found', on: { VERIFY: to('verifying'), AMEND: to('observed') } },
     verifying: {
-      description: 'it is judged; it stays here while something other than an approval is lacking',
+      description: 'the request is being evaluated, or lacks something other than approvals',
       on: {
         VERIFY: to('verifying'),
         AMEND: to('observed'),
         AWAIT: to('awaitingApprovals'),
         SCHEDULE: to('scheduled'),
-        ...stops,
+        ...earlyExits,
       },
     },
     awaitingApprovals: {
       description: 'approvals are missing',
-      on: { VERIFY: to('verifying'), AMEND: to('observed'), ...stops },
+      on: { VERIFY: to('verifying'), AMEND: to('observed'), ...earlyExits },
     },
     scheduled: {
-      description: 'it may run as soon as its time has come',
-      on: { VERIFY: to('verifying'), AMEND: to('observed'), CLAIM: to('claimed'), ...stops },
+      description: 'the request is approved and runs when it is due',
+      on: { VERIFY: to('verifying'), AMEND: to('observed'), CLAIM: to('claimed'), ...earlyExits },
     },
     claimed: {
-      description: 'its id and nonces are spent; nothing is changed yet',
+      description: 'the request ID and nonces are consumed; nothing has been changed yet',
       on: { EXECUTE: to('executing'), REFUSE: to('refused'), FAIL: to('failed'), DOUBT: to('indeterminate') },
     },
     executing: {
-      description: 'it runs',
+      description: 'the operation is running',
       on: { SUCCEED: to('succeeded'), FAIL: to('failed'), DOUBT: to('indeterminate') },
     },
-    succeeded: final('done'),
-    failed: final('it failed'),
-    rejected: final('an approver rejected it'),
-    expired: final('its time has passed'),
-    withdrawn: final('whoever asked has withdrawn it'),
-    refused: final('it was refused for good'),
-    indeterminate: final('it was interrupted, and whether it happened cannot be proved'),
+    succeeded: final('the operation succeeded'),
+    failed: final('the operation failed'),
+    rejected: final('an approver rejected the request'),
+    expired: final('the request expired'),
+    withdrawn: final('the requester withdrew the request'),
+    refused: final('the request was permanently refused'),
+    indeterminate: final('the operation was interrupted and its outcome is unknown'),
   },
 } as const satisfies {
   readonly id: string;
   readonly description: string;
   readonly initial: LifeState;
-  readonly states: Readonly<Record<LifeState, LifeNode>>;
+  readonly states: Readonly<Record<LifeState, LifecycleNode>>;
 };
 
-const nodeOf = (state: LifeState): LifeNode => {
-  if (!Object.hasOwn(LIFE_CHART.states, state)) throw new Error(`a request has no state ${state}`);
+const getStateNode = (state: LifeState): LifecycleNode => {
+  if (!Object.hasOwn(LIFE_CHART.states, state)) throw new Error(`unknown request state: ${state}`);
   return LIFE_CHART.states[state];
 };
 
-export const isTerminal = (state: LifeState): boolean => nodeOf(state).type === 'final';
+export const isTerminal = (state: LifeState): boolean => getStateNode(state).type === 'final';
 
-/** The state after an event. Throws a plain error when the event is impossible there. */
+/** Returns the state after an event. Throws if the state does not allow the event. */
 export function step(state: LifeState, event: LifeEvent): LifeState {
-  const on = nodeOf(state).on ?? {};
+  const on = getStateNode(state).on ?? {};
   const next = Object.hasOwn(on, event) ? on[event] : undefined;
-  if (next === undefined) throw new Error(`a request that is ${state} cannot ${event}`);
+  if (next === undefined) throw new Error(`event ${event} is not allowed in request state ${state}`);
   return next.target;
 }
 
-/** Whether some events lead from one state to another; a state is always reached from itself. */
+/** Reports whether any sequence of events leads from one state to another. A state is reachable from itself. */
 export function isReachable(from: LifeState, target: LifeState): boolean {
   const seen = new Set<LifeState>([from]);
-  for (const state of seen) for (const { target: next } of Object.values(nodeOf(state).on ?? {})) seen.add(next);
+  for (const state of seen) for (const { target: next } of Object.values(getStateNode(state).on ?? {})) seen.add(next);
   return seen.has(target);
 }
 
-/** The reason of one that waits and whose file is no longer on the branch. It is judged again when the file comes back. */
+/** Marks a pending request whose file was removed from the branch. It is evaluated again if the file returns. */
 export const LEFT_BRANCH = 'left-the-branch' satisfies RequestStateCode;
 
 export interface LifeMark {
@@ -134,24 +134,24 @@ export interface LifeMark {
   readonly reason: string;
 }
 
-/** What is kept of a request. */
+/** The state of a request, as stored in the ledger and printed by `requests -o json`. */
 export interface RequestSnapshot {
   /** The version of this format. */
   readonly chart: 1;
   readonly id: string;
-  /** SHA-256 of the file that was judged; null while it could not be read. */
+  /** The SHA-256 of the evaluated file, or null if the file could not be read. */
   readonly subject: string | null;
   readonly state: LifeState;
-  /** A code: why it is there. */
+  /** The code that explains why the request is in this state. */
   readonly reason: string;
-  /** For people. */
+  /** A human-readable explanation. */
   readonly detail: string;
   readonly sinceMs: number;
-  /** The states it was in, the latest last. */
+  /** The state changes, oldest first. */
   readonly history: readonly LifeMark[];
 }
 
-const MOST_MARKS = 100;
+const MAX_HISTORY_ENTRIES = 100;
 
 export function observe(id: string, subject: string | null, atMs: number): RequestSnapshot {
   const state = LIFE_CHART.initial;
@@ -167,20 +167,20 @@ export function observe(id: string, subject: string | null, atMs: number): Reque
   };
 }
 
-/** Through several events at one moment. Throws as `step` does. */
+/** Applies the events in order and records only the resulting state. Throws if an event is not allowed. */
 export function advance(
   snapshot: RequestSnapshot,
   events: readonly LifeEvent[],
-  said: { readonly atMs: number; readonly reason: string; readonly detail?: string },
+  change: { readonly atMs: number; readonly reason: string; readonly detail?: string },
 ): RequestSnapshot {
   const state = events.reduce<LifeState>(step, snapshot.state);
-  const { atMs, reason, detail = '' } = said;
+  const { atMs, reason, detail = '' } = change;
   if (state === snapshot.state) return { ...snapshot, reason, detail };
-  const history = [...snapshot.history, { state, atMs, reason }].slice(-MOST_MARKS);
+  const history = [...snapshot.history, { state, atMs, reason }].slice(-MAX_HISTORY_ENTRIES);
   return { ...snapshot, state, reason, detail, sinceMs: atMs, history };
 }
 
-/** What an evaluation means for a request that is not claimed. `ready` is scheduled for now: whoever claims it adds CLAIM. */
+/** Maps an evaluation to events for an unclaimed request. `ready` stops at `scheduled`; the runner sends CLAIM. */
 export function eventsOf(evaluation: Pick<RequestEvaluation, 'state' | 'isFinal'>): readonly LifeEvent[] {
   switch (evaluation.state) {
     case 'awaitingApprovals':
@@ -195,18 +195,18 @@ export function eventsOf(evaluation: Pick<RequestEvaluation, 'state' | 'isFinal'
     case 'withdrawn':
       return ['VERIFY', 'WITHDRAW'];
     case 'refused':
-      // What may still be mended keeps being judged.
+      // A refusal that can still be fixed leaves the request open.
       return evaluation.isFinal ? ['VERIFY', 'REFUSE'] : ['VERIFY'];
   }
 }
 
-/** The snapshot after an evaluation. One that is claimed or terminal stays as it is; a changed file begins anew. */
+/** Applies an evaluation to a snapshot. Claimed and finished requests are unaffected; a changed file starts over. */
 export function settle(snapshot: RequestSnapshot, evaluation: RequestEvaluation, atMs: number): RequestSnapshot {
   if (!isReachable(snapshot.state, 'scheduled')) return snapshot;
-  const said = { atMs, reason: evaluation.reason, detail: evaluation.detail };
+  const change = { atMs, reason: evaluation.reason, detail: evaluation.detail };
   if (evaluation.subject !== null && snapshot.subject !== null && evaluation.subject !== snapshot.subject) {
-    const amended = advance(snapshot, ['AMEND'], { ...said, reason: 'amended' });
-    return advance({ ...amended, subject: evaluation.subject }, eventsOf(evaluation), said);
+    const amended = advance(snapshot, ['AMEND'], { ...change, reason: 'amended' });
+    return advance({ ...amended, subject: evaluation.subject }, eventsOf(evaluation), change);
   }
-  return advance({ ...snapshot, subject: evaluation.subject ?? snapshot.subject }, eventsOf(evaluation), said);
+  return advance({ ...snapshot, subject: evaluation.subject ?? snapshot.subject }, eventsOf(evaluation), change);
 }

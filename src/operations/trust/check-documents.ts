@@ -1,5 +1,4 @@
-// Check of the trust documents of one commit: every request and policy file, as it is written. It judges nobody's right to anything, and what
-// it finds stops no stack.
+// Validates the request and policy files of a commit. It checks no signatures, and its findings block no deploy.
 
 import { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
@@ -8,7 +7,7 @@ import { readPolicy } from '../../core/state/trust/policy-file.ts';
 import { idOfPath, isMisnamed, readRequest } from '../../core/state/trust/request-file.ts';
 import type { House } from '../house.ts';
 
-const FILE_BYTES = 1024 * 1024;
+const MAX_FILE_BYTES = 1024 * 1024;
 const isDocument = (path: string): boolean =>
   idOfPath(path) !== null || isMisnamed(path) || /^trust\/policy\/[^/]+\.ya?ml$/i.test(path);
 
@@ -16,23 +15,25 @@ export async function checkTrustDocuments(
   { source }: Pick<House, 'source'>,
   entries: readonly TreeEntry[],
 ): Promise<readonly Diagnostic[]> {
-  const found: Diagnostic[] = [];
+  const diagnostics: Diagnostic[] = [];
   for (const { path, mode, oid } of entries) {
     if (!isDocument(path)) continue;
     const code = path.startsWith('requests/') ? 'REQUEST_INVALID' : 'POLICY_INVALID';
-    const whole = (summary: string): void =>
-      void found.push({ severity: 'error', code, summary, place: { file: path, line: 0, column: 0 } });
+    const addFileError = (summary: string): void =>
+      void diagnostics.push({ severity: 'error', code, summary, place: { file: path, line: 0, column: 0 } });
     if (!mode.startsWith('100')) {
-      whole(`${path} is no regular file, so nobody reads it`);
+      addFileError(`${path} is ignored because it is not a regular file`);
       continue;
     }
     try {
-      const bytes = await source.blob(oid, FILE_BYTES);
-      found.push(...(code === 'REQUEST_INVALID' ? readRequest(path, bytes) : readPolicy({ path, bytes })).diagnostics);
+      const bytes = await source.blob(oid, MAX_FILE_BYTES);
+      diagnostics.push(
+        ...(code === 'REQUEST_INVALID' ? readRequest(path, bytes) : readPolicy({ path, bytes })).diagnostics,
+      );
     } catch (error) {
       if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
-      whole(`${path} is larger than 1 MiB`);
+      addFileError(`${path} is larger than 1 MiB`);
     }
   }
-  return found;
+  return diagnostics;
 }

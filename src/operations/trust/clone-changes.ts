@@ -1,5 +1,5 @@
-// Changes of trust/ between a branch of a clone and what it is merged into: which of them a controller would refuse or ignore, and what a
-// next version of the policy still lacks. Decides from bytes that others have read.
+// Reviews a branch's changes under trust/: which ones a controller would refuse, and which signatures are still
+// missing.
 import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../../core/state/trust/anchor-hint.ts';
 import { helpOf } from '../../core/state/trust/authority.ts';
 import type { PolicyChain } from '../../core/state/trust/policy-chain.ts';
@@ -9,14 +9,15 @@ import type { CloneFile } from '../../ports/clone.ts';
 
 export interface TrustChange {
   readonly path: string;
+  /** Describes the change, as a phrase that follows the path. */
   readonly says: string;
-  /** '' when there is nothing to be done. */
+  /** The next action, or an empty string if none is needed. */
   readonly help: string;
-  /** A controller would refuse or ignore it. */
+  /** True if a controller would refuse or ignore the change. */
   readonly isRefused: boolean;
 }
 
-/** path → bytes, of everything regular in trust/ and trust/policy/. */
+/** The contents of the regular files in trust/ and trust/policy/, by path. */
 export type TrustFiles = ReadonlyMap<string, Uint8Array>;
 
 export const trustFiles = (files: readonly CloneFile[]): TrustFiles =>
@@ -24,76 +25,76 @@ export const trustFiles = (files: readonly CloneFile[]): TrustFiles =>
 
 export interface TrustSides {
   readonly base: TrustFiles;
-  /** Where the branch left it: what only came into the base since is no change of the branch. */
+  /** The files at the merge base. Later changes to the base branch are not attributed to this branch. */
   readonly fork: TrustFiles;
   readonly head: TrustFiles;
-  /** The number of the version that is in effect at the base; 0 = none. */
+  /** The policy version in effect on the base branch, or 0 if there is none. */
   readonly inEffect: number;
 }
 
-const same = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
+const isSameContent = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
   a === b || (a !== undefined && b !== undefined && Buffer.compare(a, b) === 0);
 
-/** What the branch makes otherwise, sorted. */
+/** Returns the sorted paths that the branch changes. */
 export function changedPaths({ base, fork, head }: TrustSides): readonly string[] {
   return [...new Set([...base.keys(), ...fork.keys(), ...head.keys()])]
-    .filter((path) => !same(head.get(path), base.get(path)) && !same(head.get(path), fork.get(path)))
+    .filter((path) => !isSameContent(head.get(path), base.get(path)) && !isSameContent(head.get(path), fork.get(path)))
     .sort();
 }
 
-/** What takes something away from what is in effect. */
+/** Finds changes that modify or remove the anchor or a policy version that has taken effect. */
 export function breaches(sides: TrustSides): readonly TrustChange[] {
   return changedPaths(sides).flatMap((path) => {
-    const now = sides.head.get(path);
+    const headBytes = sides.head.get(path);
     const version = versionOfPath(path) ?? 0;
-    if (path === ANCHOR_PATH && sides.base.has(path) && !isSameAnchor(now, sides.base.get(path)))
-      return breach(
+    if (path === ANCHOR_PATH && sides.base.has(path) && !isSameAnchor(headBytes, sides.base.get(path)))
+      return refuseChange(
         path,
-        now === undefined
-          ? 'is removed: people could sign nothing in their clones any more'
-          : 'names another anchor than before: a controller keeps its own, and what is signed for this one counts for nothing',
-        'the anchor is never changed in git; a new one is for whoever owns the host of the controller',
+        headBytes === undefined
+          ? 'is removed: signing commands would no longer work in git clones'
+          : 'changes the anchor: controllers keep their configured anchor and ignore signatures made for the new one',
+        "restore the file; the anchor can only be replaced on the controller's host",
       );
     if (version === 0 || version > sides.inEffect) return [];
-    return breach(
+    return refuseChange(
       path,
-      now === undefined
-        ? 'is removed, and is in effect: a controller keeps to it and takes no newer version'
-        : 'is altered, and is in effect as it was: a controller keeps to that and takes no newer version',
-      'put it back as it was; changes go into a next version: windlass trust policy new',
+      headBytes === undefined
+        ? 'is removed while in effect: controllers keep using it and accept no newer version'
+        : 'is modified while in effect: controllers keep using the original and accept no newer version',
+      'restore the file, and put changes in a new version: windlass trust policy new',
     );
   });
 }
 
-const breach = (path: string, says: string, help: string): readonly TrustChange[] => [
-  { path, says, help, isRefused: true },
+const refuseChange = (path: string, message: string, help: string): readonly TrustChange[] => [
+  { path, says: message, help, isRefused: true },
 ];
 
 function isSameAnchor(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
-  const hintOf = (bytes: Uint8Array | undefined): AnchorHint | null => {
-    const read = bytes === undefined ? null : readAnchorHint(bytes);
-    return read !== null && 'hint' in read ? read.hint : null;
+  const parseHint = (bytes: Uint8Array | undefined): AnchorHint | null => {
+    const parsed = bytes === undefined ? null : readAnchorHint(bytes);
+    return parsed !== null && 'hint' in parsed ? parsed.hint : null;
   };
-  const [before, after] = [hintOf(b), hintOf(a)];
+  const [before, after] = [parseHint(b), parseHint(a)];
   return after !== null && before !== null && JSON.stringify(after) === JSON.stringify(before);
 }
 
-/** What nothing stands against; `chain`: what would be in effect with the files and signatures of the branch. */
+/** Describes the changes of a branch without violations. The chain must come from the branch's files and signatures. */
 export function additions(sides: TrustSides, { effective, drift }: PolicyChain): readonly TrustChange[] {
   return changedPaths(sides).map((path): TrustChange => {
     const version = versionOfPath(path) ?? 0;
-    const plain = { path, help: '', isRefused: false };
-    if (!sides.head.has(path)) return { ...plain, says: 'is removed; it was not in effect' };
-    if (version === 0) return { ...plain, says: 'is changed; no controller reads it' };
+    const accepted = { path, help: '', isRefused: false };
+    if (!sides.head.has(path)) return { ...accepted, says: 'is removed; it was not in effect' };
+    if (version === 0) return { ...accepted, says: 'is changed; controllers do not read it' };
     if (effective !== null && version <= effective.version)
-      return { ...plain, says: 'has all signatures, and is in effect once this is merged' };
+      return { ...accepted, says: 'has all signatures and takes effect when merged' };
     if (drift === null || drift.version !== version) {
-      const first = drift === null ? '' : `; ${policyPath(drift.version)} comes first`;
-      return { ...plain, says: `is not in effect${first}` };
+      const blocker = drift === null ? '' : `; ${policyPath(drift.version)} must take effect first`;
+      return { ...accepted, says: `is not in effect${blocker}` };
     }
     if (drift.reason === 'policy-unsigned')
       return {
-        ...plain,
+        ...accepted,
         says: `is not in effect until ${drift.missing} of ${drift.mayStillSign.join(', ')} sign it`,
         help: `windlass trust policy sign ${version}`,
       };

@@ -1,5 +1,4 @@
-// Echoes of a request in the history of a clone: other files of the same bytes, and what the same file was before. Which of them ran only
-// the controller knows; that of two files of the same bytes none runs while both are there is certain.
+// Searches a git clone for signs that a request's ID or content is reused. Only the controller knows what actually ran.
 
 import type { RawGitObject } from '../../core/state/trust/judge.ts';
 import { sha256Of } from '../../core/state/trust/policy-file.ts';
@@ -8,53 +7,59 @@ import { parseStatement } from '../../core/state/trust/statement.ts';
 import type { Clone, FileChange } from '../../ports/clone.ts';
 
 export interface Echoes {
-  /** Of HEAD, the paths of other requests of the same bytes. */
+  /** The paths of identical request files at HEAD. None of them runs while a duplicate exists. */
   readonly twins: readonly string[];
-  /** Why a controller may know more against it, in whole sentences. */
+  /** Warnings that a controller may refuse the request as already used. */
   readonly doubts: readonly string[];
 }
 
-const MOST_EARLIER = 10;
+const MAX_EARLIER_VERSIONS = 10;
 
-/** `history`: of the folder of requests, the newest first. */
+/** `history` lists the changes under requests/, newest first. */
 export async function echoesOf(
   clone: Pick<Clone, 'file' | 'files'>,
   history: readonly FileChange[],
-  about: {
+  request: {
     readonly commit: string;
     readonly id: string;
-    /** Of the file as HEAD has it. */
+    /** The content of the request file at HEAD. */
     readonly bytes: Uint8Array;
     readonly statements: readonly RawGitObject[];
   },
 ): Promise<Echoes> {
-  const { commit, id, bytes, statements } = about;
+  const { commit, id, bytes, statements } = request;
   const path = requestPath(id);
   const sha256 = sha256Of(bytes);
-  const same = (await clone.files(commit, 'requests')).filter((file) => sha256Of(file.bytes) === sha256);
-  const blob = history.find((one) => one.path === path && one.oid !== null)?.oid ?? null;
-  const twins = same.map((file) => file.path).filter((one) => one !== path && idOfPath(one) !== null);
-  const doubts: string[] = [];
+  const identical = (await clone.files(commit, 'requests')).filter((file) => sha256Of(file.bytes) === sha256);
+  const blob = history.find((change) => change.path === path && change.oid !== null)?.oid ?? null;
+  const duplicates = identical
+    .map((file) => file.path)
+    .filter((otherPath) => otherPath !== path && idOfPath(otherPath) !== null);
+  const warnings: string[] = [];
   const paths = new Set(
-    history.flatMap((one) => (blob !== null && one.oid === blob && one.path !== path ? [one.path] : [])),
+    history.flatMap((change) => (blob !== null && change.oid === blob && change.path !== path ? [change.path] : [])),
   );
-  const gone = [...paths].filter((one) => idOfPath(one) !== null && !same.some((file) => file.path === one));
-  if (gone.length > 0)
-    doubts.push(
-      `${gone.slice(0, MOST_EARLIER).join(', ')} held these very bytes before; if that ran, this is refused as request-replayed`,
+  const formerDuplicates = [...paths].filter(
+    (otherPath) => idOfPath(otherPath) !== null && !identical.some((file) => file.path === otherPath),
+  );
+  if (formerDuplicates.length > 0)
+    warnings.push(
+      `${formerDuplicates.slice(0, MAX_EARLIER_VERSIONS).join(', ')} previously had identical content; if that request ran, this one is refused as request-replayed`,
     );
-  const own = history.filter((one) => one.path === path);
-  if (own.some((one) => one.oid === null))
-    doubts.push(`${path} was removed and is there again; if it ran before, this is refused as request-claimed`);
-  else if (await wasApproved(clone, own, sha256, statements))
-    doubts.push(`${path} was approved with other words before; if that ran, this is refused as request-claimed`);
-  return { twins: twins.sort(), doubts };
+  const fileHistory = history.filter((change) => change.path === path);
+  if (fileHistory.some((change) => change.oid === null))
+    warnings.push(`${path} was removed and added again; if it already ran, it is refused as request-claimed`);
+  else if (await wasApproved(clone, fileHistory, sha256, statements))
+    warnings.push(
+      `${path} was previously approved with different content; if that version ran, this one is refused as request-claimed`,
+    );
+  return { twins: duplicates.sort(), doubts: warnings };
 }
 
-/** Whether somebody says to have approved what the file was before. */
+/** Reports whether an earlier version of the file has an approval. Signatures are not verified. */
 async function wasApproved(
   clone: Pick<Clone, 'file'>,
-  own: readonly FileChange[],
+  fileHistory: readonly FileChange[],
   sha256: string,
   statements: readonly RawGitObject[],
 ): Promise<boolean> {
@@ -64,10 +69,10 @@ async function wasApproved(
       return parse.kind === 'claims' && parse.claims.type === 'approve' ? [parse.claims.subject] : [];
     }),
   );
-  for (const { commit, path } of own.slice(0, MOST_EARLIER)) {
+  for (const { commit, path } of fileHistory.slice(0, MAX_EARLIER_VERSIONS)) {
     const file = await clone.file(commit, path);
-    const before = file === null ? sha256 : sha256Of(file.bytes);
-    if (before !== sha256 && approved.has(before)) return true;
+    const earlierDigest = file === null ? sha256 : sha256Of(file.bytes);
+    if (earlierDigest !== sha256 && approved.has(earlierDigest)) return true;
   }
   return false;
 }

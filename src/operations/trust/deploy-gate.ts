@@ -1,5 +1,4 @@
-// Deploy gate: may the commits up to this tip be deployed? `head` asks for the tip, `all` also for every commit since the last accepted one.
-// Whose signature counts is for the policy, where there is an anchor, else for the allowed signers and keyring of the host.
+// Enforces `trust.deploy`: `head` verifies the tip's signature, and `all` every commit since the last accepted one.
 import { Fault } from '../../core/fault.ts';
 import { helpOf } from '../../core/state/trust/authority.ts';
 import { judge } from '../../core/state/trust/judge.ts';
@@ -15,80 +14,88 @@ import type { House } from '../house.ts';
 import { lookAtPolicy } from './look.ts';
 import { policyHistory } from './policy-history.ts';
 
-const MOST_COMMITS = 100_000;
+const MAX_COMMITS = 100_000;
 const SKEW_SECONDS = 300;
 
 export interface Verified {
-  /** Whose signature the tip carries; null when none was asked for. */
+  /** The signer of the tip, or null if signatures are not required. */
   readonly signer: string | null;
 }
 
-/** `before`: what was accepted last, at which `at` is judged to change stacks; null at the first. Throws NOT_VERIFIED with the reason. */
-export async function verifyDeploy(house: House, at: FleetAt, before: FleetAt | null): Promise<Verified> {
-  const { trust, source } = house;
+/**
+ * Verifies against the policy if there is a trust anchor, and otherwise against the host's allowed signers and keyring.
+ * `before` is the last accepted snapshot, if any, and determines which stacks changed. Throws NOT_VERIFIED.
+ */
+export async function verifyDeploy(deps: House, snapshot: FleetAt, before: FleetAt | null): Promise<Verified> {
+  const { trust, source } = deps;
   if (!trust || trust.deploy === 'none') return { signer: null };
-  const tip = at.revision.commit;
+  const tip = snapshot.revision.commit;
   const accepted = before?.revision.commit ?? null;
-  // At the first one the history before the anchor was made is what its maker had, and is vouched for by the anchor.
+  // On the first run, start at the genesis commit. The anchor vouches for the history before it.
   const since = accepted ?? trust.anchor?.genesis ?? null;
-  const commits = new Set([
-    tip,
-    ...(trust.deploy === 'all' ? await source.commitsSince(tip, since, MOST_COMMITS) : []),
-  ]);
-  const judging = trust.anchor ? await byPolicy(house, tip, accepted, commits) : await byFiles(house);
-  const changed = changedStacks(at, before);
+  const commits = new Set([tip, ...(trust.deploy === 'all' ? await source.commitsSince(tip, since, MAX_COMMITS) : [])]);
+  const verifyCommit = trust.anchor
+    ? await createPolicyVerifier(deps, tip, accepted, commits)
+    : await createKeyFileVerifier(deps);
+  const changed = findChangedStacks(snapshot, before);
   let signer: string | null = null;
   for (const oid of commits) {
-    const found = await signedBy(source, oid, judging);
-    const refuse = (why: string, reason: string) =>
-      new Fault('NOT_VERIFIED', `commit ${oid.slice(0, 12)} is not accepted: ${why}`, {
+    const result = await findCommitSigner(source, oid, verifyCommit);
+    const refuse = (message: string, reason: string) =>
+      new Fault('NOT_VERIFIED', `commit ${oid.slice(0, 12)} is not accepted: ${message}`, {
         data: { commit: oid, reason },
       });
-    if ('wrong' in found) throw refuse(found.wrong, found.reason);
-    const denied = changed.find((stack) => !found.may(stack));
+    if ('refusal' in result) throw refuse(result.refusal, result.reason);
+    const denied = changed.find((stack) => !result.mayDeploy(stack));
     if (denied !== undefined)
-      throw refuse(`it is signed by ${found.name}, who may not deploy ${denied}`, 'not-a-deployer');
-    if (oid === tip) signer = found.name;
+      throw refuse(`it is signed by ${result.name}, who may not deploy ${denied}`, 'not-a-deployer');
+    if (oid === tip) signer = result.name;
   }
   return { signer };
 }
 
-/** One that is too large to be judged is nobody's: that refuses it, and is no failure of the repository. */
-async function signedBy(source: House['source'], oid: string, judging: Judging): Promise<Signer> {
+/** An oversized commit is refused as unverified rather than reported as a repository error. */
+async function findCommitSigner(
+  source: House['source'],
+  oid: string,
+  verifyCommit: CommitVerifier,
+): Promise<SignerResult> {
   try {
-    return await judging(await source.object(oid));
+    return await verifyCommit(await source.object(oid));
   } catch (error) {
     if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
-    return { wrong: REASONS['object-too-large'].help, reason: 'object-too-large' };
+    return { refusal: REASONS['object-too-large'].help, reason: 'object-too-large' };
   }
 }
 
-function changedStacks(at: FleetAt, before: FleetAt | null): readonly string[] {
-  const names = new Set([...at.fleet.stacks.keys(), ...(before?.fleet.stacks.keys() ?? [])]);
-  const said = (one: FleetAt, name: string): string => {
-    // Hooks and settings are no part of the digest of what is rendered, and a hook runs any command.
+function findChangedStacks(snapshot: FleetAt, before: FleetAt | null): readonly string[] {
+  const names = new Set([...snapshot.fleet.stacks.keys(), ...(before?.fleet.stacks.keys() ?? [])]);
+  const serializeStack = (source: FleetAt, name: string): string => {
+    // Compare the whole declaration. The render digest omits hooks and settings, and a hook can run any command.
     const {
       place: _place,
       layout: _layout,
       files: _files,
       warnings: _warnings,
       ...rest
-    } = one.fleet.stacks.get(name) ?? {};
+    } = source.fleet.stacks.get(name) ?? {};
     return JSON.stringify(rest);
   };
-  return [...names].filter((name) => before === null || said(at, name) !== said(before, name));
+  return [...names].filter(
+    (name) => before === null || serializeStack(snapshot, name) !== serializeStack(before, name),
+  );
 }
 
-/** Whose signature a commit carries, by the keys that count now; null when it is nobody's, or no keys are named. Decides nothing. */
-export async function signerNow(house: House, oid: string): Promise<string | null> {
-  const { trust, source, clock } = house;
+/** Returns a commit's signer for display, or null if no currently trusted key signed it. */
+export async function signerNow(deps: House, oid: string): Promise<string | null> {
+  const { trust, source, clock } = deps;
   if (!trust) return null;
   const object = await source.object(oid);
   if (!trust.anchor) {
-    const found = await (await byFiles(house))(object);
-    return 'name' in found ? found.name : null;
+    const result = await (await createKeyFileVerifier(deps))(object);
+    return 'name' in result ? result.name : null;
   }
-  const { chain, anchor } = await lookAtPolicy(house, trust.ledger?.acceptedTip() ?? oid);
+  const { chain, anchor } = await lookAtPolicy(deps, trust.ledger?.acceptedTip() ?? oid);
   if (chain.effective === null) return null;
   const signers = await signersOf(chain.effective, anchor.revoked);
   return principalOf(
@@ -97,21 +104,22 @@ export async function signerNow(house: House, oid: string): Promise<string | nul
   );
 }
 
-type Signer =
-  | { readonly name: string; readonly may: (stack: string) => boolean }
-  | { readonly wrong: string; readonly reason: string };
+type SignerResult =
+  | { readonly name: string; readonly mayDeploy: (stack: string) => boolean }
+  | { readonly refusal: string; readonly reason: string };
 
-type Judging = (object: SignedObject) => Promise<Signer>;
+type CommitVerifier = (object: SignedObject) => Promise<SignerResult>;
 
-async function byPolicy(
-  house: House,
+async function createPolicyVerifier(
+  deps: House,
   tip: string,
   accepted: string | null,
   range: ReadonlySet<string>,
-): Promise<Judging> {
-  const look = await lookAtPolicy(house, tip);
-  const { chain, anchor, descendsFromGenesis } = look;
-  const refuse = (why: string, reason: string) => new Fault('NOT_VERIFIED', why, { data: { commit: tip, reason } });
+): Promise<CommitVerifier> {
+  const policySnapshot = await lookAtPolicy(deps, tip);
+  const { chain, anchor, descendsFromGenesis } = policySnapshot;
+  const refuse = (message: string, reason: string) =>
+    new Fault('NOT_VERIFIED', message, { data: { commit: tip, reason } });
   if (!descendsFromGenesis)
     throw refuse(
       `${tip.slice(0, 12)} does not descend from the genesis commit of the trust anchor`,
@@ -120,54 +128,57 @@ async function byPolicy(
   const { effective } = chain;
   if (effective === null)
     throw refuse(
-      `no policy is in effect: ${chain.drift === null ? '' : inWords(chain.drift)}`.trim(),
+      `no policy is in effect: ${chain.drift === null ? '' : describeDrift(chain.drift)}`.trim(),
       chain.drift?.reason === 'policy-missing' ? 'policy-missing' : 'policy-absent',
     );
-  const rooted = new Map<PolicyVersion, Promise<PolicySigners>>();
-  const judgedBy = async (object: SignedObject, version: PolicyVersion): Promise<Signer> => {
-    const signers = rooted.get(version) ?? signersOf(version, anchor.revoked);
-    rooted.set(version, signers);
-    return signerOf(house, object, version, await signers);
+  const signersByVersion = new Map<PolicyVersion, Promise<PolicySigners>>();
+  const verifyWithVersion = async (object: SignedObject, version: PolicyVersion): Promise<SignerResult> => {
+    const signers = signersByVersion.get(version) ?? signersOf(version, anchor.revoked);
+    signersByVersion.set(version, signers);
+    return verifyDeploySigner(deps, object, version, await signers);
   };
-  // Without anything accepted before only the tip is looked at so closely: the way there may be long.
-  const history = await policyHistory(house, look, accepted === null ? new Set([tip]) : range, accepted);
+  // On the first run, only the tip is checked against the policy history, because the range may be very long.
+  const history = await policyHistory(deps, policySnapshot, accepted === null ? new Set([tip]) : range, accepted);
   return async (object) => {
-    // What was taken away is gone for good, whatever a commit says: a branch from before may be merged at any time.
-    const now = await judgedBy(object, effective);
-    if ('wrong' in now || (accepted === null && object.oid !== tip)) return now;
+    // The current policy always applies. Otherwise merging an old branch could bring back a revoked permission.
+    const current = await verifyWithVersion(object, effective);
+    if ('refusal' in current || (accepted === null && object.oid !== tip)) return current;
     const version = await history(object.oid);
     if (version === null)
-      return { wrong: 'the policy version before the one that is in effect is missing', reason: 'policy-gap' };
-    if (version.sha256 === effective.sha256) return now;
-    // Nobody grants and uses in one commit, nor uses before it is granted.
-    const then = await judgedBy(object, version);
-    return 'wrong' in then ? then : { name: now.name, may: (stack) => then.may(stack) && now.may(stack) };
+      return { refusal: 'the predecessor of the policy version in effect is missing', reason: 'policy-gap' };
+    if (version.sha256 === effective.sha256) return current;
+    // The policy at the commit's parents applies too, so that a permission is only usable after the commit that grants
+    // it.
+    const historical = await verifyWithVersion(object, version);
+    return 'refusal' in historical
+      ? historical
+      : { name: current.name, mayDeploy: (stack) => historical.mayDeploy(stack) && current.mayDeploy(stack) };
   };
 }
 
-/** With its own cure: to sign the commit is none. */
-const inWords = ({ reason, detail }: PolicyDrift): string => `${`${reason} ${detail}`.trim()}. ${helpOf(reason)}`;
+/** Includes the drift's own help, because the usual advice to sign the commit would not fix it. */
+const describeDrift = ({ reason, detail }: PolicyDrift): string => `${`${reason} ${detail}`.trim()}. ${helpOf(reason)}`;
 
-async function signerOf(
-  house: House,
+async function verifyDeploySigner(
+  deps: House,
   object: SignedObject,
   { policy }: PolicyVersion,
   signers: PolicySigners,
-): Promise<Signer> {
-  const judgement = await judge(object, signers.roots, new Date(house.clock.nowMs()), { skewSeconds: SKEW_SECONDS });
-  const name = principalOf(signers, judgement);
-  if (name === null) return { wrong: REASONS[judgement.reason].help, reason: judgement.reason };
+): Promise<SignerResult> {
+  const verification = await judge(object, signers.roots, new Date(deps.clock.nowMs()), { skewSeconds: SKEW_SECONDS });
+  const name = principalOf(signers, verification);
+  if (name === null) return { refusal: REASONS[verification.reason].help, reason: verification.reason };
   if (!policy.rules.some((rule) => rule.operation === 'deploy' && rule.requesters.includes(name)))
-    return { wrong: `${name} may not deploy anything`, reason: 'not-a-deployer' };
-  return { name, may: (stack) => deploySigners(policy, stack).includes(name) };
+    return { refusal: `${name} may not deploy anything`, reason: 'not-a-deployer' };
+  return { name, mayDeploy: (stack) => deploySigners(policy, stack).includes(name) };
 }
 
-async function byFiles(house: House): Promise<Judging> {
-  const roots = await parseTrustRoots(await house.trust!.files());
+async function createKeyFileVerifier(deps: House): Promise<CommitVerifier> {
+  const roots = await parseTrustRoots(await deps.trust!.files());
   return async (object) => {
-    const judgement = await judge(object, roots, new Date(house.clock.nowMs()), { skewSeconds: SKEW_SECONDS });
-    const { verdict, principal, fingerprint, reason, detail } = judgement;
-    if (verdict === 'valid') return { name: principal ?? fingerprint ?? '', may: () => true };
-    return { wrong: `${REASONS[reason].help}${detail ? ` (${detail})` : ''}`, reason };
+    const verification = await judge(object, roots, new Date(deps.clock.nowMs()), { skewSeconds: SKEW_SECONDS });
+    const { verdict, principal, fingerprint, reason, detail } = verification;
+    if (verdict === 'valid') return { name: principal ?? fingerprint ?? '', mayDeploy: () => true };
+    return { refusal: `${REASONS[reason].help}${detail ? ` (${detail})` : ''}`, reason };
   };
 }

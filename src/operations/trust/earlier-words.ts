@@ -1,5 +1,4 @@
-// Earlier words: of a request file about which nothing is signed, whether other words under its name were, so that people are told that it was
-// changed and not only that a signature lacks. For people; it authorises nothing, and looks in bounds.
+// Detects request files that were changed after signing, to give a better error than "unsigned". It authorises nothing.
 import { sha256Of } from '../../core/state/trust/policy-file.ts';
 import type { PolicySigners } from '../../core/state/trust/policy-signers.ts';
 import { idOfPath } from '../../core/state/trust/request-file.ts';
@@ -10,50 +9,56 @@ import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
 import { fileWhereSaid, readSomeWords, type Words } from './scan.ts';
 
-const MOST_FILES = 20;
-/** Statements of which it is looked whether they are about one of them: those that came last. */
-const MOST_LOOKED_AT = 200;
-const REQUEST_BYTES = 1024 * 1024;
-const MOST_REMEMBERED = 20_000;
-/** Statement and path → SHA-256 of the file there; null = none. Objects never change, and to read one lists a whole tree. */
-const files = new WeakMap<Store, Map<string, string | null>>();
+const MAX_FILES = 20;
+/** Only this many of the newest statements are searched. */
+const MAX_SEARCHED_STATEMENTS = 200;
+const MAX_REQUEST_BYTES = 1024 * 1024;
+const MAX_CACHED_DIGESTS = 20_000;
+/**
+ * Caches file digests (null if absent) by statement and path. Objects are immutable, and each lookup lists a whole
+ * tree.
+ */
+const digestCaches = new WeakMap<Store, Map<string, string | null>>();
 
-/** Path → what was signed under its name, in words. `words`: those that speak of no file of the tip. */
+/**
+ * Maps each altered path to a description of its signed version. `entries` are the statements that match no current
+ * file.
+ */
 export async function earlierWords(
-  house: House,
+  deps: House,
   { anchor, signers, atMs }: { readonly anchor: TrustAnchor; readonly signers: PolicySigners; readonly atMs: number },
   paths: readonly string[],
-  words: readonly Words[],
+  entries: readonly Words[],
 ): Promise<ReadonlyMap<string, string>> {
-  const found = new Map<string, string>();
-  const open = paths.filter((path) => idOfPath(path) !== null).slice(0, MOST_FILES);
-  if (open.length === 0) return found;
-  for (const object of (await readSomeWords(house, words.slice(0, MOST_LOOKED_AT))).values()) {
+  const altered = new Map<string, string>();
+  const requestPaths = paths.filter((path) => idOfPath(path) !== null).slice(0, MAX_FILES);
+  if (requestPaths.length === 0) return altered;
+  for (const object of (await readSomeWords(deps, entries.slice(0, MAX_SEARCHED_STATEMENTS))).values()) {
     const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
     if (reading.kind !== 'statement') continue;
     const { type, subject, principal, fleet, oid } = reading.statement;
     if ((type !== 'request' && type !== 'approve') || fleet !== anchor.fleetId) continue;
-    for (const path of open) {
-      if (found.has(path)) continue;
-      if ((await digestWhereSaid(house, object, path)) !== subject) continue;
-      found.set(path, `changed after ${oid.slice(0, 12)} (${principal}) signed it as sha256:${subject}`);
+    for (const path of requestPaths) {
+      if (altered.has(path)) continue;
+      if ((await hashFileAtStatement(deps, object, path)) !== subject) continue;
+      altered.set(path, `changed after ${oid.slice(0, 12)} (${principal}) signed it as sha256:${subject}`);
     }
-    if (found.size === open.length) break;
+    if (altered.size === requestPaths.length) break;
   }
-  return found;
+  return altered;
 }
 
-async function digestWhereSaid(house: House, object: SignedObject, path: string): Promise<string | null> {
-  const known = files.get(house.store) ?? new Map<string, string | null>();
-  files.set(house.store, known);
+async function hashFileAtStatement(deps: House, object: SignedObject, path: string): Promise<string | null> {
+  const cache = digestCaches.get(deps.store) ?? new Map<string, string | null>();
+  digestCaches.set(deps.store, cache);
   const key = `${object.oid} ${path}`;
-  const found = known.get(key);
-  if (found !== undefined) return found;
-  const bytes = await fileWhereSaid(house, object, path, REQUEST_BYTES);
-  // A fetch may bring what is missing now.
+  const cached = cache.get(key);
+  if (cached !== undefined) return cached;
+  const bytes = await fileWhereSaid(deps, object, path, MAX_REQUEST_BYTES);
+  // Do not cache a missing object, because a later fetch may provide it.
   if (bytes === undefined) return null;
   const digest = bytes === null ? null : sha256Of(bytes);
-  if (known.size >= MOST_REMEMBERED) known.clear();
-  known.set(key, digest);
+  if (cache.size >= MAX_CACHED_DIGESTS) cache.clear();
+  cache.set(key, digest);
   return digest;
 }

@@ -1,5 +1,4 @@
-// Trust look: everything about policy and requests at one tip, gathered from git objects and judged now. It records what must be remembered
-// of it (first sight of a statement, the policy in effect) and carries nothing out.
+// Evaluates all requests at a branch tip. It records first-seen times and cancellations, but executes nothing.
 import { Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/life.ts';
 import {
@@ -31,16 +30,16 @@ import {
   whereSaid,
 } from './scan.ts';
 
-/** Specs larger than this are no policies and no requests. Source: SPEC 2. */
-const FILE_BYTES = 1024 * 1024;
-const TOO_LARGE = new Uint8Array(FILE_BYTES + 1);
-/** Of one look: whoever may push may fill the folder, which must stop neither what was asked for before nor a deploy. */
-const MOST_REQUESTS = 2_000;
-/** It is enough to name some. */
-const MOST_MISNAMED = 50;
-const MOST_REQUEST_BYTES = 8 * 1024 * 1024;
-/** Versions that one look climbs; the next look goes on. */
-const MOST_VERSIONS = 32;
+/** The size limit for policy and request files. */
+const MAX_FILE_BYTES = 1024 * 1024;
+const OVERSIZED_FILE = new Uint8Array(MAX_FILE_BYTES + 1);
+/** Limits one snapshot, so that flooding requests/ cannot block earlier requests or deploys. */
+const MAX_REQUESTS = 2_000;
+/** Limits how many misnamed files are reported. */
+const MAX_MISNAMED = 50;
+const MAX_TOTAL_REQUEST_BYTES = 8 * 1024 * 1024;
+/** Limits how many policy versions are read at once. The next snapshot continues from there. */
+const MAX_VERSIONS = 32;
 
 export interface RequestAt {
   readonly id: string;
@@ -49,7 +48,7 @@ export interface RequestAt {
   readonly evaluation: RequestEvaluation;
 }
 
-/** What speaks of the policy at one tip. */
+/** The policy state at one branch tip. */
 export interface PolicyLook {
   readonly anchor: TrustAnchor;
   readonly ledger: Ledger;
@@ -62,32 +61,32 @@ export interface PolicyLook {
 }
 
 export interface TrustLook extends PolicyLook {
-  /** Statements about the requests, raw. */
+  /** The raw statements about the requests, by object ID. */
   readonly objects: ReadonlyMap<string, SignedObject>;
   readonly requests: readonly RequestAt[];
-  /** Files that somebody may take for requests, with a name that none can have: the path is their id. */
+  /** The files that look like requests but have an invalid name. Their path serves as their ID. */
   readonly misnamed: readonly RequestAt[];
-  /** How many files in requests/ were not looked at, because there are too many. */
+  /** The number of request files that were skipped because of the limits. */
   readonly passedOver: number;
-  /** Ids of all files of the tip that have the name of a request, also of those that were not looked at. */
+  /** The IDs of all request files at the tip, including skipped ones. */
   readonly there: ReadonlySet<string>;
 }
 
-/** Throws USAGE without an anchor; GIT_* when the repository cannot be read, which decides nothing. */
-export async function lookAtPolicy(house: House, tip: string): Promise<PolicyLook> {
-  const { anchor, ledger } = await anchored(house);
+/** Throws USAGE without a trust anchor. Throws GIT_* if the repository is unreadable, which is not a refusal. */
+export async function lookAtPolicy(deps: House, tip: string): Promise<PolicyLook> {
+  const { anchor, ledger } = await requireAnchor(deps);
   const accepted = ledger.acceptedTip();
-  const descendsFromGenesis = await hasGoneOn(house, tip, anchor.genesis);
-  const descendsFromAccepted = accepted === null || (await hasGoneOn(house, tip, accepted));
-  const scan = await scanWords(house, tip);
-  const atMs = house.clock.nowMs();
-  const remembered = ledger.effectivePolicy();
-  const last = remembered?.anchor === anchor.policySha256 ? remembered : null;
-  // Who remembers goes on from there whatever is not seen; who does not could go back to an older version.
+  const descendsFromGenesis = await hasGoneOn(deps, tip, anchor.genesis);
+  const descendsFromAccepted = accepted === null || (await hasGoneOn(deps, tip, accepted));
+  const scan = await scanWords(deps, tip);
+  const atMs = deps.clock.nowMs();
+  const stored = ledger.effectivePolicy();
+  const last = stored?.anchor === anchor.policySha256 ? stored : null;
+  // An incomplete scan is safe with a stored policy. Without one, it could roll back to an older version.
   if (last === null && scan.incomplete) throw scan.incomplete;
-  const chain = await chainAt(house, tip, { anchor, last, scan, atMs });
+  const chain = await resolveChain(deps, tip, { anchor, last, scan, atMs });
   const { effective } = chain;
-  // What stands on a branch that is not accepted is told, and not remembered.
+  // A policy on history that is not accepted is reported but not stored.
   if (effective !== null && effective.sha256 !== last?.sha256 && descendsFromGenesis && descendsFromAccepted)
     ledger.putEffectivePolicy({
       anchor: anchor.policySha256,
@@ -98,30 +97,30 @@ export async function lookAtPolicy(house: House, tip: string): Promise<PolicyLoo
   return { anchor, ledger, tip, descendsFromGenesis, descendsFromAccepted, chain, scan, atMs };
 }
 
-interface Here {
+interface ChainInput {
   readonly anchor: TrustAnchor;
   readonly last: PolicyMemory | null;
   readonly scan: Scan;
   readonly atMs: number;
 }
 
-async function chainAt(house: House, tip: string, { anchor, last, scan, atMs }: Here): Promise<PolicyChain> {
-  const isPolicy = scan.words.filter((one) => one.isPolicy);
-  const about = (subjects: ReadonlySet<string>): readonly Words[] =>
-    isPolicy.filter((one) => one.subjects.some((subject) => subjects.has(subject)));
+async function resolveChain(deps: House, tip: string, { anchor, last, scan, atMs }: ChainInput): Promise<PolicyChain> {
+  const policyEntries = scan.words.filter((entry) => entry.isPolicy);
+  const filterBySubject = (subjects: ReadonlySet<string>): readonly Words[] =>
+    policyEntries.filter((entry) => entry.subjects.some((subject) => subjects.has(subject)));
   let from = last;
   for (;;) {
     const start = from?.version ?? 1;
-    const files = await policyFiles(house, tip, start);
-    // The others are never in effect, and there may be any number of them.
-    const subjects = files.flatMap(({ bytes }) => (bytes === TOO_LARGE ? [] : [sha256Of(bytes)]));
-    // Nothing that is missing could take anything from what is remembered: it stays in effect, and deploys go on, whatever is pushed.
+    const files = await readPolicyFiles(deps, tip, start);
+    // Skip oversized and unread files. They cannot take effect here, and there may be any number of them.
+    const subjects = files.flatMap(({ bytes }) => (bytes === OVERSIZED_FILE ? [] : [sha256Of(bytes)]));
+    // With a stored policy, skipping statements is safe: that policy stays in effect and deploys continue.
     const objects =
       last === null
-        ? await readWords(house, about(new Set(subjects)))
-        : await readSomeOfEach(
-            house,
-            subjects.filter((subject) => subject !== last.sha256).map((one) => about(new Set([one]))),
+        ? await readWords(deps, filterBySubject(new Set(subjects)))
+        : await readStatementsPerVersion(
+            deps,
+            subjects.filter((subject) => subject !== last.sha256).map((subject) => filterBySubject(new Set([subject]))),
           );
     const chain = await effectivePolicy({
       anchor,
@@ -133,98 +132,110 @@ async function chainAt(house: House, tip: string, { anchor, last, scan, atMs }: 
     });
     const { effective } = chain;
     if (last !== null || effective === null) return chain;
-    if (effective.version >= start + MOST_VERSIONS - 1) {
-      // Without memory there is no next look that could still miss one: on to the last of them.
+    if (effective.version >= start + MAX_VERSIONS - 1) {
+      // Without a stored policy, continue to the last version now. Later snapshots do not check for missing versions.
       from = { anchor: anchor.policySha256, ...effective };
       continue;
     }
     const next = files.find(({ path }) => versionOfPath(path) === effective.version + 1);
-    const missing = await missingAfter(house, anchor, isPolicy, effective, next ? sha256Of(next.bytes) : null);
+    const missing = await missingAfter(deps, anchor, policyEntries, effective, next ? sha256Of(next.bytes) : null);
     return missing === null ? chain : { effective: null, drift: missing };
   }
 }
 
-/** No flood about one version, which anybody may write, keeps the one before it from being signed: that comes first. What they have no
- * room for together is left to the next look. */
-async function readSomeOfEach(
-  house: House,
-  each: readonly (readonly Words[])[],
+/**
+ * Reads a limited number of statements per version, oldest version first, so that a flood about one version cannot
+ * block its predecessor. Versions beyond the total size limit are left to the next snapshot.
+ */
+async function readStatementsPerVersion(
+  deps: House,
+  entriesPerVersion: readonly (readonly Words[])[],
 ): Promise<ReadonlyMap<string, SignedObject>> {
-  const found = new Map<string, SignedObject>();
-  let leftBytes = MOST_READ_BYTES;
-  for (const words of each) {
-    if (leftBytes < MOST_SOME_BYTES) break;
-    for (const [oid, object] of await readSomeWords(house, words)) {
-      leftBytes -= object.bytes.length;
-      found.set(oid, object);
+  const objects = new Map<string, SignedObject>();
+  let remainingBytes = MOST_READ_BYTES;
+  for (const entries of entriesPerVersion) {
+    if (remainingBytes < MOST_SOME_BYTES) break;
+    for (const [oid, object] of await readSomeWords(deps, entries)) {
+      remainingBytes -= object.bytes.length;
+      objects.set(oid, object);
     }
   }
-  return found;
+  return objects;
 }
 
-/** By number: the version in effect and those that may follow it, read; of others only the name counts. */
-async function policyFiles(house: House, tip: string, from: number): Promise<readonly PolicyFile[]> {
+/**
+ * Lists the policy files by version. Only those from `from` up to the version limit are read; the rest get a
+ * placeholder.
+ */
+async function readPolicyFiles(deps: House, tip: string, from: number): Promise<readonly PolicyFile[]> {
   const files: PolicyFile[] = [];
-  for (const { path, mode, oid } of (await house.source.list(tip)).entries) {
+  for (const { path, mode, oid } of (await deps.source.list(tip)).entries) {
     const version = versionOfPath(path);
     if (version === null || !mode.startsWith('100')) continue;
-    const isNear = version >= from && version < from + MOST_VERSIONS;
-    files.push({ path, bytes: isNear ? await boundedBytes(house, oid) : TOO_LARGE });
+    const isInRange = version >= from && version < from + MAX_VERSIONS;
+    files.push({ path, bytes: isInRange ? await readBoundedFile(deps, oid) : OVERSIZED_FILE });
   }
   return files.sort((a, b) => (versionOfPath(a.path) ?? 0) - (versionOfPath(b.path) ?? 0));
 }
 
-/** `except` leaves out one own claim, for the look that is taken between claim and act. Throws as `lookAtPolicy` does. */
+/**
+ * `except` names a request whose claim is ignored, to re-evaluate it before execution. Throws like
+ * `loadPolicySnapshot`.
+ */
 export async function lookAtTrust(
-  house: House,
+  deps: House,
   tip: string,
   options: { readonly except?: string } = {},
 ): Promise<TrustLook> {
-  const look = await lookAtPolicy(house, tip);
-  const { anchor, ledger, chain, scan, atMs, descendsFromGenesis, descendsFromAccepted } = look;
-  // What is not seen may be a rejection.
+  const policySnapshot = await lookAtPolicy(deps, tip);
+  const { anchor, ledger, chain, scan, atMs, descendsFromGenesis, descendsFromAccepted } = policySnapshot;
+  // An incomplete scan could miss a rejection.
   if (scan.incomplete) throw scan.incomplete;
   const { effective } = chain;
-  const { files, passedOver, there } = await requestFiles(house, look);
+  const { files, passedOver: skippedCount, there: presentIds } = await readRequestFiles(deps, policySnapshot);
   const subjects = new Set(files.map(({ bytes }) => sha256Of(bytes)));
-  const kept = ledger.stops();
-  const objects = new Map(await readWords(house, chosen(scan.words, subjects)));
-  for (const { object } of kept) {
+  const storedCancellations = ledger.stops();
+  const objects = new Map(await readWords(deps, selectStatements(scan.words, subjects)));
+  for (const { object } of storedCancellations) {
     const parse = parseStatement(object);
     if (parse.kind === 'claims' && subjects.has(parse.claims.subject)) objects.set(object.oid, object);
   }
   const statements = new Map<string, SeenStatement[]>();
-  let earlier: ReadonlyMap<string, string> = new Map();
+  let altered: ReadonlyMap<string, string> = new Map();
   if (effective !== null) {
     const signers = await signersOf(effective, anchor.revoked);
-    const isKept = new Set(kept.map(({ statementId }) => statementId));
+    const storedIds = new Set(storedCancellations.map(({ statementId }) => statementId));
     for (const object of objects.values()) {
-      const one = await seen(house, object, signers, look);
-      const { reading } = one;
+      const seenStatement = await verifyAndRecordStatement(deps, object, signers, policySnapshot);
+      const { reading } = seenStatement;
       if (reading.kind === 'none') continue;
       for (const subject of reading.kind === 'statement' ? [reading.statement.subject] : reading.mentions)
-        if (subjects.has(subject)) statements.set(subject, [...(statements.get(subject) ?? []), one]);
-      if (reading.kind !== 'statement' || !stops(reading.statement, anchor) || isKept.has(reading.statement.id))
+        if (subjects.has(subject)) statements.set(subject, [...(statements.get(subject) ?? []), seenStatement]);
+      if (
+        reading.kind !== 'statement' ||
+        !isCancellation(reading.statement, anchor) ||
+        storedIds.has(reading.statement.id)
+      )
         continue;
       ledger.keepStop(reading.statement.id, object);
-      isKept.add(reading.statement.id);
+      storedIds.add(reading.statement.id);
     }
-    const bare = files.filter(({ bytes, isRegularBlob }) => isRegularBlob && !statements.has(sha256Of(bytes)));
-    const others = scan.words.filter((one) => !one.isPolicy && isElsewhere(one, subjects));
-    earlier = await earlierWords(
-      house,
+    const unsignedFiles = files.filter(({ bytes, isRegularBlob }) => isRegularBlob && !statements.has(sha256Of(bytes)));
+    const unmatchedEntries = scan.words.filter((entry) => !entry.isPolicy && refersToOtherFiles(entry, subjects));
+    altered = await earlierWords(
+      deps,
       { anchor, signers, atMs },
-      bare.map(({ path }) => path),
-      others,
+      unsignedFiles.map(({ path }) => path),
+      unmatchedEntries,
     );
   }
   const spent = ledger.spent(options.except);
-  const ran = new Map(ledger.claims().map(({ id, subject }) => [subject, ranAs(ledger, id)]));
+  const claimDescriptions = new Map(ledger.claims().map(({ id, subject }) => [subject, ranAs(ledger, id)]));
   const evaluate = (
     path: string,
     bytes: Uint8Array,
     isRegularBlob: boolean,
-    twins: readonly string[] = [],
+    duplicates: readonly string[] = [],
   ): RequestEvaluation =>
     evaluateRequest({
       path,
@@ -234,103 +245,108 @@ export async function lookAtTrust(
       policy: effective,
       anchor,
       spent,
-      ran: ran.get(sha256Of(bytes)),
-      earlier: earlier.get(path),
-      // What is claimed already is the one that runs: a copy that comes then changes nothing.
-      twins: idOfPath(path) === options.except ? [] : twins,
+      ran: claimDescriptions.get(sha256Of(bytes)),
+      earlier: altered.get(path),
+      // A duplicate that appears after the claim does not block the claimed request.
+      twins: idOfPath(path) === options.except ? [] : duplicates,
       nowMs: atMs,
     });
-  const requests = files.map(({ id, path, bytes, isRegularBlob, twins }) => ({
+  const requests = files.map(({ id, path, bytes, isRegularBlob, twins: duplicates }) => ({
     id,
     path,
     bytes,
-    evaluation: evaluate(path, bytes, isRegularBlob, twins),
+    evaluation: evaluate(path, bytes, isRegularBlob, duplicates),
   }));
-  const nothing = new Uint8Array();
-  const misnamed = (await house.source.list(tip)).entries
+  const emptyFile = new Uint8Array();
+  const misnamed = (await deps.source.list(tip)).entries
     .filter(({ path }) => isMisnamed(path))
-    .slice(0, MOST_MISNAMED)
-    .map(({ path }) => ({ id: path, path, bytes: nothing, evaluation: evaluate(path, nothing, true) }));
-  return { ...look, objects, requests, misnamed, passedOver, there };
+    .slice(0, MAX_MISNAMED)
+    .map(({ path }) => ({ id: path, path, bytes: emptyFile, evaluation: evaluate(path, emptyFile, true) }));
+  return { ...policySnapshot, objects, requests, misnamed, passedOver: skippedCount, there: presentIds };
 }
 
-/** It speaks of files, and of none of these. */
-const isElsewhere = ({ subjects: its }: Words, subjects: ReadonlySet<string>): boolean =>
-  its.length > 0 && !its.some((subject) => subjects.has(subject));
+/** Returns true if the statement refers only to files other than these. */
+const refersToOtherFiles = ({ subjects: entrySubjects }: Words, subjects: ReadonlySet<string>): boolean =>
+  entrySubjects.length > 0 && !entrySubjects.some((subject) => subjects.has(subject));
 
-/** What became of a claim, for whoever finds its bytes under another id. */
+/** Describes the outcome of a claim, for messages about a reused request. */
 export function ranAs(ledger: Ledger, id: string): string {
   const state = ledger.snapshot(id)?.state ?? 'claimed';
-  return `${state === 'claimed' || state === 'refused' ? 'claimed' : 'ran'} as ${id} (${state})`;
+  return `${state === 'claimed' || state === 'refused' ? 'was claimed' : 'ran'} as ${id} (${state})`;
 }
 
-interface ReadFile {
+interface LoadedRequestFile {
   readonly id: string;
   readonly path: string;
   readonly bytes: Uint8Array;
   readonly isRegularBlob: boolean;
-  /** Other requests of the same bytes, also those that are not read. */
+  /** The paths of identical request files, including skipped ones. */
   readonly twins: readonly string[];
 }
 
 const isRegular = (mode: string): boolean => mode === '100644' || mode === '100755';
 
-/** Those that somebody's signature has brought further first, what is over last; else by their path. */
-async function requestFiles(
-  house: House,
+/** Reads request files up to the limits: signed requests first, finished requests last, and otherwise in path order. */
+async function readRequestFiles(
+  deps: House,
   { ledger, tip }: PolicyLook,
-): Promise<Pick<TrustLook, 'passedOver' | 'there'> & { readonly files: readonly ReadFile[] }> {
+): Promise<Pick<TrustLook, 'passedOver' | 'there'> & { readonly files: readonly LoadedRequestFile[] }> {
   const states = new Map(ledger.snapshots().map(({ id, state }) => [id, state]));
   const rank = ({ id }: { readonly id: string }): number => {
     const state = states.get(id) ?? 'observed';
     return isTerminal(state) ? 2 : state === 'observed' || state === 'verifying' ? 1 : 0;
   };
-  const named = (await house.source.list(tip)).entries
+  const requestEntries = (await deps.source.list(tip)).entries
     .flatMap((entry) => {
       const id = idOfPath(entry.path);
       return id === null ? [] : [{ ...entry, id }];
     })
     .sort((a, b) => rank(a) - rank(b));
-  const files: ReadFile[] = [];
-  const alike = new Map<string, string[]>();
-  for (const { path, mode, oid } of named) if (isRegular(mode)) alike.set(oid, [...(alike.get(oid) ?? []), path]);
+  const files: LoadedRequestFile[] = [];
+  const pathsByBlob = new Map<string, string[]>();
+  for (const { path, mode, oid } of requestEntries)
+    if (isRegular(mode)) pathsByBlob.set(oid, [...(pathsByBlob.get(oid) ?? []), path]);
   let readBytes = 0;
-  for (const { id, path, mode, oid } of named) {
-    if (files.length >= MOST_REQUESTS || readBytes > MOST_REQUEST_BYTES) break;
+  for (const { id, path, mode, oid } of requestEntries) {
+    if (files.length >= MAX_REQUESTS || readBytes > MAX_TOTAL_REQUEST_BYTES) break;
     const isRegularBlob = isRegular(mode);
-    const bytes = isRegularBlob ? await boundedBytes(house, oid) : new Uint8Array();
+    const bytes = isRegularBlob ? await readBoundedFile(deps, oid) : new Uint8Array();
     readBytes += bytes.length;
-    const twins = isRegularBlob ? (alike.get(oid) ?? []).filter((other) => other !== path).sort() : [];
-    files.push({ id, path, bytes, isRegularBlob, twins });
+    const duplicates = isRegularBlob ? (pathsByBlob.get(oid) ?? []).filter((other) => other !== path).sort() : [];
+    files.push({ id, path, bytes, isRegularBlob, twins: duplicates });
   }
-  return { files, passedOver: named.length - files.length, there: new Set(named.map(({ id }) => id)) };
+  return {
+    files,
+    passedOver: requestEntries.length - files.length,
+    there: new Set(requestEntries.map(({ id }) => id)),
+  };
 }
 
-/** What is about these files. One more than a request may have of them is enough to refuse it. */
-function chosen(words: readonly Words[], subjects: ReadonlySet<string>): readonly Words[] {
+/** Selects the statements about these files. One more than the limit per file is enough to refuse that request. */
+function selectStatements(entries: readonly Words[], subjects: ReadonlySet<string>): readonly Words[] {
   const counts = new Map<string, number>();
-  return words.filter((one) => {
-    const open = one.subjects.filter(
+  return entries.filter((entry) => {
+    const belowLimit = entry.subjects.filter(
       (subject) => subjects.has(subject) && (counts.get(subject) ?? 0) <= MOST_STATEMENTS,
     );
-    for (const subject of open) counts.set(subject, (counts.get(subject) ?? 0) + 1);
-    return open.length > 0;
+    for (const subject of belowLimit) counts.set(subject, (counts.get(subject) ?? 0) + 1);
+    return belowLimit.length > 0;
   });
 }
 
-async function anchored(house: House): Promise<{ anchor: TrustAnchor; ledger: Ledger }> {
-  const { trust } = house;
+async function requireAnchor(deps: House): Promise<{ anchor: TrustAnchor; ledger: Ledger }> {
+  const { trust } = deps;
   if (!trust?.anchor || !trust.ledger)
     throw new Fault(
       'USAGE',
-      'this controller has no trust anchor: write the `trust.anchor` that `windlass trust init` printed into windlass.yaml',
+      'no trust anchor is configured: add the `trust.anchor` block from `windlass trust init` to windlass.yaml',
     );
-  const { ref } = house.source.spec;
-  const full = ref.startsWith('refs/') ? ref : `refs/heads/${ref}`;
-  if (full !== trust.anchor.ref)
+  const { ref } = deps.source.spec;
+  const fullRef = ref.startsWith('refs/') ? ref : `refs/heads/${ref}`;
+  if (fullRef !== trust.anchor.ref)
     throw new Fault(
       'USAGE',
-      `the trust anchor is for ${trust.anchor.ref}, and ${full} is watched: nothing is authorised`,
+      `the trust anchor is for ${trust.anchor.ref} but the source ref is ${fullRef}: nothing is authorised until they match`,
     );
   const { revoked } = await trust.files();
   return {
@@ -339,23 +355,23 @@ async function anchored(house: House): Promise<{ anchor: TrustAnchor; ledger: Le
   };
 }
 
-/** A file that is too large is judged as such, not thrown at. */
-async function boundedBytes(house: House, oid: string): Promise<Uint8Array> {
+/** Returns an oversized placeholder instead of throwing, so that validation reports only this file as too large. */
+async function readBoundedFile(deps: House, oid: string): Promise<Uint8Array> {
   try {
-    return await house.source.blob(oid, FILE_BYTES + 1);
+    return await deps.source.blob(oid, MAX_FILE_BYTES + 1);
   } catch (error) {
-    if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return TOO_LARGE;
+    if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return OVERSIZED_FILE;
     throw error;
   }
 }
 
-async function seen(
-  house: House,
+async function verifyAndRecordStatement(
+  deps: House,
   object: SignedObject,
   signers: PolicySigners,
-  look: PolicyLook,
+  policySnapshot: PolicyLook,
 ): Promise<SeenStatement> {
-  const { anchor, ledger, atMs, descendsFromGenesis, descendsFromAccepted } = look;
+  const { anchor, ledger, atMs, descendsFromGenesis, descendsFromAccepted } = policySnapshot;
   const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
   if (reading.kind !== 'statement') return { reading, firstSeenMs: null, isAfterBeginning: false };
   const { id, expiresMs, datedMs } = reading.statement;
@@ -363,22 +379,23 @@ async function seen(
   const isAfterBeginning =
     beginning !== null &&
     datedMs < beginning.atMs + anchor.clockSkewMs &&
-    (await goesOnFrom(house, beginning.tip, object));
-  const known = ledger.firstSeenOf(id);
-  // What has expired counts for nothing any more, and would only be remembered and forgotten in turns.
-  if (known !== null || expiresMs <= atMs) return { reading, firstSeenMs: known ?? atMs, isAfterBeginning };
-  const isRemembered = descendsFromGenesis && descendsFromAccepted;
-  const firstSeenMs = isRemembered ? ledger.firstSeen(id, atMs, expiresMs) : null;
+    (await isSignedAfterCommit(deps, beginning.tip, object));
+  const storedFirstSeenMs = ledger.firstSeenOf(id);
+  // Do not record an expired statement. It no longer counts, and would be stored and cleaned up over and over.
+  if (storedFirstSeenMs !== null || expiresMs <= atMs)
+    return { reading, firstSeenMs: storedFirstSeenMs ?? atMs, isAfterBeginning };
+  const shouldRecord = descendsFromGenesis && descendsFromAccepted;
+  const firstSeenMs = shouldRecord ? ledger.firstSeen(id, atMs, expiresMs) : null;
   return { reading, firstSeenMs, isAfterBeginning };
 }
 
-async function goesOnFrom(house: House, tip: string | null, object: SignedObject): Promise<boolean> {
-  const at = whereSaid(object);
-  return tip !== null && at !== null && at !== tip && (await hasGoneOn(house, at, tip));
+async function isSignedAfterCommit(deps: House, tip: string | null, object: SignedObject): Promise<boolean> {
+  const commit = whereSaid(object);
+  return tip !== null && commit !== null && commit !== tip && (await hasGoneOn(deps, commit, tip));
 }
 
-/** What stops something here. Who may say it is judged at each look. */
-const stops = ({ type, fleet, ref, environment }: Statement, anchor: TrustAnchor): boolean =>
+/** Detects a rejection or withdrawal for this anchor. The signer's permission is checked on each evaluation. */
+const isCancellation = ({ type, fleet, ref, environment }: Statement, anchor: TrustAnchor): boolean =>
   (type === 'reject' || type === 'withdraw') &&
   fleet === anchor.fleetId &&
   ref === anchor.ref &&

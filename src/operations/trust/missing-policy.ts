@@ -1,5 +1,5 @@
-// Missing policy: a version that enough admins signed to follow the one in effect, and that the tip does not hold as they signed it. Who
-// remembers nothing would go back to the version before it, by the push of anybody: nothing is in effect for them then.
+// Detects a signed policy version that was removed or modified, so that a push cannot roll back a new controller's
+// policy.
 
 import {
   drift,
@@ -17,66 +17,68 @@ import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
 import type { House } from '../house.ts';
 import { eachOf, fileWhereSaid, type Words } from './scan.ts';
 
-/** A larger file is never in effect. */
-const POLICY_BYTES = 1024 * 1024;
-/** Places of one file that are looked at. */
-const MOST_PLACES = 50;
-/** It is enough to name some. */
-const MOST_NAMED = 5;
+/** A larger policy file is invalid. */
+const MAX_POLICY_BYTES = 1024 * 1024;
+/** Limits how many commits are searched for the signed file. */
+const MAX_SEARCHED_COMMITS = 50;
+/** Limits how many signers a message lists. */
+const MAX_LISTED_SIGNERS = 5;
 
-/** `words`: all that speak of a policy. `held`: SHA-256 of the file that the tip has in the place of the next version, which the chain has
- * judged. Reads all of them, since what is passed over may be the one that was agreed. */
+/**
+ * Reads all the policy statements in `entries`, because any of them could sign the missing version. `presentDigest` is
+ * the SHA-256 of the next version's file at the tip, which the policy chain has already checked.
+ */
 export async function missingAfter(
-  house: House,
+  deps: House,
   anchor: TrustAnchor,
-  words: readonly Words[],
+  entries: readonly Words[],
   effective: PolicyVersion,
-  held: string | null,
+  presentDigest: string | null,
 ): Promise<PolicyDrift | null> {
-  const others = words.filter(({ subjects }) => subjects.some((subject) => subject !== held));
+  const others = entries.filter(({ subjects }) => subjects.some((subject) => subject !== presentDigest));
   const proofs: NextProof[] = [];
-  for await (const objects of eachOf(house, others)) proofs.push(...(await provedAfter(anchor, objects, effective)));
+  for await (const objects of eachOf(deps, others)) proofs.push(...(await provedAfter(anchor, objects, effective)));
   for (const [subject, signed] of signedEnough(effective, proofs)) {
-    if (subject === held) continue;
-    const bytes = await bytesOf(house, policyPath(effective.version + 1), subject, signed);
-    // Where its bytes are not found it is not known whether more had to sign.
-    if (bytes !== null && !(await wasInEffect(house, anchor, others, effective, bytes))) continue;
-    const named = [...new Set(signed.map(({ oid, principal }) => `${oid.slice(0, 12)} (${principal})`))];
-    const more = named.length > MOST_NAMED ? ` and ${named.length - MOST_NAMED} more` : '';
+    if (subject === presentDigest) continue;
+    const bytes = await findSignedFile(deps, policyPath(effective.version + 1), subject, signed);
+    // Without the file, it is unknown whether new admins had to sign too, so assume that the version took effect.
+    if (bytes !== null && !(await wasInEffect(deps, anchor, others, effective, bytes))) continue;
+    const signers = [...new Set(signed.map(({ oid, principal }) => `${oid.slice(0, 12)} (${principal})`))];
+    const more = signers.length > MAX_LISTED_SIGNERS ? ` and ${signers.length - MAX_LISTED_SIGNERS} more` : '';
     return drift(
       effective.version + 1,
       'policy-missing',
-      `${policyPath(effective.version + 1)} with sha256:${subject}, signed by ${named.slice(0, MOST_NAMED).join(', ')}${more}`,
+      `${policyPath(effective.version + 1)} with sha256:${subject}, signed by ${signers.slice(0, MAX_LISTED_SIGNERS).join(', ')}${more}`,
     );
   }
   return null;
 }
 
 async function wasInEffect(
-  house: House,
+  deps: House,
   anchor: TrustAnchor,
-  words: readonly Words[],
+  entries: readonly Words[],
   before: PolicyVersion,
   bytes: Uint8Array,
 ): Promise<boolean> {
   const next = followerOf(anchor, before, bytes);
   if (next === null) return false;
   const proofs: PolicyProof[] = [];
-  const about = words.filter(({ subjects }) => subjects.includes(next.sha256));
-  for await (const objects of eachOf(house, about)) proofs.push(...(await provedFor(anchor, objects, before, next)));
+  const relevant = entries.filter(({ subjects }) => subjects.includes(next.sha256));
+  for await (const objects of eachOf(deps, relevant)) proofs.push(...(await provedFor(anchor, objects, before, next)));
   return wereEnough(before, next, proofs);
 }
 
-/** The file as it was signed, from the commits that sign it or that their tags name. */
-async function bytesOf(
-  house: House,
+/** Finds the signed file in the commits that sign it, or that its signing tags point to. */
+async function findSignedFile(
+  deps: House,
   path: string,
   subject: string,
   signed: readonly NextProof[],
 ): Promise<Uint8Array | null> {
-  for (const { oid } of signed.slice(0, MOST_PLACES)) {
-    const found = await fileWhereSaid(house, await house.source.object(oid), path, POLICY_BYTES);
-    if (found && sha256Of(found) === subject) return found;
+  for (const { oid } of signed.slice(0, MAX_SEARCHED_COMMITS)) {
+    const bytes = await fileWhereSaid(deps, await deps.source.object(oid), path, MAX_POLICY_BYTES);
+    if (bytes && sha256Of(bytes) === subject) return bytes;
   }
   return null;
 }

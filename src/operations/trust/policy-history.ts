@@ -1,5 +1,5 @@
-// Policy history: which version was in effect where a commit was made, so that nobody grants and uses a right in one commit, or uses it
-// before it is granted. Reads git; what cannot be told is the older version.
+// Finds the policy version in effect at each commit, so that a permission is only usable after the commit that grants
+// it.
 import { createHash } from 'node:crypto';
 import { type PolicyProof, provedFor, wereEnough } from '../../core/state/trust/policy-chain.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
@@ -7,120 +7,139 @@ import type { House } from '../house.ts';
 import type { PolicyLook } from './look.ts';
 import { readSomeWords } from './scan.ts';
 
-/** A larger file is never in effect. */
-const POLICY_BYTES = 1024 * 1024;
+/** A larger policy file is invalid. */
+const MAX_POLICY_BYTES = 1024 * 1024;
 
 /** A version that came into effect within the range. */
-interface Fresh {
+interface NewVersion {
   readonly version: PolicyVersion;
   readonly before: PolicyVersion;
-  /** Object id of its file. */
+  /** The blob ID of the policy file. */
   readonly file: string;
   readonly proofs: readonly PolicyProof[];
 }
 
-/** Of a commit of the range: the version in effect at its parents; null when that cannot be read. `range`: the commits to be judged. Statements elsewhere, and tags, which have no place in the history, were there before all of them. */
+/**
+ * Returns a lookup from a commit in `range` to the version in effect at its parents, or null if that is unreadable. In
+ * doubt, the older version applies. Statements outside the range count as earlier than all its commits. So do tags,
+ * which have no position in history.
+ */
 export async function policyHistory(
-  house: House,
+  deps: House,
   { chain, scan, anchor, tip }: PolicyLook,
   range: ReadonlySet<string>,
   accepted: string | null,
 ): Promise<(commit: string) => Promise<PolicyVersion | null>> {
   const { effective } = chain;
-  const fresh: Fresh[] = [];
-  let floor = effective;
-  while (floor !== null && floor.version > 1) {
-    // Not as the tip has it: whoever removes the file must not hide by it when it came.
-    const file = blobIdOf(floor.bytes);
-    const wasThere = accepted !== null && (await fileOf(house, accepted, floor)) === file;
-    const words = scan.words.filter((one) => one.isPolicy && one.subjects.includes(floor?.sha256 ?? ''));
-    const inRange = words.filter(({ oid }) => range.has(oid));
-    const before = await versionBefore(house, tip, floor);
-    if (wasThere && (before === null || (await proofsIn(house, inRange, anchor, before, floor)).length === 0)) break;
+  const newVersions: NewVersion[] = [];
+  let baseline = effective;
+  while (baseline !== null && baseline.version > 1) {
+    // Derive the blob ID from the content, so that removing the file from the tip cannot hide when it was added.
+    const file = computeBlobId(baseline.bytes);
+    const wasAccepted = accepted !== null && (await findPolicyBlob(deps, accepted, baseline)) === file;
+    const entries = scan.words.filter((entry) => entry.isPolicy && entry.subjects.includes(baseline?.sha256 ?? ''));
+    const inRange = entries.filter(({ oid }) => range.has(oid));
+    const before = await readPreviousVersion(deps, tip, baseline);
+    if (
+      wasAccepted &&
+      (before === null || (await readSignatures(deps, inRange, anchor, before, baseline)).length === 0)
+    )
+      break;
     if (before === null) {
-      floor = null;
+      baseline = null;
       break;
     }
-    const rest = inRange.length === 0 ? [] : words.filter(({ oid }) => !range.has(oid));
-    fresh.unshift({
-      version: floor,
+    const outOfRange = inRange.length === 0 ? [] : entries.filter(({ oid }) => !range.has(oid));
+    newVersions.unshift({
+      version: baseline,
       before,
       file,
-      proofs: await proofsIn(house, [...inRange, ...rest], anchor, before, floor),
+      proofs: await readSignatures(deps, [...inRange, ...outOfRange], anchor, before, baseline),
     });
-    floor = before;
+    baseline = before;
   }
-  if (fresh.length === 0) return async () => floor;
+  if (newVersions.length === 0) return async () => baseline;
 
-  const told = new Set(fresh.flatMap(({ proofs }) => proofs.map(({ oid }) => oid)).filter((oid) => range.has(oid)));
-  const reached = await reachedIn(house, range, told);
+  const signingCommits = new Set(
+    newVersions.flatMap(({ proofs: signatures }) => signatures.map(({ oid }) => oid)).filter((oid) => range.has(oid)),
+  );
+  const reached = await mapSigningAncestors(deps, range, signingCommits);
   return async (commit) => {
-    const { parents } = await house.source.commit(commit);
+    const { parents } = await deps.source.commit(commit);
     const seen = new Set(parents.flatMap((parent) => [...(reached.get(parent) ?? [])]));
-    let version = floor;
-    for (const one of fresh) {
-      const proofs = one.proofs.filter(({ oid }) => !range.has(oid) || seen.has(oid));
-      const isWithin = proofs.length < one.proofs.length;
-      if (!(await isIn(house, parents, one)) || (isWithin && !wereEnough(one.before, one.version, proofs))) break;
-      version = one.version;
+    let version = baseline;
+    for (const candidate of newVersions) {
+      const signatures = candidate.proofs.filter(({ oid }) => !range.has(oid) || seen.has(oid));
+      const hasLaterSignatures = signatures.length < candidate.proofs.length;
+      if (
+        !(await containsVersion(deps, parents, candidate)) ||
+        (hasLaterSignatures && !wereEnough(candidate.before, candidate.version, signatures))
+      )
+        break;
+      version = candidate.version;
     }
     return version;
   };
 }
 
-async function proofsIn(
-  house: House,
-  words: PolicyLook['scan']['words'],
+async function readSignatures(
+  deps: House,
+  entries: PolicyLook['scan']['words'],
   anchor: PolicyLook['anchor'],
   before: PolicyVersion,
   next: PolicyVersion,
 ): Promise<readonly PolicyProof[]> {
-  if (words.length === 0) return [];
-  return provedFor(anchor, [...(await readSomeWords(house, words)).values()], before, next);
+  if (entries.length === 0) return [];
+  return provedFor(anchor, [...(await readSomeWords(deps, entries)).values()], before, next);
 }
 
-const blobIdOf = (bytes: Uint8Array): string =>
+const computeBlobId = (bytes: Uint8Array): string =>
   createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
 
-const fileOf = async ({ source }: House, commit: string, { version }: PolicyVersion): Promise<string | null> =>
+const findPolicyBlob = async ({ source }: House, commit: string, { version }: PolicyVersion): Promise<string | null> =>
   (await source.list(commit)).entries.find(({ path }) => path === policyPath(version))?.oid ?? null;
 
-async function isIn(house: House, commits: readonly string[], { version, file }: Fresh): Promise<boolean> {
-  for (const commit of commits) if ((await fileOf(house, commit, version)) === file) return true;
+async function containsVersion(
+  deps: House,
+  commits: readonly string[],
+  { version, file }: NewVersion,
+): Promise<boolean> {
+  for (const commit of commits) if ((await findPolicyBlob(deps, commit, version)) === file) return true;
   return false;
 }
 
-async function versionBefore({ source }: House, tip: string, next: PolicyVersion): Promise<PolicyVersion | null> {
+async function readPreviousVersion({ source }: House, tip: string, next: PolicyVersion): Promise<PolicyVersion | null> {
   const path = policyPath(next.version - 1);
-  const entry = (await source.list(tip)).entries.find((one) => one.path === path);
+  const entry = (await source.list(tip)).entries.find((entry) => entry.path === path);
   if (entry === undefined) return null;
-  const { version } = readPolicy({ path, bytes: await source.blob(entry.oid, POLICY_BYTES) });
+  const { version } = readPolicy({ path, bytes: await source.blob(entry.oid, MAX_POLICY_BYTES) });
   return version?.sha256 === next.policy.previous ? version : null;
 }
 
-/** For each commit of the range which of `told` it reaches, itself among them. */
-async function reachedIn(
+/** Maps each commit in the range to the `signingCommits` among its ancestors, including itself. */
+async function mapSigningAncestors(
   { source }: House,
   range: ReadonlySet<string>,
-  told: ReadonlySet<string>,
+  signingCommits: ReadonlySet<string>,
 ): Promise<ReadonlyMap<string, ReadonlySet<string>>> {
   const reached = new Map<string, ReadonlySet<string>>();
-  if (told.size === 0) return reached;
+  if (signingCommits.size === 0) return reached;
   for (const start of range) {
     const stack = [start];
     while (stack.length > 0) {
       const oid = stack.at(-1)!;
       const parents = reached.has(oid) ? [] : (await source.commit(oid)).parents.filter((parent) => range.has(parent));
-      const open = parents.filter((parent) => !reached.has(parent));
-      if (open.length > 0) {
-        stack.push(...open);
+      const unvisited = parents.filter((parent) => !reached.has(parent));
+      if (unvisited.length > 0) {
+        stack.push(...unvisited);
         continue;
       }
       if (!reached.has(oid)) {
         const [first] = parents;
-        const only = parents.length === 1 && !told.has(oid) && first !== undefined ? reached.get(first) : undefined;
+        const inherited =
+          parents.length === 1 && !signingCommits.has(oid) && first !== undefined ? reached.get(first) : undefined;
         const all = parents.flatMap((parent) => [...(reached.get(parent) ?? [])]);
-        reached.set(oid, only ?? new Set(told.has(oid) ? [...all, oid] : all));
+        reached.set(oid, inherited ?? new Set(signingCommits.has(oid) ? [...all, oid] : all));
       }
       stack.pop();
     }

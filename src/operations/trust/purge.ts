@@ -1,5 +1,4 @@
-// Purge: removes volumes of a stack, with the data in them. It asks nobody: whoever calls it has claimed a request for it. A volume is the
-// one that was seen only if it was made at the same moment; another of its name is left alone, so that a purge can be finished after a crash.
+// Plans and executes a purge, which deletes a stack's volumes. The caller must have claimed an authorised request.
 import { Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Purge } from '../../core/spec/request.ts';
@@ -24,123 +23,132 @@ export const purgeDigest = (plan: PurgePlan): string =>
 
 export type PurgeFacts =
   | { readonly kind: 'plan'; readonly plan: PurgePlan }
-  /** Nothing may be done now; the request is not spent. */
+  /** The request stays pending, and its approvals are not consumed. */
   | { readonly kind: 'wait'; readonly why: string };
 
-type Asked =
+type VolumeSelection =
   | { readonly kind: 'names'; readonly names: ReadonlySet<string>; readonly observed: Observed }
   | { readonly kind: 'wait'; readonly why: string };
 
-/** Which volumes of the engine it means, whatever uses them now. Reads only. */
-export async function volumesAsked(house: House, look: Look, request: Purge): Promise<Asked> {
-  const { observed } = await look.fresh('known');
+/** Resolves the request's volume names, regardless of whether the volumes are in use. Changes nothing. */
+export async function volumesAsked(deps: House, observer: Look, request: Purge): Promise<VolumeSelection> {
+  const { observed } = await observer.fresh('known');
   const { stack } = request;
-  const orphaned = new Set(orphans(house).flatMap((one) => (one.stack === stack ? [one.volume] : [])));
-  const own = observed.volumes.filter((one) => one.project === stack || orphaned.has(one.name));
+  const orphaned = new Set(orphans(deps).flatMap((orphan) => (orphan.stack === stack ? [orphan.volume] : [])));
+  const stackVolumes = observed.volumes.filter((volume) => volume.project === stack || orphaned.has(volume.name));
   const names = new Set<string>();
-  for (const asked of request.volumes === 'all' ? own.map((one) => one.name) : request.volumes) {
-    const found = named(asked, own);
-    // Nothing is spent by a slip of the pen: the request would be gone, and the data still there.
-    if (found.length === 0)
+  for (const requestedName of request.volumes === 'all' ? stackVolumes.map((volume) => volume.name) : request.volumes) {
+    const matches = matchVolumes(requestedName, stackVolumes);
+    // Keep the request pending. Otherwise a typo would consume it and leave the data in place.
+    if (matches.length === 0)
       return {
         kind: 'wait',
-        why: notOwn(
-          asked,
+        why: describeUnknownVolume(
+          requestedName,
           stack,
-          own,
-          observed.volumes.some((one) => one.name === asked),
+          stackVolumes,
+          observed.volumes.some((volume) => volume.name === requestedName),
         ),
       };
-    const [first] = found;
-    if (found.some((one) => one.key !== first?.key))
+    const [first] = matches;
+    if (matches.some((volume) => volume.key !== first?.key))
       return {
         kind: 'wait',
-        why: `${asked} is the name of one volume of stack ${stack} and the Compose key of another: ${list(found)}`,
+        why: `${requestedName} is ambiguous: it is the name of one volume of stack ${stack} and the Compose key of another: ${formatVolumes(matches)}`,
       };
-    for (const { name } of found) names.add(name);
+    for (const { name } of matches) names.add(name);
   }
-  if (names.size === 0) return { kind: 'wait', why: `the engine holds no volume of stack ${stack}` };
+  if (names.size === 0) return { kind: 'wait', why: `stack ${stack} has no volumes on the engine` };
   return { kind: 'names', names, observed };
 }
 
-/** Reads only. */
-export async function planPurge(house: House, look: Look, request: Purge, signal: AbortSignal): Promise<PurgeFacts> {
-  if (!house.payloads) throw new Fault('USAGE', 'volumes cannot be reached on this engine');
-  const asked = await volumesAsked(house, look, request);
-  if (asked.kind === 'wait') return asked;
+/** Plans the purge without changing anything. The request waits while a container uses one of the volumes. */
+export async function planPurge(deps: House, observer: Look, request: Purge, signal: AbortSignal): Promise<PurgeFacts> {
+  if (!deps.payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
+  const selection = await volumesAsked(deps, observer, request);
+  if (selection.kind === 'wait') return selection;
   const { stack } = request;
-  const { names, observed } = asked;
-  for (const one of observed.containers) {
-    const used = one.mounts.find((mount) => mount.kind === 'volume' && names.has(mount.name));
+  const { names, observed } = selection;
+  for (const container of observed.containers) {
+    const used = container.mounts.find((mount) => mount.kind === 'volume' && names.has(mount.name));
     if (used) {
-      const fleet = one.project === stack ? await fleetOf(house) : null;
-      const isLeft = fleet !== null && leftOf(fleet, everDeployed(house.store)).some((left) => left.stack === stack);
-      const first = isLeft
-        ? `\`windlass prune ${stack}\` takes its containers away`
-        : 'remove the stack from the fleet';
-      return { kind: 'wait', why: `the volume ${used.name} is used by the container ${one.name}: ${first} first` };
+      const fleet = container.project === stack ? await loadValidFleet(deps) : null;
+      const isPruneCandidate =
+        fleet !== null && leftOf(fleet, everDeployed(deps.store)).some((candidate) => candidate.stack === stack);
+      const nextStep = isPruneCandidate ? `run \`windlass prune ${stack}\`` : 'remove the stack from the fleet';
+      return { kind: 'wait', why: `volume ${used.name} is in use by container ${container.name}: ${nextStep} first` };
     }
   }
   const volumes: { name: string; createdAt: string }[] = [];
   for (const name of [...names].sort()) {
-    const found = await house.payloads.inspectVolume(name, signal);
-    if (found) volumes.push({ name, createdAt: found.createdAt });
+    const volume = await deps.payloads.inspectVolume(name, signal);
+    if (volume) volumes.push({ name, createdAt: volume.createdAt });
   }
   return { kind: 'plan', plan: { stack, volumes } };
 }
 
-/** The volumes that a request means by one word: the name of the engine, or the key of the Compose file, which stands for every generation
- * that restores have made of it. */
-const named = (asked: string, own: readonly ObservedVolume[]): readonly ObservedVolume[] =>
-  own.filter((one) => one.name === asked || one.key === asked);
+/** Matches volumes by Docker name or by Compose key. A key matches every generation that restores have created. */
+const matchVolumes = (requestedName: string, stackVolumes: readonly ObservedVolume[]): readonly ObservedVolume[] =>
+  stackVolumes.filter((volume) => volume.name === requestedName || volume.key === requestedName);
 
-const list = (volumes: readonly ObservedVolume[]): string =>
+const formatVolumes = (volumes: readonly ObservedVolume[]): string =>
   volumes
     .map(({ name, key }) => (key === '' || key === name ? name : `${key} (${name})`))
     .sort()
     .join(', ');
 
-function notOwn(asked: string, stack: string, own: readonly ObservedVolume[], isForeign: boolean): string {
-  if (isForeign) return `the volume ${asked} does not belong to stack ${stack}`;
-  const there = own.length === 0 ? 'the engine holds none of it' : `it has ${list(own)}`;
-  return `stack ${stack} has no volume ${asked}; ${there}`;
+function describeUnknownVolume(
+  requestedName: string,
+  stack: string,
+  stackVolumes: readonly ObservedVolume[],
+  isForeign: boolean,
+): string {
+  if (isForeign) return `volume ${requestedName} does not belong to stack ${stack}`;
+  const available =
+    stackVolumes.length === 0 ? 'it has no volumes on the engine' : `its volumes are ${formatVolumes(stackVolumes)}`;
+  return `stack ${stack} has no volume ${requestedName}; ${available}`;
 }
 
-/** A second call finishes what the first left. Names of the volumes that are gone now. */
-export async function purge(house: House, plan: PurgePlan, signal: AbortSignal): Promise<readonly string[]> {
-  const { payloads, store } = house;
-  if (!payloads) throw new Fault('USAGE', 'volumes cannot be reached on this engine');
+/**
+ * Removes the planned volumes and returns their names. It is safe to repeat after a crash: a volume with the same name
+ * but a different creation time is never removed.
+ */
+export async function purge(deps: House, plan: PurgePlan, signal: AbortSignal): Promise<readonly string[]> {
+  const { payloads, store } = deps;
+  if (!payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
   for (const { name, createdAt } of plan.volumes) {
     signal.throwIfAborted();
-    const found = await payloads.inspectVolume(name, signal);
-    if (found !== null && found.createdAt !== createdAt)
-      throw new Fault('PLAN_STALE', `the volume ${name} is another one than the approved one`, {
+    const volume = await payloads.inspectVolume(name, signal);
+    if (volume !== null && volume.createdAt !== createdAt)
+      throw new Fault('PLAN_STALE', `cannot purge volume ${name}: it was recreated after the purge was approved`, {
         data: { volume: name },
       });
-    if (found !== null) await payloads.removeVolume(name, signal);
+    if (volume !== null) await payloads.removeVolume(name, signal);
     store.deleteValue(`orphaned/${name}`);
     forgetKept(store, name);
   }
-  await forgetEmptied(house, plan.stack);
-  return plan.volumes.map((one) => one.name);
+  await clearPurgedStack(deps, plan.stack);
+  return plan.volumes.map((volume) => volume.name);
 }
 
-/** Of what git does not declare, nothing is to come up empty once the last of it is gone. */
-async function forgetEmptied(house: House, stack: string): Promise<void> {
-  const { store } = house;
-  const fleet = await fleetOf(house);
+/**
+ * Deletes the state of an undeclared stack once it has no containers or volumes, so that it is not redeployed empty.
+ */
+async function clearPurgedStack(deps: House, stack: string): Promise<void> {
+  const { store } = deps;
+  const fleet = await loadValidFleet(deps);
   if (fleet === null || fleet.stacks.has(stack) || fleet.broken.has(stack)) return;
-  const record = everDeployed(store).find((one) => one.stack === stack);
+  const record = everDeployed(store).find((entry) => entry.stack === stack);
   const project = record?.project ?? stack;
-  const { observed } = await new Look(house.runtime).fresh('known');
-  if ([...observed.containers, ...observed.volumes].some((one) => one.project === project)) return;
+  const { observed } = await new Look(deps.runtime).fresh('known');
+  if ([...observed.containers, ...observed.volumes].some((resource) => resource.project === project)) return;
   if (record === undefined) forgetVolumes(store, stack);
   else if (wasMade(store, record)) forgetByRequest(store, stack, true);
 }
 
-/** Null while it cannot be read: then it is not known what is declared. */
-async function fleetOf(house: House): Promise<LoadedFleet | null> {
-  const live = await liveFleet(new Workbench(house)).catch(() => null);
-  const isWhole = live?.fleet.diagnostics.every((one) => one.severity !== 'error');
-  return live !== null && isWhole === true ? live.fleet : null;
+/** Returns null if the fleet is unreadable or has errors, because its declared stacks are then unknown. */
+async function loadValidFleet(deps: House): Promise<LoadedFleet | null> {
+  const live = await liveFleet(new Workbench(deps)).catch(() => null);
+  const isValid = live?.fleet.diagnostics.every((diagnostic) => diagnostic.severity !== 'error');
+  return live !== null && isValid === true ? live.fleet : null;
 }

@@ -1,5 +1,4 @@
-// Run requests: carries out what is authorised at a tip, at most once each. Claimed durably before anything is touched, judged once more
-// after the claim, and finished after a crash only where the work itself proves that it is the same.
+// Evaluates the requests at a branch tip, then claims and runs the authorised ones, each at most once.
 import { asFault, Fault } from '../../core/fault.ts';
 import {
   advance,
@@ -34,109 +33,117 @@ import {
   workDigest,
 } from './request-work.ts';
 
-/** The reason of one that may run, and cannot yet. */
-const WAITS = 'waits';
+/** The stored reason of a request that is authorised but blocked. */
+const WAITING_REASON = 'waits';
 
-/** Nothing came of it yet, and nothing speaks against it. */
-const LATER: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
-/** Of one that is claimed already: also what could not be written down of it. */
-const LEFT_CLAIMED: ReadonlySet<string> = new Set([...LATER, 'FILES_FAILED']);
+/** These faults are transient: the request is retried instead of failed. */
+const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
+/** When resuming a claimed request, a failure to write state is also retried. */
+const RETRY_ON_RESUME: ReadonlySet<string> = new Set([...TRANSIENT_FAULTS, 'FILES_FAILED']);
 
 export interface RequestsDone {
   readonly ran: readonly RequestSnapshot[];
-  /** Where requests stand since this look, and did not before: once each, redacted. */
+  /** The redacted status changes of this run, each reported once. */
   readonly told: readonly string[];
 }
 
-/** A line of the log at the moment at which something comes to be so, redacted. */
-type Tell = (line: string) => void;
+/** Receives a redacted log line as soon as the change happens. */
+type RequestLog = (line: string) => void;
 
-/** Judges every request of the tip and runs those that may. What fails is told in the record of the request, not thrown. `log`: each change as
- * it happens, since work on data may take hours. */
+/**
+ * Evaluates all requests and runs those that are ready. A failed operation is recorded on its request, not thrown.
+ * `log` receives each change immediately, because an operation may take hours.
+ */
 export async function runRequests(
-  bench: Workbench,
+  ctx: Workbench,
   tip: string,
   signal: AbortSignal,
-  busy: (stack: string) => boolean = () => false,
-  log: Tell = () => {},
+  isBusy: (stack: string) => boolean = () => false,
+  log: RequestLog = () => {},
 ): Promise<RequestsDone> {
-  let look = await lookAtTrust(bench.house, tip);
+  let trust = await lookAtTrust(ctx.house, tip);
   const lines: string[] = [];
-  const told: Tell = (line) => {
+  const report: RequestLog = (line) => {
     lines.push(line);
     log(line);
   };
-  // Whatever runs first, where the others stand is known now.
-  const rememberAll = (): void => {
-    for (const request of look.requests) remember(bench, look, request, told);
+  // Record every request's status up front, so that a long operation does not delay it.
+  const recordAll = (): void => {
+    for (const request of trust.requests) recordEvaluation(ctx, trust, request, report);
   };
-  const finished = await finishClaimed(bench, look, busy, signal, log);
+  const finished = await resumeClaimedRequests(ctx, trust, isBusy, signal, log);
   const ran: RequestSnapshot[] = [...finished.done];
   let { isStale } = finished;
-  if (!isStale) rememberAll();
-  for (const { id } of look.requests) {
-    // Work on data may take hours, and somebody may have said no to the next one meanwhile.
+  if (!isStale) recordAll();
+  for (const { id } of trust.requests) {
+    // The previous operation may have taken hours, and the next request may have been rejected in the meantime.
     if (isStale) {
-      if (signal.aborted || (await newestTip(bench, signal)) !== tip) break;
-      look = await lookAtTrust(bench.house, tip);
+      if (signal.aborted || (await fetchTip(ctx, signal)) !== tip) break;
+      trust = await lookAtTrust(ctx.house, tip);
       isStale = false;
-      rememberAll();
+      recordAll();
     }
-    const request = look.requests.find((one) => one.id === id);
+    const request = trust.requests.find((candidate) => candidate.id === id);
     if (request === undefined) continue;
-    const snapshot = remember(bench, look, request, told);
+    const snapshot = recordEvaluation(ctx, trust, request, report);
     if (signal.aborted || request.evaluation.state !== 'ready' || snapshot.state !== 'scheduled') continue;
-    if (busy(stackOf(request.evaluation))) {
-      wait(bench, look, snapshot, told, 'the stack is being deployed');
+    if (isBusy(getRequestStack(request.evaluation))) {
+      recordWaiting(ctx, trust, snapshot, report, 'the stack is being deployed');
       continue;
     }
-    const before = claimedBefore(bench, look, request.evaluation);
-    if (before !== null) {
-      wait(bench, look, snapshot, told, `the request ${before} of the same stack has not come to its end`);
+    const blockingId = findBlockingRequest(ctx, trust, request.evaluation);
+    if (blockingId !== null) {
+      recordWaiting(ctx, trust, snapshot, report, `request ${blockingId} for the same stack has not finished`);
       continue;
     }
-    const done = await runOne(bench, look, request, snapshot, { told, log }, signal);
-    if (done === null) continue;
-    ran.push(done);
+    const outcome = await claimAndExecute(ctx, trust, request, snapshot, { report, log }, signal);
+    if (outcome === null) continue;
+    ran.push(outcome);
     isStale = true;
   }
-  tellGone(bench, look, told);
-  tellUnread(bench, look, told);
+  reportRemovedRequests(ctx, trust, report);
+  reportIgnoredFiles(ctx, trust, report);
   return { ran, told: lines };
 }
 
-/** Null while the source cannot be seen. */
-async function newestTip({ house }: Workbench, signal: AbortSignal): Promise<string | null> {
+/** Returns null if the fetch fails. */
+async function fetchTip({ house: deps }: Workbench, signal: AbortSignal): Promise<string | null> {
   try {
-    return await house.source.fetch(signal);
+    return await deps.source.fetch(signal);
   } catch (error) {
     if (error instanceof Fault) return null;
     throw error;
   }
 }
 
-/** Those that wait, and whose file is no longer there. Of what was never more than a file that somebody pushed nothing is kept. */
-function tellGone({ house }: Workbench, look: TrustLook, told: Tell): void {
-  const { store, clock, redact } = house;
-  const { ledger, there, tip, requests } = look;
-  const gone = ledger.snapshots().filter(({ id, state }) => !there.has(id) && isReachable(state, 'scheduled'));
-  const claimed = new Map(gone.length === 0 ? [] : ledger.claims().map((one) => [one.subject, one.id]));
-  for (const before of gone) {
-    const { id, history, subject } = before;
+/**
+ * Reports pending requests whose file was removed. Those that never passed verification are deleted from the ledger.
+ */
+function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLook, report: RequestLog): void {
+  const { store, clock, redact } = deps;
+  const { ledger, there: presentIds, tip, requests } = trust;
+  const removed = ledger.snapshots().filter(({ id, state }) => !presentIds.has(id) && isReachable(state, 'scheduled'));
+  const claimed = new Map(removed.length === 0 ? [] : ledger.claims().map((claim) => [claim.subject, claim.id]));
+  for (const previous of removed) {
+    const { id, history, subject } = previous;
     if (history.every(({ state }) => state === 'observed' || state === 'verifying')) {
       ledger.forget(id);
       continue;
     }
     const claim = subject === null ? undefined : claimed.get(subject);
-    const twin = requests.find(({ evaluation }) => subject !== null && evaluation.subject === subject);
-    const also = claim ? `; the same bytes ${ranAs(ledger, claim)}` : twin ? `; ${twin.path} holds the same bytes` : '';
-    const isNews = before.reason !== LEFT_BRANCH;
-    const since = isNews ? tip : (/ at commit ([0-9a-f]+)/.exec(before.detail)?.[1] ?? tip);
-    const detail = `${requestPath(id)} is no longer on the branch at commit ${since.slice(0, 12)}${also}`;
-    if (before.detail === detail) continue;
-    ledger.putSnapshot(advance(before, ['VERIFY'], { atMs: clock.nowMs(), reason: LEFT_BRANCH, detail }));
+    const duplicate = requests.find(({ evaluation }) => subject !== null && evaluation.subject === subject);
+    const duplicateNote = claim
+      ? `; an identical request ${ranAs(ledger, claim)}`
+      : duplicate
+        ? `; ${duplicate.path} has identical content`
+        : '';
+    const isNew = previous.reason !== LEFT_BRANCH;
+    const since = isNew ? tip : (/ at commit ([0-9a-f]+)/.exec(previous.detail)?.[1] ?? tip);
+    const detail = `${requestPath(id)} is no longer on the branch at commit ${since.slice(0, 12)}${duplicateNote}`;
+    if (previous.detail === detail) continue;
+    ledger.putSnapshot(advance(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: LEFT_BRANCH, detail }));
     const message = redact(`${id} ${LEFT_BRANCH}: ${detail}`);
-    told(`request ${message}`);
+    report(`request ${message}`);
     store.appendEvent({
       atMs: clock.nowMs(),
       stack: '@fleet',
@@ -148,43 +155,43 @@ function tellGone({ house }: Workbench, look: TrustLook, told: Tell): void {
   }
 }
 
-/** Once for each: whoever keeps the folder has to tidy it. */
-function tellUnread({ house }: Workbench, look: TrustLook, told: Tell): void {
-  const { store, clock, source, redact } = house;
-  const { passedOver, misnamed, tip, requests, ledger } = look;
-  const claimed = new Map(ledger.claims().map((one) => [one.id, one.subject]));
+/** Warns about skipped, misnamed and reused request files. A warning repeats only when its files change. */
+function reportIgnoredFiles({ house: deps }: Workbench, trust: TrustLook, report: RequestLog): void {
+  const { store, clock, source, redact } = deps;
+  const { passedOver: skippedCount, misnamed, tip, requests, ledger } = trust;
+  const claimed = new Map(ledger.claims().map((claim) => [claim.id, claim.subject]));
   const rewritten = requests.filter(
     ({ id, evaluation }) => claimed.has(id) && evaluation.subject !== null && evaluation.subject !== claimed.get(id),
   );
-  const unread: readonly (readonly [string, unknown, string])[] = [
+  const warnings: readonly (readonly [string, unknown, string])[] = [
     [
       'requests-passed-over',
-      passedOver,
-      passedOver === 0
+      skippedCount,
+      skippedCount === 0
         ? ''
-        : `${passedOver} files in requests/ were not looked at: there are too many; remove those that are done`,
+        : `skipped ${skippedCount} files in requests/ because there are too many; remove finished requests`,
     ],
     [
       'requests-misnamed',
       misnamed.map(({ path }) => path).join('\n'),
       misnamed.length === 0
         ? ''
-        : `nobody reads ${misnamed.map(({ path }) => JSON.stringify(path)).join(', ')}: a request is requests/ID.yaml, with ID of lower-case letters, digits, - and _`,
+        : `ignoring ${misnamed.map(({ path }) => JSON.stringify(path)).join(', ')}: name a request requests/ID.yaml, using only lower-case letters, digits, - and _ in the ID`,
     ],
     [
       'requests-rewritten',
       rewritten.map(({ id, evaluation }) => `${id} ${evaluation.subject}`).join('\n'),
       rewritten.length === 0
         ? ''
-        : `${rewritten.map(({ id, path }) => `${path} says something else than what ${ranAs(ledger, id)}`).join(', ')}: a name is used once, so ask for it under another`,
+        : `${rewritten.map(({ id, path }) => `${path} differs from the request that ${ranAs(ledger, id)}`).join(', ')}: request IDs cannot be reused, so choose a new ID`,
     ],
   ];
-  for (const [word, value, message] of unread) {
-    const key = `${word}/${source.spec.name}`;
+  for (const [keyPrefix, value, message] of warnings) {
+    const key = `${keyPrefix}/${source.spec.name}`;
     if ((store.value(key) ?? (message === '' ? value : null)) === value) continue;
     store.putValue(key, value);
     if (message === '') continue;
-    told(redact(message));
+    report(redact(message));
     store.appendEvent({
       atMs: clock.nowMs(),
       stack: '@fleet',
@@ -196,31 +203,48 @@ function tellUnread({ house }: Workbench, look: TrustLook, told: Tell): void {
   }
 }
 
-/** Brings the durable record up to date with the judgement; says it when something changed. */
-function remember(bench: Workbench, look: TrustLook, { id, evaluation }: RequestAt, told: Tell): RequestSnapshot {
-  const { clock } = bench.house;
-  const kept = look.ledger.snapshot(id);
-  const before = kept ?? observe(id, evaluation.subject, clock.nowMs());
-  // One that is over stays so; one that waits for the world is as it was until that lets it go.
-  const isWaiting = before.reason === WAITS && before.subject === evaluation.subject && evaluation.state === 'ready';
-  if (isTerminal(before.state) || isWaiting) return before;
-  const after = settle(before, evaluation, clock.nowMs());
-  if (kept === null || after.state !== kept.state || after.reason !== kept.reason || after.detail !== kept.detail) {
-    look.ledger.putSnapshot(after);
-    if (kept?.state !== after.state || kept.reason !== after.reason) say(bench, evaluation, after, told);
+/** Updates the stored snapshot from the evaluation, and emits an event if the state or reason changed. */
+function recordEvaluation(
+  ctx: Workbench,
+  trust: TrustLook,
+  { id, evaluation }: RequestAt,
+  report: RequestLog,
+): RequestSnapshot {
+  const { clock } = ctx.house;
+  const stored = trust.ledger.snapshot(id);
+  const previous = stored ?? observe(id, evaluation.subject, clock.nowMs());
+  // A finished request never changes. A blocked request keeps its wait reason for as long as it stays authorised.
+  const isWaiting =
+    previous.reason === WAITING_REASON && previous.subject === evaluation.subject && evaluation.state === 'ready';
+  if (isTerminal(previous.state) || isWaiting) return previous;
+  const updated = settle(previous, evaluation, clock.nowMs());
+  if (
+    stored === null ||
+    updated.state !== stored.state ||
+    updated.reason !== stored.reason ||
+    updated.detail !== stored.detail
+  ) {
+    trust.ledger.putSnapshot(updated);
+    if (stored?.state !== updated.state || stored.reason !== updated.reason)
+      emitStatusEvent(ctx, evaluation, updated, report);
   }
-  return after;
+  return updated;
 }
 
-function say(bench: Workbench, evaluation: RequestEvaluation, snapshot: RequestSnapshot, told: Tell): void {
-  const { store, clock, redact } = bench.house;
+function emitStatusEvent(
+  ctx: Workbench,
+  evaluation: RequestEvaluation,
+  snapshot: RequestSnapshot,
+  report: RequestLog,
+): void {
+  const { store, clock, redact } = ctx.house;
   const level = ['refused', 'failed', 'indeterminate'].includes(snapshot.state) ? 'warning' : 'info';
-  const words = [snapshot.state, snapshot.reason, snapshot.detail].filter((one) => one !== '').join(': ');
-  const message = redact(`${snapshot.id} ${words}`);
-  told(`request ${message}`);
+  const status = [snapshot.state, snapshot.reason, snapshot.detail].filter((part) => part !== '').join(': ');
+  const message = redact(`${snapshot.id} ${status}`);
+  report(`request ${message}`);
   store.appendEvent({
     atMs: clock.nowMs(),
-    stack: stackOf(evaluation),
+    stack: getRequestStack(evaluation),
     level,
     reason: 'Request',
     message,
@@ -228,88 +252,100 @@ function say(bench: Workbench, evaluation: RequestEvaluation, snapshot: RequestS
   });
 }
 
-const stackOf = ({ request }: RequestEvaluation): string =>
+const getRequestStack = ({ request }: RequestEvaluation): string =>
   request === null ? '@fleet' : request.kind === 'Recover' ? (request.stacks[0] ?? '@fleet') : request.stack;
 
-function move(look: TrustLook, snapshot: RequestSnapshot, events: readonly LifeEvent[], said: Said): RequestSnapshot {
-  const after = advance(snapshot, events, said);
-  look.ledger.putSnapshot(after);
-  return after;
+function recordTransition(
+  trust: TrustLook,
+  snapshot: RequestSnapshot,
+  events: readonly LifeEvent[],
+  change: StateChange,
+): RequestSnapshot {
+  const updated = advance(snapshot, events, change);
+  trust.ledger.putSnapshot(updated);
+  return updated;
 }
 
-interface Said {
+interface StateChange {
   readonly atMs: number;
   readonly reason: string;
   readonly detail?: string;
 }
 
-async function runOne(
-  bench: Workbench,
-  look: TrustLook,
-  at: RequestAt,
+async function claimAndExecute(
+  ctx: Workbench,
+  trust: TrustLook,
+  evaluated: RequestAt,
   snapshot: RequestSnapshot,
-  { told, log }: { readonly told: Tell; readonly log: Tell },
+  { report, log }: { readonly report: RequestLog; readonly log: RequestLog },
   signal: AbortSignal,
 ): Promise<RequestSnapshot | null> {
-  const { house } = bench;
-  const { clock, store, redact } = house;
-  const { request } = at.evaluation;
-  if (request === null) throw new Error(`${at.id} is ready without a request`);
-  const planned = await planWork(bench, request, signal);
+  const { house: deps } = ctx;
+  const { clock, store, redact } = deps;
+  const { request } = evaluated.evaluation;
+  if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
+  const planned = await planWork(ctx, request, signal);
   if (planned.kind === 'wait') {
-    wait(bench, look, snapshot, told, planned.why);
+    recordWaiting(ctx, trust, snapshot, report, planned.why);
     return null;
   }
   const { work } = planned;
   const digest = workDigest(work);
   const approved = request.plan?.replace(/^sha256:/, '');
   if (approved !== undefined && approved !== digest) {
-    const why = `it was approved for the plan ${approved.slice(0, 12)}, and would be ${digest.slice(0, 12)} now`;
-    wait(bench, look, snapshot, told, why);
+    const message = `the plan changed since it was approved: its digest was ${approved.slice(0, 12)} and is now ${digest.slice(0, 12)}`;
+    recordWaiting(ctx, trust, snapshot, report, message);
     return null;
   }
-  const taken = takenBy(bench, at.id, work);
-  if (taken !== null) {
-    wait(bench, look, snapshot, told, `there was a restore ${taken} already; ask anew under another id`);
+  const conflictingId = takenBy(ctx, evaluated.id, work);
+  if (conflictingId !== null) {
+    recordWaiting(
+      ctx,
+      trust,
+      snapshot,
+      report,
+      `a restore with ID ${conflictingId} already exists; create a new request with a different ID`,
+    );
     return null;
   }
   let leases: ReturnType<typeof holdLeases>;
   try {
-    leases = holdLeases(house, leasesOf(work), undefined, { first: true });
+    leases = holdLeases(deps, leasesOf(work), undefined, { first: true });
   } catch (error) {
-    wait(bench, look, snapshot, told, asFault(error, 'LOCK_HELD').message);
+    recordWaiting(ctx, trust, snapshot, report, asFault(error, 'LOCK_HELD').message);
     return null;
   }
   try {
     const nowMs = clock.nowMs();
     const claimed = advance(snapshot, ['CLAIM'], { atMs: nowMs, reason: 'claimed' });
-    const { subject, nonces } = at.evaluation;
-    const { effective } = look.chain;
-    if (subject === null || effective === null) throw new Error(`${at.id} is ready without a file or a policy`);
-    // Before the claim: whatever comes after it can be finished. Without a claim it means nothing.
-    store.putValue(intentKey(at.id), work);
-    await keepDiscards(bench, at.id, request, signal);
-    const answer = look.ledger.claim(
-      { id: at.id, subject, nonces, tip: look.tip, policy: effective.sha256, plan: digest, claimedAtMs: nowMs },
+    const { subject, nonces } = evaluated.evaluation;
+    const { effective } = trust.chain;
+    if (subject === null || effective === null)
+      throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
+    // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
+    store.putValue(intentKey(evaluated.id), work);
+    await keepDiscards(ctx, evaluated.id, request, signal);
+    const claimResult = trust.ledger.claim(
+      { id: evaluated.id, subject, nonces, tip: trust.tip, policy: effective.sha256, plan: digest, claimedAtMs: nowMs },
       claimed,
-      receiptOf(look, at, digest, nowMs),
+      buildReceipt(trust, evaluated, digest, nowMs),
     );
-    if (answer.kind === 'refused') return null;
-    return await act(bench, look, at.id, work, claimed, { signal, log });
+    if (claimResult.kind === 'refused') return null;
+    return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log });
   } catch (error) {
-    // It is claimed, and goes on as soon as whoever has the stack lets go of it.
+    // The request stays claimed, and resumes when the stack's lease is released.
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     try {
       store.appendEvent({
         atMs: clock.nowMs(),
-        stack: stackOf(at.evaluation),
+        stack: getRequestStack(evaluated.evaluation),
         level: 'error',
         reason: 'Request',
-        message: redact(`${at.id}: ${asFault(error, 'ENGINE_REFUSED').message}`),
-        revision: look.tip,
+        message: redact(`${evaluated.id}: ${asFault(error, 'ENGINE_REFUSED').message}`),
+        revision: trust.tip,
       });
     } catch {
-      // On a full disk the event is one more thing that cannot be written; the first error is the one to be told.
+      // On a full disk the event cannot be written either. Report the original error.
     }
     throw error;
   } finally {
@@ -317,48 +353,54 @@ async function runOne(
   }
 }
 
-/** Not spent and not over: it is looked at again. Told once for each reason, whatever amounts stand in it. */
-function wait(bench: Workbench, look: TrustLook, snapshot: RequestSnapshot, told: Tell, why: string): void {
-  if (snapshot.reason === WAITS && snapshot.detail === why) return;
-  const isNews = snapshot.reason !== WAITS || withoutAmounts(snapshot.detail) !== withoutAmounts(why);
-  const sinceMs = isNews ? bench.house.clock.nowMs() : snapshot.sinceMs;
-  const waiting = { ...snapshot, reason: WAITS, detail: why, sinceMs };
-  look.ledger.putSnapshot(waiting);
-  const at = look.requests.find(({ id }) => id === snapshot.id);
-  if (at && isNews) say(bench, at.evaluation, waiting, told);
+/** Leaves the request pending for the next poll, and emits one event per distinct cause. */
+function recordWaiting(
+  ctx: Workbench,
+  trust: TrustLook,
+  snapshot: RequestSnapshot,
+  report: RequestLog,
+  message: string,
+): void {
+  if (snapshot.reason === WAITING_REASON && snapshot.detail === message) return;
+  const isNew = snapshot.reason !== WAITING_REASON || withoutAmounts(snapshot.detail) !== withoutAmounts(message);
+  const sinceMs = isNew ? ctx.house.clock.nowMs() : snapshot.sinceMs;
+  const waiting = { ...snapshot, reason: WAITING_REASON, detail: message, sinceMs };
+  trust.ledger.putSnapshot(waiting);
+  const evaluated = trust.requests.find(({ id }) => id === snapshot.id);
+  if (evaluated && isNew) emitStatusEvent(ctx, evaluated.evaluation, waiting, report);
 }
 
-/** Free room is another at each look. */
-const withoutAmounts = (why: string): string => why.replace(/\d+\.\d MiB/g, '');
+/** Ignore sizes: free space changes on every poll and would repeat the event. */
+const withoutAmounts = (message: string): string => message.replace(/\d+\.\d MiB/g, '');
 
-/** From `claimed` or `executing`, with the lease held. */
-async function act(
-  bench: Workbench,
-  look: TrustLook,
+/** Runs a `claimed` request or resumes an `executing` one. The caller holds the leases. */
+async function executeClaimed(
+  ctx: Workbench,
+  trust: TrustLook,
   id: string,
   work: RequestWork,
   snapshot: RequestSnapshot,
-  { signal, log }: { readonly signal: AbortSignal; readonly log: Tell },
+  { signal, log }: { readonly signal: AbortSignal; readonly log: RequestLog },
 ): Promise<RequestSnapshot> {
-  const { house } = bench;
-  const { store, clock, redact } = house;
+  const { house: deps } = ctx;
+  const { store, clock, redact } = deps;
   const stack = stackOfWork(work);
-  let now = snapshot;
-  if (now.state === 'claimed') {
-    // Revocations and the policy are read again: what was true before the claim may not be now.
-    const again = await lookAtTrust(house, look.tip, { except: id });
-    const evaluation = again.requests.find((one) => one.id === id)?.evaluation;
+  let current = snapshot;
+  if (current.state === 'claimed') {
+    // Read the policy and revocation list again, because they may have changed since the claim.
+    const reloaded = await lookAtTrust(deps, trust.tip, { except: id });
+    const evaluation = reloaded.requests.find((candidate) => candidate.id === id)?.evaluation;
     if (evaluation?.state !== 'ready') {
       const reason = evaluation?.reason ?? 'request-not-regular';
-      return end(
-        bench,
-        look,
+      return finishRequest(
+        ctx,
+        trust,
         stack,
-        move(look, now, ['REFUSE'], { atMs: clock.nowMs(), reason, detail: evaluation?.detail ?? '' }),
+        recordTransition(trust, current, ['REFUSE'], { atMs: clock.nowMs(), reason, detail: evaluation?.detail ?? '' }),
         log,
       );
     }
-    now = move(look, now, ['EXECUTE'], { atMs: clock.nowMs(), reason: 'executing' });
+    current = recordTransition(trust, current, ['EXECUTE'], { atMs: clock.nowMs(), reason: 'executing' });
     log(`request ${id} executing: ${work.operation} of ${stack}`);
   }
   const record: RunRecord = {
@@ -366,8 +408,8 @@ async function act(
     stack,
     operation: work.operation,
     trigger: `request ${id}`,
-    revision: look.tip,
-    digest: look.ledger.claimOf(id)?.plan ?? '',
+    revision: trust.tip,
+    digest: trust.ledger.claimOf(id)?.plan ?? '',
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     outcome: 'running',
@@ -377,32 +419,45 @@ async function act(
   store.putRun(record);
   let detail: string;
   try {
-    detail = redact(await doWork(bench, id, work, { signal }));
+    detail = redact(await doWork(ctx, id, work, { signal }));
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
     const message = redact(fault.message);
     store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'failed', message });
-    // Stopped, out of reach, or a stack of it in the hands of somebody else: what is left is finished at the next look. So is a purge whose
-    // progress could not be written down: it proves by looking what is gone.
-    const isLater = LATER.has(fault.code) || (work.operation === 'purge' && fault.code === 'FILES_FAILED');
-    if (isLater || signal.aborted) throw fault;
-    // Before it is over: at no moment may git bring up empty what it did not bring back.
-    holdUnrestored(house, id, broughtBack(work));
-    return end(
-      bench,
-      look,
+    // After a cancellation, an unreachable engine or a lease conflict, the next poll resumes the request. So it does
+    // for a purge that could not store its progress, because a purge checks which volumes still exist.
+    const shouldRetry =
+      TRANSIENT_FAULTS.has(fault.code) || (work.operation === 'purge' && fault.code === 'FILES_FAILED');
+    if (shouldRetry || signal.aborted) throw fault;
+    // Hold the stacks before the request ends, so that there is no moment at which they could deploy empty.
+    holdUnrestored(deps, id, broughtBack(work));
+    return finishRequest(
+      ctx,
+      trust,
       stack,
-      move(look, now, ['FAIL'], { atMs: clock.nowMs(), reason: fault.code, detail: message }),
+      recordTransition(trust, current, ['FAIL'], { atMs: clock.nowMs(), reason: fault.code, detail: message }),
       log,
     );
   }
-  // What is done did not fail because that cannot be written down: the next look proves it once more.
+  // A failure to record success must not fail the request. The next poll confirms the result again.
   store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'succeeded' });
-  return end(bench, look, stack, move(look, now, ['SUCCEED'], { atMs: clock.nowMs(), reason: 'done', detail }), log);
+  return finishRequest(
+    ctx,
+    trust,
+    stack,
+    recordTransition(trust, current, ['SUCCEED'], { atMs: clock.nowMs(), reason: 'done', detail }),
+    log,
+  );
 }
 
-function end(bench: Workbench, look: TrustLook, stack: string, snapshot: RequestSnapshot, log: Tell): RequestSnapshot {
-  const { store, clock, redact } = bench.house;
+function finishRequest(
+  ctx: Workbench,
+  trust: TrustLook,
+  stack: string,
+  snapshot: RequestSnapshot,
+  log: RequestLog,
+): RequestSnapshot {
+  const { store, clock, redact } = ctx.house;
   store.deleteValue(intentKey(snapshot.id));
   store.appendEvent({
     atMs: clock.nowMs(),
@@ -410,7 +465,7 @@ function end(bench: Workbench, look: TrustLook, stack: string, snapshot: Request
     level: snapshot.state === 'succeeded' ? 'info' : 'error',
     reason: 'Request',
     message: redact(`${snapshot.id} ${snapshot.state}: ${snapshot.detail}`),
-    revision: look.tip,
+    revision: trust.tip,
   });
   log(redact(`request ${snapshot.id} ${snapshot.state}${snapshot.detail === '' ? '' : `: ${snapshot.detail}`}`));
   return snapshot;
@@ -418,64 +473,72 @@ function end(bench: Workbench, look: TrustLook, stack: string, snapshot: Request
 
 const isClaimed = ({ state }: RequestSnapshot): boolean => state === 'claimed' || state === 'executing';
 
-/** One that could not go on holds up the later ones of its stacks, which were asked for as if it had ended; no others. */
-function claimedBefore({ house }: Workbench, look: TrustLook, { request }: RequestEvaluation): string | null {
+/**
+ * Finds an unfinished claimed request for the same stacks. Later requests assume that it has finished, so they wait.
+ */
+function findBlockingRequest(
+  { house: deps }: Workbench,
+  trust: TrustLook,
+  { request }: RequestEvaluation,
+): string | null {
   if (request === null) return null;
-  const asked = new Set([...targetsOf(request), ...('stack' in request ? [request.stack] : [])]);
-  for (const snapshot of look.ledger.snapshots().filter(isClaimed)) {
-    const work = house.store.value(intentKey(snapshot.id)) as RequestWork | undefined;
-    if (work !== undefined && stacksOf(work).some((stack) => asked.has(stack))) return snapshot.id;
+  const stacks = new Set([...targetsOf(request), ...('stack' in request ? [request.stack] : [])]);
+  for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
+    const work = deps.store.value(intentKey(snapshot.id)) as RequestWork | undefined;
+    if (work !== undefined && stacksOf(work).some((stack) => stacks.has(stack))) return snapshot.id;
   }
   return null;
 }
 
-/** What a killed controller left between claim and end, or what could not go on. What cannot go on now either stays claimed, and holds up no
- * other one. `isStale`: something was worked on, which may have taken long. */
-async function finishClaimed(
-  bench: Workbench,
-  look: TrustLook,
-  busy: (stack: string) => boolean,
+/**
+ * Resumes the requests that were claimed but interrupted or blocked. One that is still blocked stays claimed and does
+ * not delay the others. `isStale` means that work was attempted, so the trust snapshot may be out of date.
+ */
+async function resumeClaimedRequests(
+  ctx: Workbench,
+  trust: TrustLook,
+  isBusy: (stack: string) => boolean,
   signal: AbortSignal,
-  log: Tell,
+  log: RequestLog,
 ): Promise<{ readonly done: readonly RequestSnapshot[]; readonly isStale: boolean }> {
-  const { house } = bench;
-  const { store, clock, redact } = house;
+  const { house: deps } = ctx;
+  const { store, clock, redact } = deps;
   const done: RequestSnapshot[] = [];
   let isStale = false;
-  for (const snapshot of look.ledger.snapshots().filter(isClaimed)) {
+  for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
     const work = store.value(intentKey(snapshot.id)) as RequestWork | undefined;
     if (work === undefined) {
-      // Nothing tells what it was about to touch, so nothing is touched: not even once more.
-      const detail = 'it was interrupted, and its intent is not on record';
-      const request = look.requests.find(({ id }) => id === snapshot.id)?.evaluation.request;
-      if (request) holdUnrestored(house, snapshot.id, targetsOf(request));
+      // Without the stored plan, there is no safe way to resume or repeat the request.
+      const detail = 'the request was interrupted and its stored plan is missing';
+      const request = trust.requests.find(({ id }) => id === snapshot.id)?.evaluation.request;
+      if (request) holdUnrestored(deps, snapshot.id, targetsOf(request));
       done.push(
-        end(
-          bench,
-          look,
+        finishRequest(
+          ctx,
+          trust,
           '@fleet',
-          move(look, snapshot, ['DOUBT'], { atMs: clock.nowMs(), reason: 'interrupted', detail }),
+          recordTransition(trust, snapshot, ['DOUBT'], { atMs: clock.nowMs(), reason: 'interrupted', detail }),
           log,
         ),
       );
       continue;
     }
-    // The controller itself is bringing it to its end: what came of it is told once it has ended.
+    // If the controller is already resuming the restore, a later poll records the result.
     const targets = broughtBack(work);
-    const isAtWork = unfinishedRestores(house).some(
-      (one) => targets.includes(one.plan.target) && isRunningHere(house, one.id),
+    const isRestoring = unfinishedRestores(deps).some(
+      (restore) => targets.includes(restore.plan.target) && isRunningHere(deps, restore.id),
     );
-    if (isAtWork || targets.some(busy)) continue;
+    if (isRestoring || targets.some(isBusy)) continue;
     let leases: ReturnType<typeof holdLeases> | null = null;
     try {
-      leases = holdLeases(house, leasesOf(work), undefined, { first: true });
+      leases = holdLeases(deps, leasesOf(work), undefined, { first: true });
       isStale = true;
-      done.push(await act(bench, look, snapshot.id, work, snapshot, { signal, log }));
+      done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log }));
     } catch (error) {
-      if (signal.aborted || !(error instanceof Fault) || !LEFT_CLAIMED.has(error.code)) throw error;
-      // Held by another process, or out of reach: that is told elsewhere, and passes.
+      if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;
+      // Lease conflicts and engine outages are transient and are reported elsewhere.
       if (error.code !== 'LOCK_HELD' && error.code !== 'ENGINE_UNREACHABLE')
-        log(redact(`error request ${snapshot.id}: ${error.message}; tried again at the next look`));
+        log(redact(`error request ${snapshot.id}: ${error.message}; retrying at the next poll`));
     } finally {
       leases?.release();
     }
@@ -483,19 +546,26 @@ async function finishClaimed(
   return { done, isStale: isStale || done.length > 0 };
 }
 
-function receiptOf(look: TrustLook, { id, bytes, evaluation }: RequestAt, plan: string, claimedAtMs: number): Receipt {
+function buildReceipt(
+  trust: TrustLook,
+  { id, bytes, evaluation }: RequestAt,
+  plan: string,
+  claimedAtMs: number,
+): Receipt {
   const base64 = (raw: Uint8Array): string => Buffer.from(raw).toString('base64');
-  const oids = [evaluation.requester, ...evaluation.approvals].flatMap((one) => (one === null ? [] : [one.oid]));
+  const oids = [evaluation.requester, ...evaluation.approvals].flatMap((signature) =>
+    signature === null ? [] : [signature.oid],
+  );
   return {
     id,
     subject: evaluation.subject ?? '',
     requestBase64: base64(bytes),
     statements: oids.flatMap((oid) => {
-      const object = look.objects.get(oid);
+      const object = trust.objects.get(oid);
       return object ? [{ oid, type: object.type, base64: base64(object.bytes) }] : [];
     }),
-    policyBase64: base64(look.chain.effective?.bytes ?? new Uint8Array()),
-    tip: look.tip,
+    policyBase64: base64(trust.chain.effective?.bytes ?? new Uint8Array()),
+    tip: trust.tip,
     plan,
     claimedAtMs,
     outcome: null,

@@ -1,5 +1,4 @@
-// Scan: which commits and tags carry words of ours, and about which files: found once and remembered, so that a look reads only what concerns
-// the files of its tip. Whoever may push may write as many as they like: what is too much is told, and the caller authorises nothing by it.
+// Indexes the commits and tags that contain statements, so that an evaluation reads only the relevant objects.
 import { Fault } from '../../core/fault.ts';
 import { readGitObject } from '../../core/state/trust/git-object.ts';
 import { mentionsOf, parseStatement } from '../../core/state/trust/statement.ts';
@@ -7,185 +6,196 @@ import type { SignedObject } from '../../ports/source.ts';
 import type { House } from '../house.ts';
 import { hasGoneOn } from '../lineage.ts';
 
-const MOST_COMMITS = 200_000;
-/** Commits with words that are remembered: years of requests. */
-const MOST_REMEMBERED = 50_000;
-/** What one squash merges is about a few files. */
-const MOST_SUBJECTS = 5;
-/** Of one look, all together. */
+const MAX_COMMITS = 200_000;
+/** Limits the index size. This is enough for years of requests. */
+const MAX_INDEXED_COMMITS = 50_000;
+/** A squash commit can mention several files, but usually only a few. */
+const MAX_SUBJECTS = 5;
+/** Limits the total size of the statements read for one snapshot. */
 export const MOST_READ_BYTES = 64 * 1024 * 1024;
-/** About one policy version: years of its admins' signatures, and half a second to judge. */
-const MOST_SOME = 500;
+/**
+ * Limits the statements per policy version. This covers years of signatures and takes about half a second to verify.
+ */
+const MAX_PARTIAL_READ_COUNT = 500;
 export const MOST_SOME_BYTES = 16 * 1024 * 1024;
-const AT_ONCE = 32;
-const MOST_HELD = 256;
+const READ_CONCURRENCY = 32;
+const BATCH_SIZE = 256;
 
-/** What one commit or tag speaks of, whatever it is worth. */
+/** The unverified index entry of one commit or tag. It is stored as JSON. */
 export interface Words {
   readonly oid: string;
   readonly isPolicy: boolean;
-  /** SHA-256 of the files; a tag without words has none. */
+  /** The digests of the files that the object refers to. The list is empty for an ordinary tag. */
   readonly subjects: readonly string[];
 }
 
-interface Scanned {
+interface StoredIndex {
   readonly tip: string;
   readonly commits: readonly Words[];
   readonly tags: readonly Words[];
-  /** There were more than can be remembered. */
+  /** True if commits were dropped because the index reached its limit. */
   readonly isFull: boolean;
 }
 
 export interface Scan {
-  /** Tags, then commits, what was pushed last first. */
+  /** Tags come before commits, each with the most recently pushed first. */
   readonly words: readonly Words[];
-  /** Why these are not all: a rejection may be among the others. */
+  /**
+   * Why the scan is incomplete, if it is. The caller must then authorise no request, because it could miss a rejection.
+   */
   readonly incomplete: Fault | null;
 }
 
-export async function scanWords(house: House, tip: string): Promise<Scan> {
-  const { source, store } = house;
+export async function scanWords(deps: House, tip: string): Promise<Scan> {
+  const { source, store } = deps;
   const key = `trust-words/${source.spec.name}`;
-  const before = store.value(key) as Scanned | undefined;
-  const goesOn = before !== undefined && (await hasGoneOn(house, tip, before.tip));
-  const tags = await tagsOf(house, before?.tags ?? []);
-  let { commits, isFull } = goesOn ? before : { commits: [] as readonly Words[], isFull: false };
-  if (!goesOn || before.tip !== tip) {
-    let fresh: readonly string[];
+  const stored = store.value(key) as StoredIndex | undefined;
+  const isFastForward = stored !== undefined && (await hasGoneOn(deps, tip, stored.tip));
+  const tags = await scanTags(deps, stored?.tags ?? []);
+  let { commits, isFull } = isFastForward ? stored : { commits: [] as readonly Words[], isFull: false };
+  if (!isFastForward || stored.tip !== tip) {
+    let newCommits: readonly string[];
     try {
-      fresh = await source.commitsSince(tip, goesOn ? before.tip : null, MOST_COMMITS);
+      newCommits = await source.commitsSince(tip, isFastForward ? stored.tip : null, MAX_COMMITS);
     } catch (error) {
       if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
       return { words: [...tags.words, ...commits], incomplete: error };
     }
-    const found: Words[] = [];
-    for await (const one of wordsOfAll(house, fresh)) {
-      if (one.subjects.length === 0) continue;
-      if (commits.length + found.length < MOST_REMEMBERED) found.push(one);
+    const newEntries: Words[] = [];
+    for await (const entry of indexObjects(deps, newCommits)) {
+      if (entry.subjects.length === 0) continue;
+      if (commits.length + newEntries.length < MAX_INDEXED_COMMITS) newEntries.push(entry);
       else isFull = true;
     }
-    commits = [...found, ...commits];
+    commits = [...newEntries, ...commits];
   }
-  if (!goesOn || before.tip !== tip || tags.words !== before.tags)
-    store.putValue(key, { tip, commits, tags: tags.words, isFull } satisfies Scanned);
-  const full = isFull
-    ? new Fault('GIT_TOO_LARGE', `more than ${MOST_REMEMBERED} commits of this history carry words of statements`)
+  if (!isFastForward || stored.tip !== tip || tags.words !== stored.tags)
+    store.putValue(key, { tip, commits, tags: tags.words, isFull } satisfies StoredIndex);
+  const overflow = isFull
+    ? new Fault('GIT_TOO_LARGE', `more than ${MAX_INDEXED_COMMITS} commits in this history contain statements`)
     : null;
-  return { words: [...tags.words, ...commits], incomplete: tags.incomplete ?? full };
+  return { words: [...tags.words, ...commits], incomplete: tags.incomplete ?? overflow };
 }
 
-async function tagsOf(
-  house: House,
-  before: readonly Words[],
+async function scanTags(
+  deps: House,
+  stored: readonly Words[],
 ): Promise<{ readonly words: readonly Words[]; readonly incomplete: Fault | null }> {
   let oids: readonly string[];
   try {
-    oids = await house.source.tags();
+    oids = await deps.source.tags();
   } catch (error) {
     if (error instanceof Fault && (error.code === 'GIT_TOO_LARGE' || error.code === 'GIT_UNREACHABLE'))
-      return { words: before, incomplete: error };
+      return { words: stored, incomplete: error };
     throw error;
   }
-  const there = new Set(oids);
-  const known = new Set(before.map((one) => one.oid));
-  if (there.size === known.size && oids.every((oid) => known.has(oid))) return { words: before, incomplete: null };
-  // Whatever name it has: who signs after a flood comes before it.
-  const unknown = [...there].filter((oid) => !known.has(oid));
-  const fresh: Words[] = [];
-  for await (const one of wordsOfAll(house, unknown)) fresh.push(one);
-  return { words: [...fresh, ...before.filter((one) => there.has(one.oid))], incomplete: null };
+  const present = new Set(oids);
+  const known = new Set(stored.map((entry) => entry.oid));
+  if (present.size === known.size && oids.every((oid) => known.has(oid))) return { words: stored, incomplete: null };
+  // New tags go first regardless of their names, so that a signature pushed after a flood is still read.
+  const unknown = [...present].filter((oid) => !known.has(oid));
+  const newEntries: Words[] = [];
+  for await (const entry of indexObjects(deps, unknown)) newEntries.push(entry);
+  return { words: [...newEntries, ...stored.filter((entry) => present.has(entry.oid))], incomplete: null };
 }
 
-async function* wordsOfAll(house: House, oids: readonly string[]): AsyncGenerator<Words> {
-  for (let at = 0; at < oids.length; at += AT_ONCE) {
-    const part = oids.slice(at, at + AT_ONCE);
-    const objects = await Promise.all(part.map((oid) => readable(house, oid)));
-    for (const [index, oid] of part.entries()) yield wordsOf(oid, objects[index] ?? null);
+async function* indexObjects(deps: House, oids: readonly string[]): AsyncGenerator<Words> {
+  for (let offset = 0; offset < oids.length; offset += READ_CONCURRENCY) {
+    const batch = oids.slice(offset, offset + READ_CONCURRENCY);
+    const objects = await Promise.all(batch.map((oid) => tryReadObject(deps, oid)));
+    for (const [index, oid] of batch.entries()) yield indexObject(oid, objects[index] ?? null);
   }
 }
 
-function wordsOf(oid: string, object: SignedObject | null): Words {
+function indexObject(oid: string, object: SignedObject | null): Words {
   const parse = object === null ? null : parseStatement(object);
   if (object === null || parse === null || parse.kind === 'none') return { oid, isPolicy: false, subjects: [] };
-  if (parse.kind === 'refused') return { oid, isPolicy: false, subjects: mentionsOf(object).slice(0, MOST_SUBJECTS) };
+  if (parse.kind === 'refused') return { oid, isPolicy: false, subjects: mentionsOf(object).slice(0, MAX_SUBJECTS) };
   const { type, subject } = parse.claims;
   return { oid, isPolicy: type === 'policy', subjects: [subject] };
 }
 
-/** The first of them: for what each that is missing can only take something away from, so that a flood stops nothing else. */
-export async function readSomeWords(house: House, words: readonly Words[]): Promise<ReadonlyMap<string, SignedObject>> {
-  const found = new Map<string, SignedObject>();
+/** Reads the first statements up to the limits. Use it only where a skipped statement cannot grant a permission. */
+export async function readSomeWords(
+  deps: House,
+  entries: readonly Words[],
+): Promise<ReadonlyMap<string, SignedObject>> {
+  const objects = new Map<string, SignedObject>();
   let sizeBytes = 0;
-  for (const { oid } of words.slice(0, MOST_SOME)) {
-    const object = await readable(house, oid);
+  for (const { oid } of entries.slice(0, MAX_PARTIAL_READ_COUNT)) {
+    const object = await tryReadObject(deps, oid);
     if (object === null || sizeBytes + object.bytes.length > MOST_SOME_BYTES) continue;
     sizeBytes += object.bytes.length;
-    found.set(oid, object);
+    objects.set(oid, object);
   }
-  return found;
+  return objects;
 }
 
-/** The objects themselves. Throws GIT_TOO_LARGE when they are too large together. */
-export async function readWords(house: House, words: readonly Words[]): Promise<ReadonlyMap<string, SignedObject>> {
-  const found = new Map<string, SignedObject>();
+/** Reads all the statements. Throws GIT_TOO_LARGE if their total size exceeds the limit. */
+export async function readWords(deps: House, entries: readonly Words[]): Promise<ReadonlyMap<string, SignedObject>> {
+  const objects = new Map<string, SignedObject>();
   let sizeBytes = 0;
-  for (const { oid } of words) {
-    const object = await readable(house, oid);
+  for (const { oid } of entries) {
+    const object = await tryReadObject(deps, oid);
     if (object === null) continue;
     sizeBytes += object.bytes.length;
     if (sizeBytes > MOST_READ_BYTES)
       throw new Fault(
         'GIT_TOO_LARGE',
-        `the statements about the files of one commit are larger than ${MOST_READ_BYTES / 1024 / 1024} MiB together; remove requests that are done`,
+        `the statements for this commit exceed ${MOST_READ_BYTES / 1024 / 1024} MiB in total; remove finished requests`,
       );
-    found.set(oid, object);
+    objects.set(oid, object);
   }
-  return found;
+  return objects;
 }
 
-/** All of them, some at a time: however many there are, few are held at once. */
-export async function* eachOf(house: House, words: readonly Words[]): AsyncGenerator<readonly SignedObject[]> {
-  for (let at = 0; at < words.length; at += MOST_HELD) {
-    const part = words.slice(at, at + MOST_HELD);
-    const found: SignedObject[] = [];
-    for (let from = 0; from < part.length; from += AT_ONCE)
-      for (const object of await Promise.all(part.slice(from, from + AT_ONCE).map(({ oid }) => readable(house, oid))))
-        if (object !== null) found.push(object);
-    yield found;
+/** Reads all the statements in batches, to bound memory use. */
+export async function* eachOf(deps: House, entries: readonly Words[]): AsyncGenerator<readonly SignedObject[]> {
+  for (let offset = 0; offset < entries.length; offset += BATCH_SIZE) {
+    const batch = entries.slice(offset, offset + BATCH_SIZE);
+    const objects: SignedObject[] = [];
+    for (let from = 0; from < batch.length; from += READ_CONCURRENCY)
+      for (const object of await Promise.all(
+        batch.slice(from, from + READ_CONCURRENCY).map(({ oid }) => tryReadObject(deps, oid)),
+      ))
+        if (object !== null) objects.push(object);
+    yield objects;
   }
 }
 
-/** The commit that says it, or the object that its tag names. */
+/** Returns the statement's own commit, or the target of its tag. */
 export function whereSaid({ oid, type, bytes }: SignedObject): string | null {
   if (type === 'commit') return oid;
   const tag = readGitObject(type, bytes, { strict: true });
   return tag.kind === 'parsed' && tag.object.kind === 'tag' ? tag.object.target : null;
 }
 
-/** A file as it was where a statement was made: in the commit that says it, or that its tag names. Null when it is not there, or too large;
- * undefined while that cannot be told, since an object is missing. */
+/**
+ * Reads a file at a statement's commit. Returns null if the file is absent or too large, and undefined if a missing git
+ * object makes that unknown.
+ */
 export async function fileWhereSaid(
   { source }: House,
   object: SignedObject,
   path: string,
-  mostBytes: number,
+  maxBytes: number,
 ): Promise<Uint8Array | null | undefined> {
   const commit = whereSaid(object);
   if (commit === null) return null;
   try {
-    const entry = (await source.list(commit)).entries.find((one) => one.path === path);
-    return entry === undefined ? null : await source.blob(entry.oid, mostBytes);
+    const entry = (await source.list(commit)).entries.find((entry) => entry.path === path);
+    return entry === undefined ? null : await source.blob(entry.oid, maxBytes);
   } catch (error) {
     if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING') return undefined;
-    if (error instanceof Fault && NOT_THERE.has(error.code)) return null;
+    if (error instanceof Fault && UNUSABLE_FILE_FAULTS.has(error.code)) return null;
     throw error;
   }
 }
 
-const NOT_THERE: ReadonlySet<string> = new Set(['GIT_TOO_LARGE', 'GIT_REFUSED', 'TREE_REFUSED']);
+const UNUSABLE_FILE_FAULTS: ReadonlySet<string> = new Set(['GIT_TOO_LARGE', 'GIT_REFUSED', 'TREE_REFUSED']);
 
-/** One that is too large or of another kind is no statement, and stops nothing. */
-async function readable({ source }: House, oid: string): Promise<SignedObject | null> {
+/** Returns null for an oversized object or one of another type, so that it cannot abort the scan. */
+async function tryReadObject({ source }: House, oid: string): Promise<SignedObject | null> {
   try {
     return await source.object(oid);
   } catch (error) {

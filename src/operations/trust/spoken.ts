@@ -1,4 +1,4 @@
-// Spoken: what people said of one request beside yes and no, in statements that are proved now. For people; it decides nothing.
+// Collects the reasons that signers gave in their verified statements about a request, for display only.
 import { signersOf } from '../../core/state/trust/policy-signers.ts';
 import { parseStatement, reasonOf, type StatementType, verifyStatement } from '../../core/state/trust/statement.ts';
 import type { TrustLook } from './look.ts';
@@ -7,22 +7,22 @@ export interface Spoken {
   readonly type: StatementType;
   readonly principal: string;
   readonly oid: string;
-  /** Bounded, on one line, with what is not seen written out. */
+  /** The signer's text as one escaped, length-limited line. */
   readonly reason: string;
 }
 
-const MOST = 50;
+const MAX_COMMENTS = 50;
 
-/** The eldest first. Of a file that has left the tree those who said no are still heard. */
-export async function spokenOf(look: TrustLook, id: string): Promise<readonly Spoken[]> {
-  const { anchor, ledger, chain, objects, requests, atMs } = look;
-  const at = requests.find((one) => one.id === id);
-  const subject = at?.evaluation.subject ?? ledger.snapshot(id)?.subject ?? null;
+/** Returns the reasons oldest first. Stored rejections and withdrawals are included even if the file was removed. */
+export async function spokenOf(trust: TrustLook, id: string): Promise<readonly Spoken[]> {
+  const { anchor, ledger, chain, objects, requests, atMs } = trust;
+  const request = requests.find((candidate) => candidate.id === id);
+  const subject = request?.evaluation.subject ?? ledger.snapshot(id)?.subject ?? null;
   if (subject === null || chain.effective === null) return [];
   const signers = await signersOf(chain.effective, anchor.revoked);
-  const all = new Map([...ledger.stops().map(({ object }) => [object.oid, object] as const), ...objects]);
-  const found: (Spoken & { readonly datedMs: number })[] = [];
-  for (const object of all.values()) {
+  const statements = new Map([...ledger.stops().map(({ object }) => [object.oid, object] as const), ...objects]);
+  const comments: (Spoken & { readonly datedMs: number })[] = [];
+  for (const object of statements.values()) {
     const parse = parseStatement(object);
     if (parse.kind !== 'claims' || parse.claims.subject !== subject) continue;
     const reason = reasonOf(object);
@@ -31,10 +31,10 @@ export async function spokenOf(look: TrustLook, id: string): Promise<readonly Sp
     if (reading.kind !== 'statement') continue;
     const { type, principal, oid, datedMs, fleet, ref, environment } = reading.statement;
     if (fleet !== anchor.fleetId || ref !== anchor.ref || environment !== anchor.environment) continue;
-    found.push({ type, principal, oid, reason, datedMs });
+    comments.push({ type, principal, oid, reason, datedMs });
   }
-  return found
+  return comments
     .sort((a, b) => a.datedMs - b.datedMs || (a.oid < b.oid ? -1 : 1))
-    .slice(-MOST)
+    .slice(-MAX_COMMENTS)
     .map(({ type, principal, oid, reason }) => ({ type, principal, oid, reason }));
 }

@@ -1,4 +1,4 @@
-// Work items: what became of each thing that a request touched, stack by stack, from what is on record. Reads only.
+// Reports a request's progress per stack and item, from the stored restore, clone and recovery records.
 import { cloneRecord } from '../archive/clone.ts';
 import { recoverRecord } from '../archive/recover.ts';
 import { type RestoreRecord, restoreRecord } from '../archive/restore.ts';
@@ -6,42 +6,42 @@ import type { House } from '../house.ts';
 
 export interface WorkItem {
   readonly item: string;
-  /** For people. */
+  /** A human-readable status. */
   readonly state: string;
 }
 
-/** Empty for a purge, and for a request that did nothing yet. */
-export function itemsOf(house: Pick<House, 'store'>, id: string): readonly WorkItem[] {
-  const recovered = recoverRecord(house, id);
+/** The list is empty for a purge and for a request that has not started. */
+export function itemsOf(deps: Pick<House, 'store'>, id: string): readonly WorkItem[] {
+  const recovered = recoverRecord(deps, id);
   if (recovered)
     return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => [
       { item: target, state: message === '' ? state : `${state}: ${message}` },
-      ...triesOf(house, `${id}-${target}`).flatMap((one) => itemsOfRestore(one, `${target}, `)),
+      ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listRestoreItems(attempt, `${target}, `)),
     ]);
-  const cloned = cloneRecord(house, id);
+  const cloned = cloneRecord(deps, id);
   if (cloned)
     return [
       ...(cloned.archive === null ? [] : [{ item: 'archive', state: cloned.archive }]),
       ...(cloned.source ? [{ item: cloned.source.stack, state: cloned.source.state }] : []),
       ...(cloned.restore === null
         ? []
-        : triesOf(house, `${id}-${cloned.restore.target}`).flatMap((one) => itemsOfRestore(one, ''))),
+        : listAttempts(deps, `${id}-${cloned.restore.target}`).flatMap((attempt) => listRestoreItems(attempt, ''))),
     ];
-  const restored = restoreRecord(house, id);
-  return restored ? itemsOfRestore(restored, '') : [];
+  const restored = restoreRecord(deps, id);
+  return restored ? listRestoreItems(restored, '') : [];
 }
 
-/** One that was called off was begun again under a further id. */
-function triesOf(house: Pick<House, 'store'>, id: string): readonly RestoreRecord[] {
-  const tries: RestoreRecord[] = [];
+/** Lists all attempts. An aborted restore is retried under the same ID with a numeric suffix. */
+function listAttempts(deps: Pick<House, 'store'>, id: string): readonly RestoreRecord[] {
+  const attempts: RestoreRecord[] = [];
   for (let count = 1; ; count++) {
-    const found = restoreRecord(house, count === 1 ? id : `${id}-${count}`);
-    if (!found) return tries;
-    tries.push(found);
+    const record = restoreRecord(deps, count === 1 ? id : `${id}-${count}`);
+    if (!record) return attempts;
+    attempts.push(record);
   }
 }
 
-const itemsOfRestore = ({ items, fault }: RestoreRecord, before: string): readonly WorkItem[] => [
-  ...Object.entries(items).map(([item, state]) => ({ item: before + item, state })),
-  ...(fault === null ? [] : [{ item: `${before}failed`, state: `${fault.code}: ${fault.message}` }]),
+const listRestoreItems = ({ items, fault }: RestoreRecord, prefix: string): readonly WorkItem[] => [
+  ...Object.entries(items).map(([item, state]) => ({ item: prefix + item, state })),
+  ...(fault === null ? [] : [{ item: `${prefix}failed`, state: `${fault.code}: ${fault.message}` }]),
 ];

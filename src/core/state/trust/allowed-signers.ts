@@ -1,5 +1,4 @@
-// The allowed_signers file (ssh-keygen(1), ALLOWED SIGNERS), in full: parses it once and finds the lines of a key.
-// A line that OpenSSH would skip silently grants nothing here and is reported with file and line.
+// Parses an OpenSSH allowed_signers file (ssh-keygen(1), ALLOWED SIGNERS) and indexes its lines by key.
 
 import { decodeBase64 } from './armor.ts';
 import { fitsPatternList, isLiteral } from './pattern.ts';
@@ -11,11 +10,11 @@ import { SshWire } from './ssh-wire.ts';
 export interface SignerLine {
   /** `FILE:LINE`. */
   readonly place: string;
-  /** The comma list of principals, in order, with `!` entries. */
+  /** The principal patterns in order, including negated (`!`) entries. */
   readonly patterns: readonly string[];
-  /** Patterns of namespaces; null allows all. */
+  /** The namespace patterns, or null if every namespace is allowed. */
   readonly namespaces: readonly string[] | null;
-  /** Seconds since the epoch, both inclusive; null is unbounded. */
+  /** Both bounds are inclusive, in seconds since the epoch, and null if not set. */
   readonly validAfter: number | null;
   readonly validBefore: number | null;
   readonly isAuthority: boolean;
@@ -31,9 +30,9 @@ export interface AllowedSigners {
   /** Lines by key blob (base64). */
   readonly signers: ReadonlyMap<string, readonly SignerLine[]>;
   readonly authorities: ReadonlyMap<string, readonly SignerLine[]>;
-  /** The keys of good lines by blob (base64), so that a signature by one need not import it again. */
+  /** The keys of valid lines by base64 blob, so that verification does not import them again. */
   readonly keys: ReadonlyMap<string, SshKey>;
-  /** Keys whose only trace is on a bad line: blob to problem. */
+  /** Maps the base64 blob of each key on a malformed line to the problem with that line. */
   readonly badKeys: ReadonlyMap<string, TrustProblem>;
   readonly problems: readonly TrustProblem[];
 }
@@ -41,13 +40,13 @@ export interface AllowedSigners {
 export type LocalOffset = (wallMs: number) => number;
 
 export interface AllowedSignersOptions {
-  /** How places name the file. */
+  /** The file name to show in problems. */
   readonly fileName: string;
-  /** Minutes east of UTC for a time without `Z`, asked with its wall clock read as UTC, in milliseconds. */
+  /** Returns the minutes east of UTC for a time without `Z`. Its argument is that time read as UTC, in milliseconds. */
   readonly offsetMinutes: LocalOffset;
 }
 
-/** Never throws: bad lines become problems. */
+/** Never throws. A malformed line, which OpenSSH would skip silently, grants nothing and is reported as a problem. */
 export function parseAllowedSigners(text: string, options: AllowedSignersOptions): AllowedSigners {
   const signers = new Map<string, SignerLine[]>();
   const authorities = new Map<string, SignerLine[]>();
@@ -74,22 +73,23 @@ export function parseAllowedSigners(text: string, options: AllowedSignersOptions
   return { signers, authorities, keys, badKeys, problems };
 }
 
-function bad(message: string): Refusal {
+function invalidLine(message: string): Refusal {
   return new Refusal('bad-allowed-signers', message);
 }
 
 function parseLine(content: string, place: string, offsetMinutes: LocalOffset): { line: SignerLine; key: SshKey } {
-  // U+FFFD stands for bytes that were no UTF-8: two such names would look the same.
-  if (/[\0-\x08\x0a-\x1f\x7f\ufffd\ufeff]/.test(content)) throw bad('control character, or not UTF-8');
+  // U+FFFD replaces invalid UTF-8, so two different names could compare equal.
+  if (/[\0-\x08\x0a-\x1f\x7f\ufffd\ufeff]/.test(content))
+    throw invalidLine('the line contains a control character or invalid UTF-8');
   const [principals, afterPrincipals] = takePrincipals(content);
   const patterns = principals.split(',').filter((pattern) => pattern !== '');
-  if (patterns.length === 0) throw bad('no principals');
-  if (!patterns.some((pattern) => !pattern.startsWith('!'))) throw bad('only negated principals');
+  if (patterns.length === 0) throw invalidLine('no principals');
+  if (!patterns.some((pattern) => !pattern.startsWith('!'))) throw invalidLine('only negated principals');
 
   let rest = afterPrincipals;
   let settings: LineOptions = NO_OPTIONS;
   if (!looksLikeKeyType(firstToken(rest))) {
-    const end = endOfOptions(rest);
+    const end = findOptionsEnd(rest);
     settings = parseOptions(rest.slice(0, end), offsetMinutes);
     rest = rest.slice(end).replace(/^[ \t]+/, '');
   }
@@ -104,11 +104,11 @@ function takePrincipals(content: string): [string, string] {
   const match = content.startsWith('"')
     ? /^"([^"]*)"[ \t]+(.*)$/.exec(content)
     : /^([^ \t"]+)[ \t]+(.*)$/.exec(content);
-  if (!match) throw bad('no principals, or an unbalanced quote');
+  if (!match) throw invalidLine('no principals, or an unbalanced quote');
   return [match[1]!, match[2]!];
 }
 
-/** Any word that could only be meant as a key type, so that an unsupported type is reported as such. */
+/** Also matches unsupported key types, so that they are not misreported as unknown options. */
 function looksLikeKeyType(token: string): boolean {
   return /^(?:sk-)?(?:ssh|ecdsa|webauthn)-[a-z0-9@.-]+$/.test(token);
 }
@@ -116,41 +116,41 @@ function looksLikeKeyType(token: string): boolean {
 /** Parses `TYPE BASE64 [comment]`: a plain public key of any strength. Throws Refusal. */
 export function parseKeyLine(text: string): SshKey {
   const [type = '', encoded = ''] = text.split(/[ \t]+/);
-  if (type === '' || encoded === '') throw bad('no key');
+  if (type === '' || encoded === '') throw invalidLine('no key');
   let blob: Buffer;
   try {
     blob = decodeBase64(encoded);
   } catch {
-    throw bad('the key is not base64');
+    throw invalidLine('the key is not base64');
   }
-  const inner = new SshWire(blob, 'bad-allowed-signers').name();
-  if (inner !== type) throw bad(`a key of type ${quote(inner)} is announced as ${quote(type)}`);
+  const actualType = new SshWire(blob, 'bad-allowed-signers').name();
+  if (actualType !== type) throw invalidLine(`the key has type ${quote(actualType)} but is labelled ${quote(type)}`);
   return parseSshKey(blob, 'bad-allowed-signers');
 }
 
 function parseKey(text: string): SshKey {
   const type = firstToken(text);
-  if (isCertificateType(type)) throw bad('a certificate in the place of a key');
+  if (isCertificateType(type)) throw invalidLine('expected a public key, found a certificate');
   try {
     return parseKeyLine(text);
   } catch (error) {
     if (error instanceof Refusal && error.code === 'key-type-refused')
-      throw bad(`key type ${quote(type)} is not accepted`);
+      throw invalidLine(`key type ${quote(type)} is not accepted`);
     throw error;
   }
 }
 
-function endOfOptions(text: string): number {
+function findOptionsEnd(text: string): number {
   let isQuoted = false;
-  let at = 0;
-  for (; at < text.length; at++) {
-    if (text[at] === '\\' && text[at + 1] === '"') at++;
-    else if (text[at] === '"') isQuoted = !isQuoted;
-    else if (!isQuoted && (text[at] === ' ' || text[at] === '\t')) break;
+  let offset = 0;
+  for (; offset < text.length; offset++) {
+    if (text[offset] === '\\' && text[offset + 1] === '"') offset++;
+    else if (text[offset] === '"') isQuoted = !isQuoted;
+    else if (!isQuoted && (text[offset] === ' ' || text[offset] === '\t')) break;
   }
-  if (isQuoted) throw bad('unbalanced quote in the options');
-  if (at >= text.length) throw bad('no key');
-  return at;
+  if (isQuoted) throw invalidLine('unbalanced quote in the options');
+  if (offset >= text.length) throw invalidLine('no key');
+  return offset;
 }
 
 type LineOptions = Pick<SignerLine, 'namespaces' | 'validAfter' | 'validBefore' | 'isAuthority'>;
@@ -161,9 +161,9 @@ function parseOptions(text: string, offsetMinutes: LocalOffset): LineOptions {
   let rest = text;
   for (;;) {
     const match = /^(?:(cert-authority)|(namespaces|valid-after|valid-before)="((?:\\"|[^"])*)")(?=,|$)/i.exec(rest);
-    if (!match) throw bad(`unknown or malformed option at ${quote(rest)}`);
+    if (!match) throw invalidLine(`unknown or malformed option at ${quote(rest)}`);
     const name = (match[1] ?? match[2]!).toLowerCase();
-    if (seen.has(name) && name !== 'cert-authority') throw bad(`option ${name} twice`);
+    if (seen.has(name) && name !== 'cert-authority') throw invalidLine(`duplicate option ${name}`);
     seen.set(name, (match[3] ?? '').replace(/\\"/g, '"'));
     rest = rest.slice(match[0].length);
     if (rest === '') break;
@@ -172,7 +172,7 @@ function parseOptions(text: string, offsetMinutes: LocalOffset): LineOptions {
   const validAfter = seen.has('valid-after') ? parseTime(seen.get('valid-after')!, offsetMinutes) : null;
   const validBefore = seen.has('valid-before') ? parseTime(seen.get('valid-before')!, offsetMinutes) : null;
   if (validAfter !== null && validBefore !== null && validBefore <= validAfter) {
-    throw bad('valid-before is not after valid-after');
+    throw invalidLine('valid-before is not after valid-after');
   }
   const namespaces = seen.get('namespaces');
   return {
@@ -183,25 +183,25 @@ function parseOptions(text: string, offsetMinutes: LocalOffset): LineOptions {
   };
 }
 
-/** `YYYYMMDD[HHMM[SS]]` with `Z` or `UTC`, or local by `offsetMinutes`; seconds since the epoch. Throws Refusal. */
+/** Parses `YYYYMMDD[HHMM[SS]]` to epoch seconds. The time is local unless `Z` or `UTC` follows. Throws Refusal. */
 function parseTime(text: string, offsetMinutes: LocalOffset): number {
   const match = /^(\d{4})(\d{2})(\d{2})(?:(\d{2})(\d{2})(\d{2})?)?(Z|UTC)?$/i.exec(text);
-  if (!match) throw bad(`time ${quote(text)}`);
+  if (!match) throw invalidLine(`malformed time ${quote(text)}`);
   const [year, month, day, hour, minute, second] = match.slice(1, 7).map((part) => Number(part ?? 0)) as number[];
   const milliseconds = Date.UTC(year!, month! - 1, day!, hour!, minute!, second!);
-  const written = new Date(milliseconds);
+  const date = new Date(milliseconds);
   const isReal =
     year! >= 1970 &&
-    written.getUTCMonth() === month! - 1 &&
-    written.getUTCDate() === day! &&
-    written.getUTCHours() === hour! &&
-    written.getUTCMinutes() === minute! &&
-    written.getUTCSeconds() === second!;
-  if (!isReal) throw bad(`time ${quote(text)} does not exist`);
+    date.getUTCMonth() === month! - 1 &&
+    date.getUTCDate() === day! &&
+    date.getUTCHours() === hour! &&
+    date.getUTCMinutes() === minute! &&
+    date.getUTCSeconds() === second!;
+  if (!isReal) throw invalidLine(`time ${quote(text)} does not exist`);
   return milliseconds / 1000 - (match[7] ? 0 : offsetMinutes(milliseconds) * 60);
 }
 
-/** The name that a plain key's line gives: its first literal that no negation excludes; null when it names nobody. */
+/** Returns the line's first literal principal that no negation excludes, or null if there is none. */
 export function principalOfLine(line: SignerLine): string | null {
   return line.patterns.find((pattern) => isLiteral(pattern) && fitsPatternList(pattern, line.patterns)) ?? null;
 }

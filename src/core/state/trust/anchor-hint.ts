@@ -1,16 +1,16 @@
-// Anchor hint: `trust/anchor.yaml`, by which people's tools know the fleet in a clone. It authorises nothing: a controller believes only
-// the anchor in its own configuration, whose text is made here too.
+// Reads and formats `trust/anchor.yaml`, which identifies the fleet to commands that run in a git clone.
 import { parseDocument } from '../../spec/document.ts';
 import { decodeUtf8 } from './policy-file.ts';
 
+/** The hint authorises nothing: a controller trusts only the anchor in its own configuration. */
 export interface AnchorHint {
   readonly fleet: string;
-  /** The full ref. */
+  /** The full ref name, such as `refs/heads/main`. */
   readonly ref: string;
   readonly environment: string;
-  /** 40 hex. */
+  /** The commit ID from which every accepted commit must descend. */
   readonly genesis: string;
-  /** SHA-256 of the file of policy version 1, 64 hex. */
+  /** The hex SHA-256 of policy version 1. */
   readonly policy: string;
 }
 
@@ -26,41 +26,41 @@ export const ANCHOR_FORM: Readonly<Record<keyof AnchorHint, RegExp>> = {
   policy: /^[0-9a-f]{64}$/,
 };
 
-/** The hint, or what is wrong with it. */
+/** Returns the parsed hint or a validation error. */
 export function readAnchorHint(bytes: Uint8Array): { readonly hint: AnchorHint } | { readonly wrong: string } {
   const text = decodeUtf8(bytes);
-  if (text === null) return { wrong: 'it is not UTF-8' };
+  if (text === null) return { wrong: 'the file is not valid UTF-8' };
   const { parsed, diagnostics } = parseDocument(ANCHOR_PATH, text);
-  if (parsed === null) return { wrong: diagnostics[0]?.summary ?? 'it is not YAML' };
+  if (parsed === null) return { wrong: diagnostics[0]?.summary ?? 'the file is not valid YAML' };
   const value = parsed.value as Readonly<Record<string, unknown>> | null;
   if (typeof value !== 'object' || value === null || value['kind'] !== 'TrustAnchor')
-    return { wrong: 'it is no kind: TrustAnchor' };
-  const bad = KEYS.find((key) => {
-    const said = value[key];
-    return typeof said !== 'string' || !ANCHOR_FORM[key].test(said);
+    return { wrong: 'expected `kind: TrustAnchor`' };
+  const invalidKey = KEYS.find((key) => {
+    const field = value[key];
+    return typeof field !== 'string' || !ANCHOR_FORM[key].test(field);
   });
-  if (bad !== undefined) return { wrong: `its \`${bad}\` is missing or malformed` };
-  const take = (key: keyof AnchorHint): string => value[key] as string;
+  if (invalidKey !== undefined) return { wrong: `\`${invalidKey}\` is missing or malformed` };
+  const getField = (key: keyof AnchorHint): string => value[key] as string;
   return {
     hint: {
-      fleet: take('fleet'),
-      ref: take('ref'),
-      environment: take('environment'),
-      genesis: take('genesis'),
-      policy: take('policy'),
+      fleet: getField('fleet'),
+      ref: getField('ref'),
+      environment: getField('environment'),
+      genesis: getField('genesis'),
+      policy: getField('policy'),
     },
   };
 }
 
-const rows = (hint: AnchorHint, indent: string): string =>
+const formatFields = (hint: AnchorHint, indent: string): string =>
   KEYS.map((key) => `${indent}${key}: ${JSON.stringify(hint[key])}\n`).join('');
 
 export const formatAnchorHint = (hint: AnchorHint): string =>
-  `# For the tools of people in their clones. No controller reads it: what counts is trust.anchor in its own windlass.yaml.
+  `# Used by windlass commands in a git clone. Controllers ignore this file and use trust.anchor in their windlass.yaml.
 apiVersion: windlass/v1
 kind: TrustAnchor
-${rows(hint, '')}`;
+${formatFields(hint, '')}`;
 
-/** What belongs into the configuration of the controller. */
+/** Formats the `trust` block for the controller's windlass.yaml. */
 export const formatAnchorBlock = (hint: AnchorHint): string =>
-  `trust:\n  deploy: none\n  anchor:\n${rows(hint, '    ')}`;
+  `trust:\n  deploy: none\n  anchor:\n${formatFields(hint, '    ')}`;

@@ -1,16 +1,15 @@
-// Takes the armor off a signature. It accepts the exact form only: one armor, LF, canonical base64, nothing after END.
-// It knows nothing of what the bytes mean.
+// Decodes the ASCII armor of a signature. It requires one block, LF line ends, canonical base64 and nothing after END.
 
 import { quote, Refusal } from './refusal.ts';
 
-const LARGEST_ARMOR_BYTES = 256 * 1024;
+const MAX_ARMOR_BYTES = 256 * 1024;
 const SSH_BEGIN = '-----BEGIN SSH SIGNATURE-----';
 const SSH_END = '-----END SSH SIGNATURE-----';
 const PGP_BEGIN = '-----BEGIN PGP SIGNATURE-----';
 const PGP_END = '-----END PGP SIGNATURE-----';
 
 export interface ArmorOptions {
-  /** Adds: body lines of one width, at most 76; a final LF; no blank line after END. */
+  /** Also requires body lines of equal width (at most 76), a final LF, and no blank line after END. */
   readonly strict: boolean;
 }
 
@@ -18,7 +17,7 @@ export type Unarmored =
   | { readonly format: 'ssh'; readonly bytes: Buffer }
   | { readonly format: 'openpgp'; readonly bytes: Buffer };
 
-/** What the first line claims to be; decides nothing else. */
+/** Detects the format from the first line, without validating the armor. */
 export function signatureFormat(armor: Buffer): 'ssh' | 'openpgp' | 'none' {
   const start = armor.toString('latin1', 0, 40);
   if (start.startsWith(SSH_BEGIN)) return 'ssh';
@@ -28,7 +27,7 @@ export function signatureFormat(armor: Buffer): 'ssh' | 'openpgp' | 'none' {
 /** Decodes the signature field of a commit or the signature block of a tag; throws Refusal. */
 export function unarmor(armor: Buffer, options: ArmorOptions): Unarmored {
   const text = armor.toString('latin1');
-  if (armor.length > LARGEST_ARMOR_BYTES) throw new Refusal('signature-too-large', `${armor.length} bytes`);
+  if (armor.length > MAX_ARMOR_BYTES) throw new Refusal('signature-too-large', `${armor.length} bytes`);
   if (text.startsWith('-----BEGIN PGP MESSAGE-----')) throw new Refusal('not-detached');
   if (text.startsWith('-----BEGIN SIGNED MESSAGE-----')) throw new Refusal('x509-signature');
   if (text.startsWith(SSH_BEGIN)) return { format: 'ssh', bytes: unarmorSsh(text, options) };
@@ -37,21 +36,27 @@ export function unarmor(armor: Buffer, options: ArmorOptions): Unarmored {
 }
 
 /** The lines between BEGIN and END, after the checks that both formats share. */
-function bodyLines(text: string, begin: string, end: string, options: ArmorOptions, mayTrailBlank: boolean): string[] {
+function readBodyLines(
+  text: string,
+  begin: string,
+  end: string,
+  options: ArmorOptions,
+  mayTrailBlank: boolean,
+): string[] {
   if (text.includes('\r')) throw new Refusal('malformed-armor', 'carriage return');
   if ((text.match(/^[ \t]*-----BEGIN /gm) ?? []).length > 1) throw new Refusal('several-armors');
   const lines = text.split('\n');
   const endsInLf = lines.at(-1) === '';
   if (endsInLf) lines.pop();
   if (lines[0] !== begin) throw new Refusal('malformed-armor', quote(lines[0] ?? ''));
-  const endAt = lines.indexOf(end);
-  if (endAt < 0) throw new Refusal('malformed-armor', 'no END line');
-  const after = lines.slice(endAt + 1);
-  // Forges write one blank continuation line after an OpenPGP armor; it carries nothing.
-  const isForgeHabit = mayTrailBlank && !options.strict && after.length === 1 && after[0] === '';
-  if (after.length > 0 && !isForgeHabit) throw new Refusal('trailing-armor', quote(after[0] ?? ''));
+  const endIndex = lines.indexOf(end);
+  if (endIndex < 0) throw new Refusal('malformed-armor', 'no END line');
+  const after = lines.slice(endIndex + 1);
+  // Git hosting services add one blank continuation line after OpenPGP armor. It is harmless.
+  const isAllowedBlankLine = mayTrailBlank && !options.strict && after.length === 1 && after[0] === '';
+  if (after.length > 0 && !isAllowedBlankLine) throw new Refusal('trailing-armor', quote(after[0] ?? ''));
   if (!endsInLf && options.strict) throw new Refusal('malformed-armor', 'no line end after the END line');
-  return lines.slice(1, endAt);
+  return lines.slice(1, endIndex);
 }
 
 function decodeLines(lines: readonly string[], options: ArmorOptions): Buffer {
@@ -67,7 +72,7 @@ function decodeLines(lines: readonly string[], options: ArmorOptions): Buffer {
   return decodeBase64(lines.join(''));
 }
 
-/** Canonical base64 only: alphabet, padding and trailing bits. Throws Refusal. */
+/** Decodes base64. Throws Refusal unless the alphabet, padding and trailing bits are canonical. */
 export function decodeBase64(text: string): Buffer {
   if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]+={0,2}$/.test(text)) throw new Refusal('non-canonical-base64');
   const bytes = Buffer.from(text, 'base64');
@@ -76,14 +81,14 @@ export function decodeBase64(text: string): Buffer {
 }
 
 function unarmorSsh(text: string, options: ArmorOptions): Buffer {
-  return decodeLines(bodyLines(text, SSH_BEGIN, SSH_END, options, false), options);
+  return decodeLines(readBodyLines(text, SSH_BEGIN, SSH_END, options, false), options);
 }
 
 function unarmorPgp(text: string, options: ArmorOptions): Buffer {
-  return decodePgpBody(bodyLines(text, PGP_BEGIN, PGP_END, options, true), options);
+  return decodePgpBody(readBodyLines(text, PGP_BEGIN, PGP_END, options, true), options);
 }
 
-/** Armor headers, blank line, base64, optional checksum. Throws Refusal. */
+/** Decodes OpenPGP armor: headers, a blank line, base64 and an optional checksum. Throws Refusal. */
 export function decodePgpBody(lines: readonly string[], options: ArmorOptions): Buffer {
   const blank = lines.indexOf('');
   if (blank < 0) throw new Refusal('malformed-armor', 'no blank line after the armor headers');
@@ -99,7 +104,7 @@ export function decodePgpBody(lines: readonly string[], options: ArmorOptions): 
   return bytes;
 }
 
-/** RFC 4880, section 6.1. */
+/** Computes the armor checksum of RFC 4880, section 6.1. */
 function crc24(bytes: Uint8Array): number {
   let crc = 0xb704ce;
   for (const byte of bytes) {

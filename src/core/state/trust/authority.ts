@@ -1,11 +1,13 @@
-// The closed table of what authority can lack: policies, statements and requests. Each code fixes whom it concerns and one sentence of
-// help. It holds words only; the rules that choose a code are in the files that refuse. Codes of signatures are in `reason.ts`.
+// Lists the authorisation codes for requests, policies and statements, each with its scope and help text.
 import { REASONS, type ReasonCode } from './reason.ts';
 
-/** `state`: says where a request stands; `request`: refuses it; `statement`: one statement does not count; `policy`: a version has no effect. */
+/**
+ * `state` codes describe a request's progress. The others explain a refused `request`, an ignored `statement` or a
+ * `policy` version that is not in effect. Signature codes are in `SIGNATURE_REASONS`.
+ */
 export type AuthorityScope = 'state' | 'request' | 'statement' | 'policy';
 
-interface Authority {
+interface CodeDefinition {
   readonly scope: AuthorityScope;
   readonly help: string;
 }
@@ -16,151 +18,163 @@ const statement = (help: string) => ({ scope: 'statement', help }) as const;
 const policy = (help: string) => ({ scope: 'policy', help }) as const;
 
 export const AUTHORITY = {
-  // Where a request stands.
-  authorised: state('Everything that the policy asks for is there; it may be claimed.'),
-  'approvals-missing': state(
-    'Approvals are missing; those who may still sign are named, they use `windlass approve ID`.',
+  // The progress of a request.
+  authorised: state('The request meets the policy and is ready to run.'),
+  'approvals-missing': state('The request needs more approvals; the listed approvers can run `windlass approve ID`.'),
+  'delay-running': state(
+    "The request is waiting for the rule's `minDelay`, which started at the last required approval.",
   ),
-  'delay-running': state('The delay of the rule is running since the last approval that was needed.'),
   'dated-ahead': state(
-    'The clock of a signer was ahead of this one: it runs once the date of that signature has come.',
+    "A signer's clock was ahead of the controller's; the request runs once the signature date is reached.",
   ),
-  'not-before': state('The request itself says that it must not run before a later time.'),
-  'rejected-by-approver': state('An approver rejected it; make a new request when the objection is settled.'),
-  'withdrawn-by-requester': state('Whoever asked for it has withdrawn it.'),
+  'not-before': state('The request is waiting for its `notBefore` time.'),
+  'rejected-by-approver': state('An approver rejected the request; resolve the objection and create a new request.'),
+  'withdrawn-by-requester': state('The requester withdrew the request.'),
   'left-the-branch': state(
-    'Its file is no longer on the branch; it is judged again if the file comes back, with what was signed about these bytes.',
+    'The request file is no longer on the branch; if it is restored, it is evaluated again with its existing signatures.',
   ),
-  'request-expired': state('The time of the request has passed; make a new request.'),
+  'request-expired': state('The request expired; create a new request.'),
 
   // Why a request is refused.
   'policy-absent': request('No policy is in effect, so nothing is authorised; see `windlass trust status`.'),
-  'fleet-mismatch': request('The policy in effect belongs to another fleet than the trust anchor.'),
-  'clock-unusable': request('The time to judge by is not a date; correct the clock of the controller.'),
+  'fleet-mismatch': request(
+    'The policy in effect and the trust anchor name different fleets; see `windlass trust status`.',
+  ),
+  'clock-unusable': request("The current time is not a valid date; correct the controller's clock."),
   'request-path': request(
-    'A request is a file requests/ID.yaml, with ID a name of lower-case letters, digits, - and _.',
+    'Name the request file requests/ID.yaml, using only lower-case letters, digits, - and _ in the ID.',
   ),
-  'request-not-regular': request(
-    'The request is not a regular file of the tip; links, folders and submodules are none.',
-  ),
-  'request-too-large': request('A request has at most 1 MiB.'),
-  'request-invalid': request(
-    'The request file is not valid; correct what the diagnostics name and have it signed again.',
-  ),
+  'request-not-regular': request('A request must be a regular file, not a symlink, directory or submodule.'),
+  'request-too-large': request('A request file must not exceed 1 MiB.'),
+  'request-invalid': request('The request file is invalid; fix the reported errors and sign it again.'),
   'tip-not-from-genesis': request('The tip does not descend from the genesis commit of the trust anchor.'),
   'history-rewritten': request(
-    'The tip does not descend from the last accepted one; check who rewrote the branch, then `windlass trust accept TIP`.',
+    'The branch tip does not descend from the last accepted commit; check who rewrote the branch, then run `windlass trust accept TIP`.',
   ),
-  'request-claimed': request('A request of this id was claimed before; each id runs at most once.'),
+  'request-claimed': request('This request ID was already used; each ID runs at most once.'),
   'request-replayed': request(
-    'A request with exactly this content was claimed before under another id; each content runs at most once. See what became of that one, and ask anew only if it is wanted once more.',
+    'An identical request was already claimed under another ID, and the same content runs at most once. Check its outcome, and create a new request only to repeat the operation.',
   ),
   'request-copied': request(
-    'Another request file holds exactly the same bytes, and signatures name bytes, not file names: neither runs until all but one are removed from the branch.',
+    'Another request file has identical content, and signatures cover content, not file names. Remove all but one of the files from the branch; until then none of them runs.',
   ),
   'request-unsigned': request(
-    'No valid signed statement asks for these very bytes; whoever asks signs one by commit, or by an annotated tag when a merge lost it: `windlass request sign ID --tag`. One that is made already comes with `git fetch --tags`.',
+    'The current content of the file has no valid requester signature. Run `git fetch --tags` in case one exists. Otherwise the requester must sign it with a commit, or with a tag if a merge dropped the signature: `windlass request sign ID --tag`.',
   ),
   'request-altered': request(
-    'Its words were changed after they were signed, and nobody whose signature counts asks for what it says now. See who changed them (`git log -p -- requests/ID.yaml`) and bring the file back byte for byte: what was signed about it counts again. Only if the new words are what is wanted, whoever asks signs them: `windlass request sign ID --tag`.',
+    'The request was changed after it was signed, and the new content has no valid requester signature. Review the change (`git log -p -- requests/ID.yaml`) and restore the exact file to make the signatures valid again. If the change is intended, the requester must run `windlass request sign ID --tag`.',
   ),
-  'nonce-replayed': request('The statement that asks for it carries a nonce that was spent before; sign a new one.'),
+  'nonce-replayed': request('The request statement uses a nonce that was already consumed; sign the request again.'),
   'request-predates-ledger': request(
-    'It was signed before the memory of this controller began, which cannot tell whether it ran. Look whether what it asks for is done; only if it never ran, whoever asks and who approves sign it again, on top of the newest commit of the branch.',
+    "The request was signed before this controller's ledger was created, so it may already have run. Check whether it did. Only if it never ran, the requester and approvers should sign it again on top of the newest commit of the branch.",
   ),
-  'rule-absent': request('No rule of the policy names this operation for this stack, so it is refused.'),
-  'rule-empty': request('The rule that holds names nobody who could ask or approve, so it is refused.'),
-  'requester-not-allowed': request('The rule does not let whoever signed ask for this operation on this stack.'),
+  'rule-absent': request(
+    'No policy rule allows this operation on this stack; add one with `windlass trust policy new`.',
+  ),
+  'rule-empty': request(
+    'The matching policy rule has no requesters or no approvers; fix it with `windlass trust policy new`.',
+  ),
+  'requester-not-allowed': request('The policy does not allow the signer to request this operation on this stack.'),
   'lifetime-too-long': request(
-    'The request lives longer than the rule or the trust anchor allows; choose an earlier expires.',
+    'The request is valid for longer than the rule or the trust anchor allows; set an earlier `expires`.',
   ),
   'too-many-statements': request(
-    'More commits and tags speak of it than are judged, and a rejection may be among the others; ask anew under another id.',
+    'Too many commits and tags refer to this request to rule out a rejection; create a new request with a different ID.',
   ),
-  'authority-error': request('The evaluation itself failed, so the request is refused; please report it.'),
+  'authority-error': request(
+    'The request is refused because of an internal evaluation error; please report this as a bug.',
+  ),
 
   // Why a policy version has no effect.
   'policy-file-absent': policy(
-    'trust/policy/v0001.yaml is not in the tree; commit the file that `windlass trust init` made.',
+    'trust/policy/v0001.yaml is missing; commit the file that `windlass trust init` created.',
   ),
-  'policy-not-anchored': policy('Version 1 is not the one whose SHA-256 the trust anchor holds.'),
-  'policy-invalid': policy(
-    'The policy file is not valid; correct what the diagnostics name in a version that nobody signed yet.',
+  'policy-not-anchored': policy(
+    'Policy version 1 does not match the SHA-256 in the trust anchor; restore the original file.',
   ),
-  'policy-other-fleet': policy('The policy is written for another fleet than the trust anchor.'),
-  'policy-number': policy('The version inside the file is not the number in its name.'),
-  'policy-back-hash': policy('The field previous is not the SHA-256 of the version before.'),
-  'policy-gap': policy('A version before it is missing; versions follow each other without a gap.'),
+  'policy-invalid': policy('The policy file is invalid; fix the reported errors before it is signed.'),
+  'policy-other-fleet': policy('The policy and the trust anchor name different fleets.'),
+  'policy-number': policy('The `version` field does not match the number in the file name.'),
+  'policy-back-hash': policy('The `previous` field does not match the SHA-256 of the previous policy version.'),
+  'policy-gap': policy('An earlier policy version is missing; version numbers must be consecutive.'),
   'policy-altered': policy(
-    'A version that is in effect was changed in the tree; versions are never edited, restore the file.',
+    'The policy version in effect was modified in git; restore the file and put changes in a new version.',
   ),
-  'policy-rolled-back': policy(
-    'The version in effect is missing in the tree; versions are never removed, restore the file.',
-  ),
+  'policy-rolled-back': policy('The policy version in effect was removed from git; restore the file.'),
   'policy-unsigned': policy(
-    'Too few admins signed this version; those who may still sign use `windlass trust policy sign`.',
+    'This policy version needs more admin signatures; the listed admins can run `windlass trust policy sign`.',
   ),
   'policy-missing': policy(
-    'Enough admins signed a version that is not in the tree as they signed it, and this controller has no memory: so none is in effect. Bring its file back byte for byte (`git log --all -- trust/policy/` tells who changed it), or merge it; who wants the older rules back signs a new version that follows it.',
+    'A policy version that enough admins signed is missing or modified, and this controller has no stored policy, so none is in effect. Restore the exact file or merge it (`git log --all -- trust/policy/` shows who changed it). To return to older rules, sign a new version that follows it.',
   ),
   'policy-signatures-expired': policy(
-    'Its signatures have expired, and this controller has no memory: it may have been in effect, so the version before it is not; sign it again.',
+    'The signatures of this policy version have expired, and this controller has no stored policy. It does not fall back to the previous version, which may have been superseded; sign this version again.',
   ),
-  'policy-memory-damaged': policy(
-    'What is remembered of the policy in effect is damaged; restore the state directory.',
+  'policy-memory-damaged': policy('The stored copy of the policy in effect is corrupt; restore the state directory.'),
+  'policy-error': policy(
+    'The policy version is ignored because of an internal evaluation error; please report this as a bug.',
   ),
-  'policy-error': policy('The evaluation itself failed, so the version has no effect; please report it.'),
 
   // Why a statement does not count.
   'message-form': statement(
-    'The message of a statement is UTF-8 without control characters and ends with one line break.',
+    "A statement's message must be UTF-8 without control characters and end with one line break.",
   ),
   'trailers-not-last': statement(
-    'The Windlass trailers stand together in the last paragraph, below a title, and nowhere else.',
+    'The Windlass trailers must all be in the last paragraph of the message, below a title.',
   ),
   'trailer-missing': statement(
-    'A Windlass trailer is missing; make statements with `windlass request`, `approve` or `reject`.',
+    'A Windlass trailer is missing; create statements with `windlass request`, `approve` or `reject`.',
   ),
-  'trailer-duplicated': statement('A Windlass trailer is given twice, so readers may disagree on it.'),
-  'trailer-unknown': statement('A Windlass trailer is not known; statements say exactly the eight that are defined.'),
+  'trailer-duplicated': statement('A Windlass trailer appears twice, which makes its value ambiguous.'),
+  'trailer-unknown': statement(
+    'The statement has an unknown Windlass trailer; only the eight defined trailers are allowed.',
+  ),
   'trailer-malformed': statement('A Windlass trailer is malformed.'),
-  'signer-unnamed': statement('The key that signed belongs to no principal of the policy in effect.'),
-  'judged-elsewhere': statement('The signature was judged by another policy than the one in effect; judge it again.'),
-  'judged-stale': statement('The signature was not judged now; judge it again.'),
+  'signer-unnamed': statement('The signing key does not belong to any principal of the policy in effect.'),
+  'judged-elsewhere': statement('The signature was verified against a policy that is not in effect; verify it again.'),
+  'judged-stale': statement('The verification result is out of date; verify the signature again.'),
   'nobody-asks': statement(
-    'No signed statement here asks for this file; whoever asked signs and pushes it (`windlass request sign ID --tag`), then `git fetch --tags`. An approval counts from then on, unless it is dated before the request by more than the clock skew.',
+    'No signed request statement was found for this file. The requester must sign and push one (`windlass request sign ID --tag`); then run `git fetch --tags`. The approval then counts, unless it predates the request by more than the allowed clock skew.',
   ),
-  'other-fleet': statement('It was made for another fleet.'),
-  'other-ref': statement('It was made for another ref.'),
-  'other-environment': statement('It was made for another environment.'),
-  'other-policy': statement('It names another policy than the one in effect; sign again under the policy in effect.'),
+  'other-fleet': statement('The statement was signed for a different fleet.'),
+  'other-ref': statement('The statement was signed for a different ref.'),
+  'other-environment': statement('The statement was signed for a different environment.'),
+  'other-policy': statement(
+    'The statement refers to a policy version that is not in effect; sign again under the current policy.',
+  ),
   'predates-ledger': statement(
-    'It was signed before the memory of this controller began, which cannot tell what it did then; sign a new one on top of the newest commit of the branch.',
+    "The statement was signed before this controller's ledger was created and may already have been used; sign a new one on top of the newest commit of the branch.",
   ),
-  'statement-expired': statement('Its own expiry has passed; sign a new one.'),
+  'statement-expired': statement('The statement has expired; sign a new one.'),
   'statement-lifetime': statement(
-    'It lives longer than the rule or the trust anchor allows; sign one that expires earlier.',
+    'The statement is valid for longer than the rule or the trust anchor allows; sign one that expires earlier.',
   ),
-  'not-seen': statement('When it was first seen is not recorded, so no delay or life can be measured.'),
-  'seen-in-future': statement('It was first seen later than now; the clock of the controller went back.'),
-  'seen-too-late': statement('It was first seen after its own expiry or that of the request.'),
-  'dated-after-seen': statement('It was dated in the future when it was first seen.'),
+  'not-seen': statement(
+    'The ledger has no first-seen time for the statement, so its delay and lifetime cannot be checked.',
+  ),
+  'seen-in-future': statement(
+    "The statement's first-seen time is in the future; check whether the controller's clock was set back.",
+  ),
+  'seen-too-late': statement('The controller first saw the statement after it or the request had expired.'),
+  'dated-after-seen': statement(
+    "The statement was dated in the future when the controller first saw it; check the signer's clock.",
+  ),
   'dated-before-request': statement(
-    'It approves a request that was not yet made at its date, by more than the clock skew; approve again.',
+    'The approval predates the request by more than the allowed clock skew; approve again.',
   ),
-  'nonce-spent': statement('Its nonce was spent by a request that was claimed before.'),
-  'nonce-duplicated': statement('Its nonce was used by a statement that was seen before it.'),
-  'statement-repeated': statement('The same signed words are there already under another commit id; they count once.'),
+  'nonce-spent': statement("An earlier request already consumed this statement's nonce; sign a new statement."),
+  'nonce-duplicated': statement('An earlier statement uses the same nonce; sign a new statement.'),
+  'statement-repeated': statement('The same signed statement exists under another commit ID and counts only once.'),
   'same-person': statement(
-    'The same person said so before, and each counts once: this one counts where the older one does not, as for a controller whose memory is younger.',
+    'The same principal signed earlier, and each principal counts once. This statement is used only if the earlier one is ignored, for example by a controller with a newer ledger.',
   ),
-  'not-an-approver': statement('The rule does not name its signer among the approvers.'),
-  'not-the-requester': statement('Its signer did not ask for this; another request statement counts.'),
-  'requester-may-not-approve': statement('Its signer asked for this, and the rule does not let requesters approve.'),
-  'approval-withdrawn': statement('Its signer withdrew the approval.'),
-  'nothing-to-withdraw': statement('Its signer neither asked for this nor approved it.'),
-  'not-about-requests': statement('It signs a policy version; it says nothing about a request.'),
-} as const satisfies Record<string, Authority>;
+  'not-an-approver': statement('The signer is not an approver in the matching rule.'),
+  'not-the-requester': statement('The signer is not the requester; a different request statement is used.'),
+  'requester-may-not-approve': statement('The signer is a requester, and the rule does not allow self-approval.'),
+  'approval-withdrawn': statement('The signer withdrew this approval.'),
+  'nothing-to-withdraw': statement('The signer has no request or approval to withdraw.'),
+  'not-about-requests': statement('The statement signs a policy version, not a request.'),
+} as const satisfies Record<string, CodeDefinition>;
 
 export type AuthorityCode = keyof typeof AUTHORITY;
 
@@ -173,9 +187,9 @@ export type RequestRefusalCode = Scoped<'request'>;
 export type StatementRefusalCode = Scoped<'statement'>;
 export type PolicyRefusalCode = Scoped<'policy'>;
 
-/** A statement that does not count: by its own fault, or by that of its signature. */
+/** Explains why a statement is ignored: either its content or its signature is invalid. */
 export type IgnoredCode = StatementRefusalCode | Exclude<ReasonCode, 'ok'>;
 
-/** The help sentence of any code of the two tables. */
+/** Returns the help text of an authorisation or signature code. */
 export const helpOf = (code: AuthorityCode | ReasonCode): string =>
   Object.hasOwn(AUTHORITY, code) ? AUTHORITY[code as AuthorityCode].help : REASONS[code as ReasonCode].help;

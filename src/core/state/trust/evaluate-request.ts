@@ -1,5 +1,4 @@
-// Evaluate request: may this file of this tip run now? Pure and total: facts go in, a standing with its reason comes out, and whatever
-// goes wrong is a refusal. It decides nothing about the archive's bytes: whoever claims recomputes their hash and evaluates once more.
+// Decides whether a request may run now, given its file, its signed statements, the policy and the ledger.
 import type { Diagnostic } from '../../spec/diagnostic.ts';
 import { MAX_TEXT_BYTES } from '../../spec/document.ts';
 import { formatInstant, type Request } from '../../spec/request.ts';
@@ -12,32 +11,34 @@ import type { Statement, StatementReading } from './statement.ts';
 import type { TrustAnchor } from './trust-anchor.ts';
 import { inOneLine } from './unseen.ts';
 
-/** About the tip that holds the request. */
+/** Describes the branch tip that contains the request. */
 export interface TipFacts {
-  /** 40 hex. */
+  /** The full commit ID. */
   readonly tip: string;
   readonly descendsFromGenesis: boolean;
   readonly descendsFromAccepted: boolean;
-  /** The path is a regular blob of the tip, and the bytes are that blob's. */
+  /** True if the request's bytes were read from a regular file in this commit. */
   readonly isRegularBlob: boolean;
 }
 
 export interface SeenStatement {
   readonly reading: StatementReading;
-  /** When a *proved* statement of this id was first seen, from the ledger; null when that is not recorded. */
+  /** When the ledger first saw a verified statement with this ID, or null if it has no record. */
   readonly firstSeenMs: number | null;
-  /** It was said on top of the tip with which the ledger began, and so had not run by then. False when that is not known. Asked only of
-   * those whose date may be after that beginning because of a clock. */
+  /**
+   * True if the statement is known to descend from the ledger's initial tip, so it cannot have been used before the
+   * ledger existed. This only matters when clock skew makes the statement's date inconclusive.
+   */
   readonly isAfterBeginning: boolean;
 }
 
-/** What claims have used up. */
+/** The IDs, contents and nonces that earlier claims consumed. */
 export interface SpentFacts {
   readonly ids: ReadonlySet<string>;
   /** SHA-256 of request files. */
   readonly subjects: ReadonlySet<string>;
   readonly nonces: ReadonlySet<string>;
-  /** From when on every claim is known; null: no memory yet. What was signed before may have run. */
+  /** When the ledger was created, or null if it is not initialised. A request signed earlier may already have run. */
   readonly sinceMs: number | null;
 }
 
@@ -46,20 +47,20 @@ export interface EvaluateRequestInput {
   readonly bytes: Uint8Array;
   readonly tip: TipFacts;
   readonly statements: readonly SeenStatement[];
-  /** Null refuses. */
+  /** The policy in effect. Without one, every request is refused. */
   readonly policy: PolicyVersion | null;
   readonly anchor: TrustAnchor;
   readonly spent: SpentFacts;
-  /** Under which other id this content was claimed, in words; absent when that is not known. */
+  /** Describes the earlier claim of the same content under another ID, if one is known. */
   readonly ran?: string | undefined;
-  /** Paths of other requests of the tip that hold the very same bytes. Statements name bytes, not names: which one is meant nobody can tell. */
+  /** The paths of identical request files. Statements sign content, not names, so duplicates are ambiguous. */
   readonly twins?: readonly string[];
-  /** Of a file about which nothing is signed: which other words under this name were, for people. Absent when that is not known. */
+  /** For an unsigned file, describes an earlier signed version at the same path, if one is known. */
   readonly earlier?: string | undefined;
   readonly nowMs: number;
 }
 
-/** A statement that counts. */
+/** A verified statement that counts towards the request. */
 export interface Signature {
   readonly principal: string;
   readonly statementId: string;
@@ -72,7 +73,7 @@ export interface Signature {
 export interface IgnoredStatement {
   readonly oid: string;
   readonly statementId: string | null;
-  /** Null when the signature proved nobody. */
+  /** The signer, or null if the signature could not be verified. */
   readonly principal: string | null;
   readonly reason: IgnoredCode;
   readonly detail: string;
@@ -90,11 +91,11 @@ export type RequestStanding =
 export interface RequestEvaluation {
   readonly state: RequestStanding;
   readonly reason: RequestStateCode | RequestRefusalCode;
-  /** For people. */
+  /** A human-readable explanation. */
   readonly detail: string;
-  /** True when nothing that may still come can change it. */
+  /** True if no later commit or statement can change the result. */
   readonly isFinal: boolean;
-  /** Of `scheduled`: when it may run. */
+  /** When a `scheduled` request becomes due. */
   readonly untilMs: number | null;
   readonly id: string | null;
   /** SHA-256 of the file; null when it was not read. */
@@ -102,29 +103,32 @@ export interface RequestEvaluation {
   readonly request: Request | null;
   readonly diagnostics: readonly Diagnostic[];
   readonly requester: Signature | null;
-  /** Approvals that count for a rule that holds. */
+  /** The approvals that count for at least one matching rule. */
   readonly approvals: readonly Signature[];
-  /** Principals whose approval would count and is not there. */
+  /** The eligible approvers who have not approved yet. */
   readonly mayStillSign: readonly string[];
-  /** How many approvals the rule that lacks most still lacks. */
+  /** The largest number of approvals that any matching rule still needs. */
   readonly missing: number;
-  /** Places of the rules that hold, in the policy, from 0. */
+  /** The zero-based indexes of the matching policy rules. */
   readonly rules: readonly number[];
   readonly ignored: readonly IgnoredStatement[];
-  /** What a claim must spend: the nonces of the request and of the approvals that count. */
+  /** The nonces that a claim must consume: those of the request and of its counted approvals. */
   readonly nonces: readonly string[];
 }
 
-/** Never throws. */
+/**
+ * Never throws: an internal error refuses the request. Archive contents are not checked here, so the runner must verify
+ * their hash, and must evaluate the request again after claiming it.
+ */
 export function evaluateRequest(input: EvaluateRequestInput): RequestEvaluation {
   try {
     return new Evaluation(input).run();
   } catch (error) {
-    return { ...BLANK, reason: 'authority-error', detail: error instanceof Error ? error.message : '' };
+    return { ...EMPTY_EVALUATION, reason: 'authority-error', detail: error instanceof Error ? error.message : '' };
   }
 }
 
-const BLANK: RequestEvaluation = {
+const EMPTY_EVALUATION: RequestEvaluation = {
   state: 'refused',
   reason: 'authority-error',
   detail: '',
@@ -143,33 +147,33 @@ const BLANK: RequestEvaluation = {
   nonces: [],
 };
 
-/** One that is proved and seen, in the order in which it counts. */
-interface Proved {
+/** A verified statement with its ledger facts. */
+interface VerifiedStatement {
   readonly statement: Statement;
   readonly firstSeenMs: number;
   readonly isAfterBeginning: boolean;
 }
 
-/** Of one request. Each is judged at each look, and a rejection may be the last of them. */
+/** Limits the statements per request. All must be verified on every evaluation, because any may be a rejection. */
 export const MOST_STATEMENTS = 1_000;
 
-/** It is enough to name some. */
-const MOST_TWINS = 5;
+/** Limits how many duplicate files a message lists. */
+const MAX_LISTED_DUPLICATES = 5;
 
-/** What speaks of other files says nothing here, whatever is wrong with it. */
-const concerns = (reading: StatementReading, subject: string): boolean =>
+/** Statements about other files are irrelevant, even if they are invalid. */
+const refersToSubject = (reading: StatementReading, subject: string): boolean =>
   reading.kind === 'statement'
     ? reading.statement.subject === subject
     : reading.kind === 'refused' && reading.mentions.includes(subject);
 
-const isStop = ({ type }: Statement): boolean => type === 'reject' || type === 'withdraw';
+const isCancellation = ({ type }: Statement): boolean => type === 'reject' || type === 'withdraw';
 
-const bySeen = (a: Proved, b: Proved): number =>
+const compareFirstSeen = (a: VerifiedStatement, b: VerifiedStatement): number =>
   a.firstSeenMs - b.firstSeenMs ||
   a.statement.datedMs - b.statement.datedMs ||
   (a.statement.id < b.statement.id ? -1 : 1);
 
-const signatureOf = ({ statement, firstSeenMs }: Proved): Signature => ({
+const toSignature = ({ statement, firstSeenMs }: VerifiedStatement): Signature => ({
   principal: statement.principal,
   statementId: statement.id,
   oid: statement.oid,
@@ -181,107 +185,130 @@ const signatureOf = ({ statement, firstSeenMs }: Proved): Signature => ({
 class Evaluation {
   readonly #input: EvaluateRequestInput;
   readonly #ignored: IgnoredStatement[] = [];
-  #known: Partial<RequestEvaluation> = {};
+  #partialResult: Partial<RequestEvaluation> = {};
 
   constructor(input: EvaluateRequestInput) {
     this.#input = input;
   }
 
-  #say(
+  #buildResult(
     state: RequestStanding,
     reason: RequestStateCode | RequestRefusalCode,
-    more: Partial<RequestEvaluation> = {},
+    overrides: Partial<RequestEvaluation> = {},
   ): RequestEvaluation {
-    return { ...BLANK, ...this.#known, ...more, ignored: this.#ignored, state, reason };
+    return { ...EMPTY_EVALUATION, ...this.#partialResult, ...overrides, ignored: this.#ignored, state, reason };
   }
 
-  #refuse(reason: RequestRefusalCode, detail = '', more: Partial<RequestEvaluation> = {}): RequestEvaluation {
-    return this.#say('refused', reason, { detail, ...more });
+  #refuse(reason: RequestRefusalCode, detail = '', overrides: Partial<RequestEvaluation> = {}): RequestEvaluation {
+    return this.#buildResult('refused', reason, { detail, ...overrides });
   }
 
   run(): RequestEvaluation {
     const { path, bytes, tip, policy, anchor, spent, nowMs } = this.#input;
     const id = idOfPath(path);
-    this.#known = { id };
+    this.#partialResult = { id };
     if (!Number.isFinite(nowMs)) return this.#refuse('clock-unusable');
     if (policy === null) return this.#refuse('policy-absent');
     if (policy.policy.fleet !== anchor.fleetId) return this.#refuse('fleet-mismatch', policy.policy.fleet);
     if (id === null) return this.#refuse('request-path', path);
     if (tip.isRegularBlob !== true) return this.#refuse('request-not-regular', path);
     if (bytes.length > MAX_TEXT_BYTES) return this.#refuse('request-too-large', `${bytes.length} bytes`);
-    // What was claimed stays claimed, whatever has become of the tip and the file.
+    // A claimed ID stays used, regardless of later changes to the branch or the file.
     if (spent.ids.has(id)) return this.#refuse('request-claimed', id, { isFinal: true, subject: sha256Of(bytes) });
     if (tip.descendsFromGenesis !== true) return this.#refuse('tip-not-from-genesis', tip.tip);
     if (tip.descendsFromAccepted !== true) return this.#refuse('history-rewritten', tip.tip);
     const { file, diagnostics } = readRequest(path, bytes);
-    this.#known = { id, diagnostics };
+    this.#partialResult = { id, diagnostics };
     if (file === null) return this.#refuse('request-invalid', inOneLine(diagnostics[0]?.summary ?? ''));
-    this.#known = { id, diagnostics, request: file.request, subject: file.sha256 };
+    this.#partialResult = { id, diagnostics, request: file.request, subject: file.sha256 };
     if (spent.subjects.has(file.sha256))
       return this.#refuse('request-replayed', this.#input.ran ?? file.sha256, { isFinal: true });
-    if (nowMs >= file.expiresMs) return this.#say('expired', 'request-expired', { isFinal: true });
-    const own = this.#input.statements.filter(({ reading }) => concerns(reading, file.sha256));
-    if (own.length > MOST_STATEMENTS) return this.#refuse('too-many-statements', `more than ${MOST_STATEMENTS}`);
-    return this.#alone(this.#judge(file, policy, own));
+    if (nowMs >= file.expiresMs) return this.#buildResult('expired', 'request-expired', { isFinal: true });
+    const statements = this.#input.statements.filter(({ reading }) => refersToSubject(reading, file.sha256));
+    if (statements.length > MOST_STATEMENTS) return this.#refuse('too-many-statements', `more than ${MOST_STATEMENTS}`);
+    return this.#refuseDuplicates(this.#applyRules(file, policy, statements));
   }
 
-  /** Two files of the same bytes are both held: whoever may push could otherwise give what others approved another name. */
-  #alone(judged: RequestEvaluation): RequestEvaluation {
-    const twins = this.#input.twins ?? [];
-    const isOnItsWay = ['awaitingApprovals', 'scheduled', 'ready'].includes(judged.state);
-    if (twins.length === 0 || !isOnItsWay) return judged;
-    const named = twins.slice(0, MOST_TWINS).join(', ');
-    const detail = `the same bytes as ${named}${twins.length > MOST_TWINS ? ` and ${twins.length - MOST_TWINS} more` : ''}`;
-    return { ...judged, state: 'refused', reason: 'request-copied', detail, untilMs: null };
+  /**
+   * Blocks all identical request files. Otherwise anyone with push access could run an approved request under a new ID.
+   */
+  #refuseDuplicates(evaluation: RequestEvaluation): RequestEvaluation {
+    const duplicates = this.#input.twins ?? [];
+    const isPending = ['awaitingApprovals', 'scheduled', 'ready'].includes(evaluation.state);
+    if (duplicates.length === 0 || !isPending) return evaluation;
+    const listedPaths = duplicates.slice(0, MAX_LISTED_DUPLICATES).join(', ');
+    const detail = `identical to ${listedPaths}${duplicates.length > MAX_LISTED_DUPLICATES ? ` and ${duplicates.length - MAX_LISTED_DUPLICATES} more` : ''}`;
+    return { ...evaluation, state: 'refused', reason: 'request-copied', detail, untilMs: null };
   }
 
-  #judge(file: RequestFile, policy: PolicyVersion, own: readonly SeenStatement[]): RequestEvaluation {
-    const about = this.#about(own, policy);
-    const stops = about.filter(({ statement }) => isStop(statement));
-    const going = this.#going(about, file, policy);
-    const requests = going.filter(({ statement }) => statement.type === 'request');
+  #applyRules(file: RequestFile, policy: PolicyVersion, statements: readonly SeenStatement[]): RequestEvaluation {
+    const verified = this.#selectVerified(statements, policy);
+    const cancellations = verified.filter(({ statement }) => isCancellation(statement));
+    const supporting = this.#selectSupporting(verified, file, policy);
+    const requests = supporting.filter(({ statement }) => statement.type === 'request');
     if (requests.length === 0) {
-      for (const one of going) this.#ignore(one.statement, 'nobody-asks');
-      return this.#unsigned(file);
+      for (const entry of supporting) this.#ignore(entry.statement, 'nobody-asks');
+      return this.#refuseUnsigned(file);
     }
 
-    const { holding: rules, without, mostMs } = rulesFor(file.request, policy, this.#input.anchor.maxLifetimeMs);
-    if (without.length > 0 || rules.length === 0)
-      return this.#refuse('rule-absent', without.join(', '), { requester: signatureOf(requests[0]!) });
-    this.#known = { ...this.#known, rules: rules.map(({ index }) => index) };
-    if (rules.some(({ rule }) => !isWhole(rule))) return this.#refuse('rule-empty');
+    const {
+      holding: rules,
+      without: unmatchedStacks,
+      mostMs: maxLifetimeMs,
+    } = rulesFor(file.request, policy, this.#input.anchor.maxLifetimeMs);
+    if (unmatchedStacks.length > 0 || rules.length === 0)
+      return this.#refuse('rule-absent', unmatchedStacks.join(', '), { requester: toSignature(requests[0]!) });
+    this.#partialResult = { ...this.#partialResult, rules: rules.map(({ index }) => index) };
+    if (rules.some(({ rule }) => !isCompleteRule(rule))) return this.#refuse('rule-empty');
     const allowed = (name: string) => rules.every(({ rule }) => rule.requesters.includes(name));
-    const may = requests.filter(({ statement }) => allowed(statement.principal));
-    const isBrief = ({ statement }: Proved): boolean => statement.expiresMs - statement.datedMs <= mostMs;
-    const isNear = ({ statement }: Proved): boolean => file.expiresMs - statement.datedMs <= mostMs;
-    // Who asked too early or for too long asks again.
-    const asked = may.find((one) => isBrief(one) && isNear(one)) ?? may[0];
-    if (asked === undefined)
+    const allowedRequests = requests.filter(({ statement }) => allowed(statement.principal));
+    const isStatementLifetimeAllowed = ({ statement }: VerifiedStatement): boolean =>
+      statement.expiresMs - statement.datedMs <= maxLifetimeMs;
+    const isRequestLifetimeAllowed = ({ statement }: VerifiedStatement): boolean =>
+      file.expiresMs - statement.datedMs <= maxLifetimeMs;
+    // Prefer a statement within the lifetime limit, so that a requester can fix an excessive lifetime by signing again.
+    const requestStatement =
+      allowedRequests.find((entry) => isStatementLifetimeAllowed(entry) && isRequestLifetimeAllowed(entry)) ??
+      allowedRequests[0];
+    if (requestStatement === undefined)
       return this.#refuse(
         'requester-not-allowed',
-        [...new Set(requests.map((one) => one.statement.principal))].join(', '),
+        [...new Set(requests.map((entry) => entry.statement.principal))].join(', '),
         {
-          requester: signatureOf(requests[0]!),
+          requester: toSignature(requests[0]!),
         },
       );
-    const requester = signatureOf(asked);
-    this.#known = { ...this.#known, requester };
-    for (const other of requests) if (other !== asked) this.#ignore(other.statement, besides(asked, other, mostMs));
+    const requester = toSignature(requestStatement);
+    this.#partialResult = { ...this.#partialResult, requester };
+    for (const other of requests)
+      if (other !== requestStatement)
+        this.#ignore(other.statement, explainExtraRequest(requestStatement, other, maxLifetimeMs));
 
-    const stopped = this.#stopped(stops, rules, requester.principal);
-    if (stopped !== null) return stopped;
-    if (!isNear(asked))
-      return this.#refuse('lifetime-too-long', `at most ${mostMs / 1000} s from when it was asked for`);
-    if (!isBrief(asked)) return this.#refuse('lifetime-too-long', `the statement lives longer than ${mostMs / 1000} s`);
-    const askers = new Set(requests.map(({ statement }) => statement.principal));
-    return this.#count(file, { rules, asked, askers, mostMs, going, stops });
+    const cancelled = this.#findCancellation(cancellations, rules, requester.principal);
+    if (cancelled !== null) return cancelled;
+    if (!isRequestLifetimeAllowed(requestStatement))
+      return this.#refuse(
+        'lifetime-too-long',
+        `the request must expire at most ${maxLifetimeMs / 1000} s after it was signed`,
+      );
+    if (!isStatementLifetimeAllowed(requestStatement))
+      return this.#refuse('lifetime-too-long', `the statement is valid for longer than ${maxLifetimeMs / 1000} s`);
+    const requesters = new Set(requests.map(({ statement }) => statement.principal));
+    return this.#countApprovals(file, {
+      rules,
+      requestStatement,
+      requesters,
+      maxLifetimeMs,
+      supporting,
+      cancellations,
+    });
   }
 
-  /** Proved statements about this file, fleet, ref and environment, once each and in the order in which they were seen. */
-  #about(own: readonly SeenStatement[], policy: PolicyVersion): readonly Proved[] {
+  /** Selects the verified statements for this fleet, ref and environment, without duplicates, in first-seen order. */
+  #selectVerified(statements: readonly SeenStatement[], policy: PolicyVersion): readonly VerifiedStatement[] {
     const { anchor, nowMs } = this.#input;
-    const proved: Proved[] = [];
-    for (const { reading, firstSeenMs, isAfterBeginning } of own) {
+    const verified: VerifiedStatement[] = [];
+    for (const { reading, firstSeenMs, isAfterBeginning } of statements) {
       if (reading.kind === 'none') continue;
       if (reading.kind === 'refused') {
         const { oid, statementId, reason, detail } = reading;
@@ -289,7 +316,7 @@ class Evaluation {
         continue;
       }
       const { statement, judgedBy, judgedAtMs } = reading;
-      const wrong = firstOf<StatementRefusalCode>([
+      const ignoreReason = findFirstMatch<StatementRefusalCode>([
         [judgedBy !== policy.sha256, 'judged-elsewhere'],
         [!(Math.abs(judgedAtMs - nowMs) <= anchor.clockSkewMs), 'judged-stale'],
         [!Object.hasOwn(policy.policy.principals, statement.principal), 'signer-unnamed'],
@@ -297,33 +324,40 @@ class Evaluation {
         [statement.fleet !== anchor.fleetId, 'other-fleet'],
         [statement.ref !== anchor.ref, 'other-ref'],
         [statement.environment !== anchor.environment, 'other-environment'],
-        [!isStop(statement) && (firstSeenMs === null || !Number.isFinite(firstSeenMs)), 'not-seen'],
+        [!isCancellation(statement) && (firstSeenMs === null || !Number.isFinite(firstSeenMs)), 'not-seen'],
       ]);
-      if (wrong !== null) this.#ignore(statement, wrong);
-      else proved.push({ statement, firstSeenMs: firstSeenMs ?? nowMs, isAfterBeginning });
+      if (ignoreReason !== null) this.#ignore(statement, ignoreReason);
+      else verified.push({ statement, firstSeenMs: firstSeenMs ?? nowMs, isAfterBeginning });
     }
-    const once = new Map<string, Proved>();
-    for (const one of proved.sort(bySeen))
-      if (once.has(one.statement.id)) this.#ignore(one.statement, 'statement-repeated');
-      else once.set(one.statement.id, one);
-    return [...once.values()];
+    const byId = new Map<string, VerifiedStatement>();
+    for (const entry of verified.sort(compareFirstSeen))
+      if (byId.has(entry.statement.id)) this.#ignore(entry.statement, 'statement-repeated');
+      else byId.set(entry.statement.id, entry);
+    return [...byId.values()];
   }
 
-  /** Those that push the request on, and may count now. Stops are asked for less: whoever says no is heard whatever else is wrong. */
-  #going(about: readonly Proved[], file: RequestFile, policy: PolicyVersion): readonly Proved[] {
+  /**
+   * Selects the request and approval statements that are valid now. Rejections and withdrawals are exempt from these
+   * checks, so that they always take effect.
+   */
+  #selectSupporting(
+    verified: readonly VerifiedStatement[],
+    file: RequestFile,
+    policy: PolicyVersion,
+  ): readonly VerifiedStatement[] {
     const { anchor, nowMs, spent } = this.#input;
     const sinceMs = spent.sinceMs ?? Number.NaN;
     const nonces = new Set<string>();
-    return about.filter(({ statement, firstSeenMs, isAfterBeginning }) => {
+    return verified.filter(({ statement, firstSeenMs, isAfterBeginning }) => {
       const { nonce, expiresMs, datedMs } = statement;
-      // A nonce is used up by whoever was seen with it first, counted or not.
+      // The first statement seen with a nonce uses it up, even if that statement is ignored.
       const isDuplicate = nonces.has(nonce);
       nonces.add(nonce);
-      if (isStop(statement)) return false;
-      const wrong = firstOf<StatementRefusalCode>([
-        // By its signed date: the same words under another id, or from a branch that is pushed again, may have run as well. A clock that is
-        // ahead dates what ran already after the beginning: there the place of the statement in history decides. Before whatever else is
-        // wrong with it now: what ran then may have run under another policy.
+      if (isCancellation(statement)) return false;
+      const ignoreReason = findFirstMatch<StatementRefusalCode>([
+        // Use the signed date: the statement may already have run under another ID, or before the branch was pushed
+        // again. A fast clock can date a used statement after the ledger's creation, so within the clock skew its
+        // position in history decides. This check comes first because the statement may have run under another policy.
         [!(isAfterBeginning ? datedMs >= sinceMs : datedMs >= sinceMs + anchor.clockSkewMs), 'predates-ledger'],
         [statement.policy !== policy.sha256, 'other-policy'],
         [!(nowMs < expiresMs), 'statement-expired'],
@@ -333,127 +367,140 @@ class Evaluation {
         [spent.nonces.has(nonce), 'nonce-spent'],
         [isDuplicate, 'nonce-duplicated'],
       ]);
-      if (wrong !== null) this.#ignore(statement, wrong);
-      return wrong === null;
+      if (ignoreReason !== null) this.#ignore(statement, ignoreReason);
+      return ignoreReason === null;
     });
   }
 
-  /** Nobody asks: what was ignored may say why, as a commit that lost its signature in a squash. */
-  #unsigned(file: RequestFile): RequestEvaluation {
-    const asking = new Set<string>();
+  /**
+   * Refuses a request that has no valid request statement. The ignored statements may show why, such as a squash merge.
+   */
+  #refuseUnsigned(file: RequestFile): RequestEvaluation {
+    const requestOids = new Set<string>();
     for (const { reading } of this.#input.statements) {
       const { kind } = reading;
-      const asks =
+      const isRequest =
         kind === 'statement'
           ? reading.statement.type === 'request' && reading.statement.subject === file.sha256
           : kind === 'refused' &&
             reading.mentions.includes(file.sha256) &&
             (reading.claims?.type ?? 'request') === 'request';
-      if (asks) asking.add(kind === 'statement' ? reading.statement.oid : reading.oid);
+      if (isRequest) requestOids.add(kind === 'statement' ? reading.statement.oid : reading.oid);
     }
-    // Who approved it then knew of it then, whatever has become of the statement that asked: that it may have run is told before all else.
-    const before = this.#ignored.filter(({ reason }) => reason === 'predates-ledger');
-    const first = before.find(({ oid }) => asking.has(oid)) ?? before[0];
+    // Even an approval that predates the ledger shows that the request may have run. Report that before anything else.
+    const predating = this.#ignored.filter(({ reason }) => reason === 'predates-ledger');
+    const first = predating.find(({ oid }) => requestOids.has(oid)) ?? predating[0];
     if (first !== undefined) return this.#refuse('request-predates-ledger', first.oid);
-    const asks = this.#ignored.filter(({ oid }) => asking.has(oid));
-    const spent = asks.find(({ reason }) => reason === 'nonce-spent');
+    const ignoredRequests = this.#ignored.filter(({ oid }) => requestOids.has(oid));
+    const spent = ignoredRequests.find(({ reason }) => reason === 'nonce-spent');
     if (spent !== undefined) return this.#refuse('nonce-replayed', spent.oid);
-    const asked = asks[0];
+    const requestStatement = ignoredRequests[0];
     const { earlier } = this.#input;
-    if (asked === undefined && earlier !== undefined) return this.#refuse('request-altered', earlier);
-    return this.#refuse('request-unsigned', asked === undefined ? '' : `${asked.oid}: ${asked.reason}`);
+    if (requestStatement === undefined && earlier !== undefined) return this.#refuse('request-altered', earlier);
+    return this.#refuse(
+      'request-unsigned',
+      requestStatement === undefined ? '' : `${requestStatement.oid}: ${requestStatement.reason}`,
+    );
   }
 
-  /** A rejection by an approver, or the requester's own withdrawal. */
-  #stopped(stops: readonly Proved[], rules: readonly HoldingRule[], requester: string): RequestEvaluation | null {
+  /** Returns the final result if an approver rejected the request or the requester withdrew it. */
+  #findCancellation(
+    cancellations: readonly VerifiedStatement[],
+    rules: readonly HoldingRule[],
+    requester: string,
+  ): RequestEvaluation | null {
     const isApprover = (name: string) => rules.some(({ rule }) => (rule.approvers ?? []).includes(name));
-    const rejection = stops.find(
+    const rejection = cancellations.find(
       ({ statement }) => statement.type === 'reject' && isApprover(statement.principal),
     )?.statement;
-    const withdrawal = stops.find(
+    const withdrawal = cancellations.find(
       ({ statement }) => statement.type === 'withdraw' && statement.principal === requester,
     )?.statement;
-    for (const { statement } of stops)
+    for (const { statement } of cancellations)
       if (statement.type === 'reject' && !isApprover(statement.principal)) this.#ignore(statement, 'not-an-approver');
-    if (rejection) return this.#say('rejected', 'rejected-by-approver', { detail: rejection.principal, isFinal: true });
+    if (rejection)
+      return this.#buildResult('rejected', 'rejected-by-approver', { detail: rejection.principal, isFinal: true });
     if (withdrawal)
-      return this.#say('withdrawn', 'withdrawn-by-requester', { detail: withdrawal.principal, isFinal: true });
+      return this.#buildResult('withdrawn', 'withdrawn-by-requester', { detail: withdrawal.principal, isFinal: true });
     return null;
   }
 
-  #count(
+  #countApprovals(
     file: RequestFile,
     facts: {
       readonly rules: readonly HoldingRule[];
-      readonly asked: Proved;
-      readonly askers: ReadonlySet<string>;
-      readonly mostMs: number;
-      readonly going: readonly Proved[];
-      readonly stops: readonly Proved[];
+      readonly requestStatement: VerifiedStatement;
+      readonly requesters: ReadonlySet<string>;
+      readonly maxLifetimeMs: number;
+      readonly supporting: readonly VerifiedStatement[];
+      readonly cancellations: readonly VerifiedStatement[];
     },
   ): RequestEvaluation {
-    const { rules, asked, askers, mostMs, going, stops } = facts;
+    const { rules, requestStatement, requesters, maxLifetimeMs, supporting, cancellations } = facts;
     const { anchor, nowMs } = this.#input;
-    const withdrawals = stops.filter(({ statement }) => statement.type === 'withdraw');
-    const approvals = new Map<string, Proved>();
-    const may = ({ rule }: HoldingRule, name: string) =>
-      (rule.approvers ?? []).includes(name) && (rule.requesterMayApprove === true || !askers.has(name));
-    for (const one of going) {
-      const { statement } = one;
+    const withdrawals = cancellations.filter(({ statement }) => statement.type === 'withdraw');
+    const approvals = new Map<string, VerifiedStatement>();
+    const mayApprove = ({ rule }: HoldingRule, name: string) =>
+      (rule.approvers ?? []).includes(name) && (rule.requesterMayApprove === true || !requesters.has(name));
+    for (const entry of supporting) {
+      const { statement } = entry;
       if (statement.type !== 'approve') continue;
       const { principal, datedMs, expiresMs } = statement;
-      const wrong = firstOf<StatementRefusalCode>([
+      const ignoreReason = findFirstMatch<StatementRefusalCode>([
         [!rules.some(({ rule }) => (rule.approvers ?? []).includes(principal)), 'not-an-approver'],
-        [!rules.some((rule) => may(rule, principal)), 'requester-may-not-approve'],
-        // By their dates, which both are signed: in which order they arrive is for whoever carries them to choose.
+        [!rules.some((rule) => mayApprove(rule, principal)), 'requester-may-not-approve'],
+        // Compare signed dates, because anyone with push access can control the order of arrival.
         [
-          withdrawals.some((stop) => stop.statement.principal === principal && stop.statement.datedMs >= datedMs),
+          withdrawals.some(
+            (withdrawal) => withdrawal.statement.principal === principal && withdrawal.statement.datedMs >= datedMs,
+          ),
           'approval-withdrawn',
         ],
-        [datedMs + anchor.clockSkewMs < asked.statement.datedMs, 'dated-before-request'],
-        [!(expiresMs - datedMs <= mostMs), 'statement-lifetime'],
+        [datedMs + anchor.clockSkewMs < requestStatement.statement.datedMs, 'dated-before-request'],
+        [!(expiresMs - datedMs <= maxLifetimeMs), 'statement-lifetime'],
         [approvals.has(principal), 'same-person'],
       ]);
-      if (wrong === null) approvals.set(principal, one);
-      else this.#ignore(statement, wrong);
+      if (ignoreReason === null) approvals.set(principal, entry);
+      else this.#ignore(statement, ignoreReason);
     }
     const approvers = new Set(
-      going.filter(({ statement }) => statement.type === 'approve').map((one) => one.statement.principal),
+      supporting.filter(({ statement }) => statement.type === 'approve').map((entry) => entry.statement.principal),
     );
     for (const { statement } of withdrawals)
       if (!approvers.has(statement.principal)) this.#ignore(statement, 'nothing-to-withdraw');
 
-    const counted = [...approvals.values()].sort(bySeen);
-    const counts = rules.map((holding) => {
-      const threshold = holding.rule.threshold ?? Number.POSITIVE_INFINITY;
-      const own = counted.filter(({ statement }) => may(holding, statement.principal));
-      // The delay runs from the last approval that was needed; what comes on top does not start it anew.
-      const last = own[threshold - 1];
+    const counted = [...approvals.values()].sort(compareFirstSeen);
+    const counts = rules.map((match) => {
+      const threshold = match.rule.threshold ?? Number.POSITIVE_INFINITY;
+      const eligible = counted.filter(({ statement }) => mayApprove(match, statement.principal));
+      // The delay starts at the last required approval. Extra approvals do not restart it.
+      const last = eligible[threshold - 1];
       return {
-        missing: Math.max(0, threshold - own.length),
-        mayStillSign: (holding.rule.approvers ?? []).filter((name) => may(holding, name) && !approvals.has(name)),
-        untilMs: last === undefined ? Number.POSITIVE_INFINITY : last.firstSeenMs + delayMs(holding.rule),
+        missing: Math.max(0, threshold - eligible.length),
+        mayStillSign: (match.rule.approvers ?? []).filter((name) => mayApprove(match, name) && !approvals.has(name)),
+        untilMs: last === undefined ? Number.POSITIVE_INFINITY : last.firstSeenMs + delayMs(match.rule),
       };
     });
-    const lacking = counts.filter(({ missing }) => missing > 0);
-    const signed = counted.map(signatureOf);
-    const known = {
+    const unmet = counts.filter(({ missing }) => missing > 0);
+    const signed = counted.map(toSignature);
+    const tally = {
       approvals: signed,
-      missing: Math.max(0, ...lacking.map(({ missing }) => missing)),
-      mayStillSign: [...new Set(lacking.flatMap(({ mayStillSign }) => mayStillSign))].sort(),
-      nonces: [asked.statement.nonce, ...signed.map(({ nonce }) => nonce)],
+      missing: Math.max(0, ...unmet.map(({ missing }) => missing)),
+      mayStillSign: [...new Set(unmet.flatMap(({ mayStillSign }) => mayStillSign))].sort(),
+      nonces: [requestStatement.statement.nonce, ...signed.map(({ nonce }) => nonce)],
     };
-    if (lacking.length > 0)
-      return this.#say('awaitingApprovals', 'approvals-missing', { ...known, detail: `${known.missing} more` });
+    if (unmet.length > 0)
+      return this.#buildResult('awaitingApprovals', 'approvals-missing', { ...tally, detail: `${tally.missing} more` });
     const delayedMs = Math.max(...counts.map(({ untilMs }) => untilMs));
-    // What ran is then dated before it ran, and so before any ledger that begins later, whatever history that one is shown.
-    const datedMs = Math.max(asked.statement.datedMs, ...signed.map((one) => one.datedMs));
+    // Wait for the latest signature date. An executed request then always predates any ledger that is created later,
+    // regardless of the git history that ledger sees.
+    const datedMs = Math.max(requestStatement.statement.datedMs, ...signed.map((signature) => signature.datedMs));
     const notBeforeMs = file.notBeforeMs ?? Number.NEGATIVE_INFINITY;
     const untilMs = Math.max(delayedMs, notBeforeMs, datedMs);
-    if (nowMs >= untilMs && counts.length > 0) return this.#say('ready', 'authorised', known);
+    if (nowMs >= untilMs && counts.length > 0) return this.#buildResult('ready', 'authorised', tally);
     const detail = Number.isFinite(untilMs) ? `until ${formatInstant(Math.ceil(untilMs / 1000) * 1000)}` : '';
     const reason = nowMs < delayedMs ? 'delay-running' : nowMs < notBeforeMs ? 'not-before' : 'dated-ahead';
-    return this.#say('scheduled', reason, { ...known, untilMs, detail });
+    return this.#buildResult('scheduled', reason, { ...tally, untilMs, detail });
   }
 
   #ignore(statement: Statement, reason: IgnoredCode, detail = ''): void {
@@ -462,17 +509,21 @@ class Evaluation {
   }
 }
 
-/** Why a request statement does not count beside the one that asks. */
-function besides(asked: Proved, { statement }: Proved, mostMs: number): StatementRefusalCode {
-  if (statement.principal !== asked.statement.principal) return 'not-the-requester';
-  return statement.expiresMs - statement.datedMs <= mostMs ? 'same-person' : 'statement-lifetime';
+/** Explains why an additional request statement is ignored. */
+function explainExtraRequest(
+  requestStatement: VerifiedStatement,
+  { statement }: VerifiedStatement,
+  maxLifetimeMs: number,
+): StatementRefusalCode {
+  if (statement.principal !== requestStatement.statement.principal) return 'not-the-requester';
+  return statement.expiresMs - statement.datedMs <= maxLifetimeMs ? 'same-person' : 'statement-lifetime';
 }
 
-/** The policy's reader refuses rules that name nobody; they must not slip through here either. */
-const isWhole = ({ requesters, approvers = [], threshold = 0 }: HoldingRule['rule']): boolean =>
+/** Policy validation already rejects incomplete rules. This is a second line of defence. */
+const isCompleteRule = ({ requesters, approvers = [], threshold = 0 }: HoldingRule['rule']): boolean =>
   requesters.length > 0 && approvers.length > 0 && Number.isInteger(threshold) && threshold >= 1;
 
-/** First match wins. */
-function firstOf<T>(rows: readonly (readonly [boolean, T])[]): T | null {
-  return rows.find(([holds]) => holds)?.[1] ?? null;
+/** Returns the value of the first row whose condition is true. */
+function findFirstMatch<T>(rows: readonly (readonly [boolean, T])[]): T | null {
+  return rows.find(([matches]) => matches)?.[1] ?? null;
 }

@@ -1,5 +1,4 @@
-// Parses the raw bytes of one commit or tag: headers, people and dates, message, signed payload, signature field.
-// It refuses every construction on which two readers could disagree. It never decodes, normalises or re-writes bytes.
+// Parses a raw commit or tag without normalising its bytes, and rejects anything that parsers could read differently.
 
 import { createHash } from 'node:crypto';
 import type { RefusalCode } from './reason.ts';
@@ -7,7 +6,7 @@ import { quote, Refusal } from './refusal.ts';
 
 export interface GitHeader {
   readonly name: string;
-  /** Without the name; continuation lines are joined by LF, without their leading space. */
+  /** The header value. Continuation lines are joined by LF, without their leading space. */
   readonly value: Buffer;
 }
 
@@ -34,7 +33,7 @@ export interface GitCommit extends ParsedObject {
   readonly kind: 'commit';
   readonly tree: string;
   readonly parents: readonly string[];
-  /** Null only outside the strict profile, for authors that old tools wrote wrongly. */
+  /** Null if the author is malformed, as some old tools wrote it. Strict mode rejects such commits. */
   readonly author: GitPerson | null;
   readonly committer: GitPerson;
 }
@@ -44,7 +43,7 @@ export interface GitTag extends ParsedObject {
   readonly target: string;
   readonly targetType: 'commit' | 'tree' | 'blob' | 'tag';
   readonly name: string;
-  /** Null only outside the strict profile. */
+  /** Null if the tag has no tagger. Strict mode rejects such tags. */
   readonly tagger: GitPerson | null;
 }
 
@@ -52,7 +51,7 @@ const LF = 0x0a;
 const SPACE = 0x20;
 const OID = /^[0-9a-f]{40}$/;
 const PERSON = /^([^<>]*)<([^<>]*)> (0|[1-9][0-9]{0,14}) ([+-])([0-9]{2})([0-9]{2})$/;
-/** Line starts by which git recognises a signature at the end of a tag. */
+/** The line prefixes by which git recognises a signature at the end of a tag. */
 const ARMOR_STARTS = [
   '-----BEGIN PGP SIGNATURE-----',
   '-----BEGIN PGP MESSAGE-----',
@@ -76,15 +75,15 @@ function splitHeaders(bytes: Buffer): { readonly headers: HeaderSpan[]; readonly
   const blank = bytes.indexOf('\n\n', 0, 'latin1');
   if (blank <= 0 || bytes[0] === LF) throw new Refusal('malformed-object', 'no blank line after the headers');
   const headers: HeaderSpan[] = [];
-  let at = 0;
-  while (at <= blank) {
-    const start = at;
+  let offset = 0;
+  while (offset <= blank) {
+    const start = offset;
     const lines: Buffer[] = [];
     for (;;) {
-      const end = bytes.indexOf(LF, at);
-      lines.push(bytes.subarray(lines.length === 0 ? at : at + 1, end));
-      at = end + 1;
-      if (at > blank || bytes[at] !== SPACE) break;
+      const end = bytes.indexOf(LF, offset);
+      lines.push(bytes.subarray(lines.length === 0 ? offset : offset + 1, end));
+      offset = end + 1;
+      if (offset > blank || bytes[offset] !== SPACE) break;
     }
     const first = lines[0]!;
     const space = first.indexOf(SPACE);
@@ -93,31 +92,31 @@ function splitHeaders(bytes: Buffer): { readonly headers: HeaderSpan[]; readonly
     lines[0] = first.subarray(space + 1);
     const value =
       lines.length === 1 ? lines[0] : Buffer.concat(lines.flatMap((line) => [Buffer.of(LF), line])).subarray(1);
-    headers.push({ name, value, start, end: at });
+    headers.push({ name, value, start, end: offset });
   }
   return { headers, bodyStart: blank + 2 };
 }
 
-function refuseRepeated(headers: readonly HeaderSpan[], once: readonly string[]): void {
-  for (const name of once) {
+function refuseRepeated(headers: readonly HeaderSpan[], uniqueNames: readonly string[]): void {
+  for (const name of uniqueNames) {
     if (headers.filter((header) => header.name === name).length > 1) throw new Refusal('duplicate-header', name);
   }
 }
 
-function singleLine(header: HeaderSpan): string {
+function readSingleLine(header: HeaderSpan): string {
   if (header.value.includes(LF)) throw new Refusal('malformed-header', `${header.name} has continuation lines`);
   return header.value.toString('latin1');
 }
 
 function readOid(header: HeaderSpan): string {
-  const value = singleLine(header);
+  const value = readSingleLine(header);
   if (/^[0-9a-f]{64}$/.test(value)) throw new Refusal('sha256-repository', header.name);
   if (!OID.test(value)) throw new Refusal('malformed-header', `${header.name} ${quote(value)}`);
   return value;
 }
 
 function readPerson(header: HeaderSpan): GitPerson {
-  const value = singleLine(header);
+  const value = readSingleLine(header);
   const match = PERSON.exec(value);
   if (!match) throw new Refusal('bad-date', `${header.name} ${quote(value)}`);
   const [, name = '', email = '', seconds = '', sign = '', hours = '', minutes = ''] = match;
@@ -133,13 +132,13 @@ function readPerson(header: HeaderSpan): GitPerson {
 /** Takes the headers that must come first, in this order; whatever follows stays in `rest`. */
 function takeInOrder(headers: readonly HeaderSpan[], names: readonly string[], repeatable: string) {
   const taken = new Map<string, HeaderSpan[]>();
-  let at = 0;
+  let index = 0;
   for (const name of names) {
     const found: HeaderSpan[] = [];
-    while (headers[at]?.name === name && (found.length === 0 || name === repeatable)) found.push(headers[at++]!);
+    while (headers[index]?.name === name && (found.length === 0 || name === repeatable)) found.push(headers[index++]!);
     taken.set(name, found);
   }
-  const rest = headers.slice(at);
+  const rest = headers.slice(index);
   for (const header of rest) {
     if (names.includes(header.name)) throw new Refusal('header-order', header.name);
   }
@@ -153,8 +152,8 @@ function requireOne(taken: ReadonlyMap<string, readonly HeaderSpan[]>, name: str
 }
 
 /**
- * Parses a commit; throws Refusal. `strict` adds the profile of statements: exactly one parent, no mergetag, no
- * encoding, well-formed author, message not starting with a blank line.
+ * Parses a commit or throws Refusal. `strict`, used for statements, also requires exactly one parent, no mergetag or
+ * encoding header, a well-formed author, and a message that does not start with a blank line.
  */
 export function parseCommit(content: Uint8Array, options: { readonly strict: boolean }): GitCommit {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
@@ -196,7 +195,7 @@ export function parseCommit(content: Uint8Array, options: { readonly strict: boo
 
 function readAuthor(header: HeaderSpan, strict: boolean): GitPerson | null {
   if (strict) return readPerson(header);
-  const value = singleLine(header);
+  const value = readSingleLine(header);
   return PERSON.test(value) ? readPerson(header) : null;
 }
 
@@ -210,17 +209,17 @@ export function parseTag(content: Uint8Array, options: { readonly strict: boolea
 
   const { taken, rest } = takeInOrder(headers, ['object', 'type', 'tag', 'tagger'], '');
   const target = readOid(requireOne(taken, 'object'));
-  const targetType = singleLine(requireOne(taken, 'type'));
+  const targetType = readSingleLine(requireOne(taken, 'type'));
   if (targetType !== 'commit' && targetType !== 'tree' && targetType !== 'blob' && targetType !== 'tag') {
     throw new Refusal('malformed-header', `type ${quote(targetType)}`);
   }
-  const name = singleLine(requireOne(taken, 'tag'));
+  const name = readSingleLine(requireOne(taken, 'tag'));
   if (name === '') throw new Refusal('malformed-header', 'tag without a name');
   const taggerHeader = taken.get('tagger')?.[0];
   const tagger = taggerHeader ? readPerson(taggerHeader) : null;
 
-  // Git takes the last line that starts an armor as the start of the signature; with several, readers may disagree.
-  const starts = armorStarts(bytes);
+  // Git uses the last armor block as the signature, but other parsers may pick a different one.
+  const starts = findArmorStarts(bytes);
   if (starts.length > 1) throw new Refusal('several-signatures', `${starts.length} armor lines in the tag`);
   const start = starts[0];
   if (start !== undefined && start < bodyStart)
@@ -251,7 +250,7 @@ export type ParsedGitObject =
   | { readonly kind: 'parsed'; readonly object: GitCommit | GitTag }
   | { readonly kind: 'refused'; readonly reason: RefusalCode; readonly detail: string };
 
-/** As parseCommit and parseTag, but total: for readers outside this room, such as that of statements. */
+/** Parses a commit or tag, and returns a refusal instead of throwing it. */
 export function readGitObject(
   type: 'commit' | 'tag',
   content: Uint8Array,
@@ -265,16 +264,16 @@ export function readGitObject(
   }
 }
 
-function armorStarts(bytes: Buffer): number[] {
+function findArmorStarts(bytes: Buffer): number[] {
   const starts: number[] = [];
   for (
-    let at = bytes.indexOf('-----BEGIN ', 0, 'latin1');
-    at >= 0;
-    at = bytes.indexOf('-----BEGIN ', at + 1, 'latin1')
+    let offset = bytes.indexOf('-----BEGIN ', 0, 'latin1');
+    offset >= 0;
+    offset = bytes.indexOf('-----BEGIN ', offset + 1, 'latin1')
   ) {
-    if (at > 0 && bytes[at - 1] !== LF) continue;
-    const line = bytes.toString('latin1', at, at + 40);
-    if (ARMOR_STARTS.some((start) => line.startsWith(start))) starts.push(at);
+    if (offset > 0 && bytes[offset - 1] !== LF) continue;
+    const line = bytes.toString('latin1', offset, offset + 40);
+    if (ARMOR_STARTS.some((start) => line.startsWith(start))) starts.push(offset);
   }
   return starts;
 }

@@ -1,5 +1,4 @@
-// judge: one object, the trust roots and a time in; one judgement out. Total: whatever goes wrong is a refusal, and a
-// verdict comes from the table of reasons only. Synchronous for SSH; the promise is there for OpenPGP.
+// Verifies the signature of one commit or tag against the trust roots at a given time.
 
 import { createHash } from 'node:crypto';
 import {
@@ -21,7 +20,7 @@ import { weaknessOf } from './ssh-key.ts';
 import { parseSshSignature, type SshSignature, verifySshSignature } from './ssh-signature.ts';
 
 export interface RawGitObject {
-  /** The id that was asked for: 40 hex. */
+  /** The requested object ID, which verification compares with the hash of the bytes. */
   readonly oid: string;
   readonly type: string;
   /** The raw content, without git's `type size NUL` header. */
@@ -29,13 +28,13 @@ export interface RawGitObject {
 }
 
 export interface JudgeOptions {
-  /** The profile of statements; default false. */
+  /** Applies the stricter format rules for statements. Defaults to false. */
   readonly strict?: boolean;
   /** Security keys must have checked a PIN or a fingerprint; default false. */
   readonly requireUserVerification?: boolean;
-  /** How far ahead of `at` a date may be; default 300. */
+  /** How far in the future a date may be. Defaults to 300. */
   readonly skewSeconds?: number;
-  /** Default 64 MiB. */
+  /** The object size limit. Defaults to 64 MiB. */
   readonly largestBytes?: number;
 }
 
@@ -43,21 +42,21 @@ export interface Judgement {
   readonly oid: string | null;
   readonly verdict: Verdict;
   readonly format: 'ssh' | 'openpgp' | 'none';
-  /** Null unless the verdict accepts, and always for OpenPGP, whose names come from policy. */
+  /** The signer's name. It is null for invalid signatures, and for OpenPGP, where the policy provides names. */
   readonly principal: string | null;
-  /** The key that made the signature, once that is proved: `SHA256:…`, or the primary key's 40 hex. */
+  /** The signing key (`SHA256:…` or the OpenPGP primary fingerprint), once the cryptographic check has passed. */
   readonly fingerprint: string | null;
   readonly reason: ReasonCode;
-  /** What was found; for people, never to be matched on. */
+  /** A human-readable explanation. Code must branch on `reason` instead. */
   readonly detail: string;
-  /** SHA-256 of the signed payload, hex: the id of a statement. Null until the object parses. */
+  /** The hex SHA-256 of the signed payload, which identifies a statement. It is null if parsing failed. */
   readonly payloadSha256: string | null;
 }
 
 const SKEW_SECONDS = 300;
-const LARGEST_BYTES = 64 * 1024 * 1024;
+const MAX_OBJECT_BYTES = 64 * 1024 * 1024;
 
-/** What is known so far; refusals report it. */
+/** Collects facts during verification, so that a refusal can report them. */
 interface Findings {
   readonly oid: string | null;
   format: Judgement['format'];
@@ -77,39 +76,42 @@ interface Outcome {
   readonly detail: string;
 }
 
-/** Judges one object. Never rejects and never throws. */
+/** Never throws or rejects: any error gives an `invalid` verdict. Only OpenPGP verification is asynchronous. */
 export function judge(
   object: RawGitObject,
   roots: TrustRoots,
-  at: Date,
+  now: Date,
   options: JudgeOptions = {},
 ): Promise<Judgement> {
   const findings: Findings = { oid: null, format: 'none', fingerprint: null, payloadSha256: null };
   try {
     Object.assign(findings, { oid: typeof object.oid === 'string' ? object.oid : null });
-    const outcome = judgeObject(object, roots, at, options, findings);
-    if (!(outcome instanceof Promise)) return Promise.resolve(settle(findings, outcome));
+    const outcome = checkObject(object, roots, now, options, findings);
+    if (!(outcome instanceof Promise)) return Promise.resolve(buildResult(findings, outcome));
     return outcome.then(
-      (answer) => settle(findings, answer),
-      (error) => settle(findings, outcomeOfError(error)),
+      (result) => buildResult(findings, result),
+      (error) => buildResult(findings, errorToOutcome(error)),
     );
   } catch (error) {
-    return Promise.resolve(settle(findings, outcomeOfError(error)));
+    return Promise.resolve(buildResult(findings, errorToOutcome(error)));
   }
 }
 
-/** A judgement for what never became an object: unknown revs, unreadable repositories. */
+/** Builds the result for an object that could not be read, such as an unknown revision. */
 export function refuseUnread(reason: RefusalCode, detail: string, oid: string | null = null): Judgement {
-  return settle({ oid, format: 'none', fingerprint: null, payloadSha256: null }, { reason, principal: null, detail });
+  return buildResult(
+    { oid, format: 'none', fingerprint: null, payloadSha256: null },
+    { reason, principal: null, detail },
+  );
 }
 
-function outcomeOfError(error: unknown): Outcome {
+function errorToOutcome(error: unknown): Outcome {
   if (error instanceof Refusal) return { reason: error.code, principal: null, detail: error.message };
   return { reason: 'internal-error', principal: null, detail: error instanceof Error ? error.message : String(error) };
 }
 
-/** The one place where a verdict is written. */
-function settle(findings: Findings, outcome: Outcome): Judgement {
+/** Every verdict is derived here from the reason table, so that the two cannot disagree. */
+function buildResult(findings: Findings, outcome: Outcome): Judgement {
   const { verdict } = REASONS[outcome.reason];
   return {
     oid: findings.oid,
@@ -123,19 +125,19 @@ function settle(findings: Findings, outcome: Outcome): Judgement {
   };
 }
 
-function judgeObject(
+function checkObject(
   object: RawGitObject,
   roots: TrustRoots,
-  at: Date,
+  now: Date,
   options: JudgeOptions,
   findings: Findings,
 ): Outcome | Promise<Outcome> {
   if (roots.refusal) throw new Refusal(roots.refusal.code, roots.refusal.detail);
-  const clock = { at: at.getTime() / 1000, skewSeconds: options.skewSeconds ?? SKEW_SECONDS };
+  const clock = { at: now.getTime() / 1000, skewSeconds: options.skewSeconds ?? SKEW_SECONDS };
   if (!Number.isFinite(clock.at) || !Number.isFinite(clock.skewSeconds)) throw new Refusal('bad-time');
   const strict = options.strict === true;
 
-  const parsed = parseObject(object, strict, options.largestBytes ?? LARGEST_BYTES);
+  const parsed = parseObject(object, strict, options.largestBytes ?? MAX_OBJECT_BYTES);
   findings.payloadSha256 = createHash('sha256').update(parsed.payload).digest('hex');
   if (!parsed.signature) throw new Refusal('no-signature');
   findings.format = signatureFormat(parsed.signature);
@@ -149,7 +151,7 @@ function judgeObject(
       requireUserVerification: options.requireUserVerification === true,
     });
     findings.fingerprint = signature.key.fingerprint;
-    return judgeSshSigner(signature, roots, person.seconds, clock);
+    return checkSshSigner(signature, roots, person.seconds, clock);
   }
   return judgeOpenPgp(roots.keyring, {
     signature: unarmored.bytes,
@@ -157,35 +159,36 @@ function judgeObject(
     dated: person.seconds,
     ...clock,
     revoked: roots.revocations.openpgp,
-  }).then((answer) => outcomeOfAnswer(answer, findings));
+  }).then((result) => openPgpToOutcome(result, findings));
 }
 
-function outcomeOfAnswer(answer: OpenPgpAnswer, findings: Findings): Outcome {
-  findings.fingerprint = answer.fingerprint;
-  return { reason: answer.reason, principal: null, detail: answer.detail };
+function openPgpToOutcome(result: OpenPgpAnswer, findings: Findings): Outcome {
+  findings.fingerprint = result.fingerprint;
+  return { reason: result.reason, principal: null, detail: result.detail };
 }
 
-function parseObject(object: RawGitObject, strict: boolean, largestBytes: number): GitCommit | GitTag {
+function parseObject(object: RawGitObject, strict: boolean, maxBytes: number): GitCommit | GitTag {
   const { oid, type, bytes } = object;
   if (/^[0-9a-f]{64}$/.test(oid)) throw new Refusal('sha256-repository');
   if (type !== 'commit' && type !== 'tag') throw new Refusal('not-commit-or-tag', type);
-  if (bytes.length > largestBytes) throw new Refusal('object-too-large', `${bytes.length} bytes`);
+  if (bytes.length > maxBytes) throw new Refusal('object-too-large', `${bytes.length} bytes`);
   if (objectId(type, bytes) !== oid) throw new Refusal('oid-mismatch');
   return type === 'commit' ? parseCommit(bytes, { strict }) : parseTag(bytes, { strict });
 }
 
-/** After the signature is proved: strength, authority, revocation, then who and when. */
-function judgeSshSigner(signature: SshSignature, roots: TrustRoots, dated: number, clock: Clock): Outcome {
+/** Checks key strength, certificate, revocation, identity and dates, after the cryptographic check has passed. */
+function checkSshSigner(signature: SshSignature, roots: TrustRoots, objectTime: number, clock: Clock): Outcome {
   const { key, certificate } = signature;
   const weakness = weaknessOf(key);
   if (weakness !== null) throw new Refusal('weak-key', weakness);
   if (certificate) checkCertificate(certificate);
   refuseRevoked(signature, roots.revocations);
   const lines = findLines(signature, roots.signers);
-  if (dated > clock.at + clock.skewSeconds) throw new Refusal('dated-in-future');
+  if (objectTime > clock.at + clock.skewSeconds) throw new Refusal('dated-in-future');
 
-  // Any line that makes it valid counts, then any that proves history; else the first line says why not.
-  const outcomes = lines.map((line) => judgeLine(line, certificate, dated, clock.at));
+  // Prefer a line that is valid now, then one that was valid at signing time. Otherwise report the first line's
+  // failure.
+  const outcomes = lines.map((line) => checkSignerLine(line, certificate, objectTime, clock.at));
   const pick = (verdict: Verdict) => outcomes.find(({ reason }) => REASONS[reason].verdict === verdict);
   return pick('valid') ?? pick('valid-history-only') ?? outcomes[0]!;
 }
@@ -209,27 +212,35 @@ function findLines({ key, certificate }: SshSignature, signers: AllowedSigners):
   throw new Refusal(signers.authorities.has(id) ? 'authority-key-signed' : 'unknown-key', key.fingerprint);
 }
 
-/** One line: does it name somebody, for git, at the date of the object and now? SSH signatures carry no time of their own. */
-function judgeLine(line: SignerLine, certificate: SshCertificate | null, dated: number, at: number): Outcome {
-  const say = (reason: ReasonCode, principal: string | null = null): Outcome => ({
+/**
+ * Checks that an allowed_signers line permits signing for git, both now and at the object's date. SSH signatures have
+ * no timestamp of their own.
+ */
+function checkSignerLine(
+  line: SignerLine,
+  certificate: SshCertificate | null,
+  objectTime: number,
+  now: number,
+): Outcome {
+  const toOutcome = (reason: ReasonCode, principal: string | null = null): Outcome => ({
     reason,
     principal,
     detail: line.place,
   });
-  if (!allowsGit(line)) return say('namespace-not-allowed');
+  if (!allowsGit(line)) return toOutcome('namespace-not-allowed');
   const principal = certificate ? principalOfCertificate(line, certificate.principals) : principalOfLine(line);
-  if (principal === null) return say(certificate ? 'principal-mismatch' : 'wildcard-principal');
+  if (principal === null) return toOutcome(certificate ? 'principal-mismatch' : 'wildcard-principal');
 
-  const moments = [dated, at];
+  const moments = [objectTime, now];
   const isEarly = moments.some(
     (moment) => moment < (line.validAfter ?? 0) || (certificate && BigInt(Math.floor(moment)) < certificate.validAfter),
   );
-  if (isEarly) return say('not-yet-valid');
+  if (isEarly) return toOutcome('not-yet-valid');
   const lineExpired = (moment: number) => line.validBefore !== null && moment > line.validBefore;
   const certificateExpired = (moment: number) =>
     certificate !== null && BigInt(Math.floor(moment)) >= certificate.validBefore;
-  if (lineExpired(dated) || certificateExpired(dated)) return say('key-expired');
-  if (lineExpired(at)) return say('signer-expired-since', principal);
-  if (certificateExpired(at)) return say('certificate-expired-since', principal);
-  return say('ok', principal);
+  if (lineExpired(objectTime) || certificateExpired(objectTime)) return toOutcome('key-expired');
+  if (lineExpired(now)) return toOutcome('signer-expired-since', principal);
+  if (certificateExpired(now)) return toOutcome('certificate-expired-since', principal);
+  return toOutcome('ok', principal);
 }

@@ -1,14 +1,13 @@
-// OpenSSH key revocation lists (PROTOCOL.krl): parses the binary form in full. Whatever it does not understand refuses
-// the list as a whole, because an unread entry could be the revocation that matters.
+// Parses binary OpenSSH key revocation lists (PROTOCOL.krl).
 
 import { Refusal } from './refusal.ts';
 import { SshWire } from './ssh-wire.ts';
 
 export interface RevokedCertificates {
-  /** Blob of the authority (base64); null when the section speaks of every authority. */
+  /** The CA's base64 key blob, or null if the section applies to every CA. */
   readonly authority: string | null;
   readonly serials: ReadonlySet<bigint>;
-  /** Inclusive. */
+  /** The revoked serial ranges, with inclusive bounds. */
   readonly ranges: readonly (readonly [bigint, bigint])[];
   readonly keyIds: ReadonlySet<string>;
 }
@@ -33,21 +32,21 @@ const CERTIFICATE_SECTION = {
   keyIds: 0x23,
   extension: 0x39,
 } as const;
-/** OpenSSH's own cap; a bitmap beyond it is no honest list. */
-const LARGEST_BITMAP_BYTES = 0x800000 / 8;
+/** OpenSSH applies the same limit. */
+const MAX_BITMAP_BYTES = 0x800000 / 8;
 
 export function isKeyRevocationList(bytes: Uint8Array): boolean {
   return bytes.length >= MAGIC.length && MAGIC.equals(bytes.subarray(0, MAGIC.length));
 }
 
-/** Parses a binary list; throws Refusal. */
+/** Throws Refusal if any part is unsupported, because skipping an entry could miss a revocation. */
 export function parseKeyRevocationList(bytes: Buffer): KeyRevocationList {
   const wire = new SshWire(bytes, CODE);
   wire.bytes(MAGIC.length);
   const version = wire.uint32();
-  if (version !== 1) throw new Refusal(CODE, `format version ${version}`);
+  if (version !== 1) throw new Refusal(CODE, `unsupported format version ${version}`);
   wire.uint64(); // the list's own version
-  wire.uint64(); // when it was made
+  wire.uint64(); // creation time
   wire.uint64(); // flags, none defined
   wire.string(); // reserved
   wire.string(); // comment
@@ -66,14 +65,14 @@ export function parseKeyRevocationList(bytes: Buffer): KeyRevocationList {
     else
       throw new Refusal(
         CODE,
-        type === SECTION.signature ? 'a signed list, whose signer is unknown' : `section ${type}`,
+        type === SECTION.signature ? 'signed revocation lists are not supported' : `unknown section ${type}`,
       );
   }
   return { keys, sha1, sha256, certificates };
 }
 
-function readAll(section: SshWire, take: (value: Buffer) => void): void {
-  while (!section.isAtEnd) take(section.string());
+function readAll(section: SshWire, onValue: (value: Buffer) => void): void {
+  while (!section.isAtEnd) onValue(section.string());
 }
 
 function hexDigest(digest: Buffer, length: number): string {
@@ -101,11 +100,11 @@ function parseCertificates(section: SshWire): RevokedCertificates {
     if (type === CERTIFICATE_SECTION.serialList) {
       while (!part.isAtEnd) serials.add(part.uint64());
     } else if (type === CERTIFICATE_SECTION.serialRange) {
-      const least = part.uint64();
-      const most = part.uint64();
+      const min = part.uint64();
+      const max = part.uint64();
       part.end('the serial range');
-      if (least > most) throw new Refusal(CODE, 'serial range upside down');
-      ranges.push([least, most]);
+      if (min > max) throw new Refusal(CODE, 'serial range ends before it starts');
+      ranges.push([min, max]);
     } else if (type === CERTIFICATE_SECTION.serialBitmap) {
       ranges.push(...readBitmap(part));
     } else if (type === CERTIFICATE_SECTION.keyIds) {
@@ -113,7 +112,7 @@ function parseCertificates(section: SshWire): RevokedCertificates {
     } else if (type === CERTIFICATE_SECTION.extension) {
       skipExtension(part);
     } else {
-      throw new Refusal(CODE, `certificate section ${type}`);
+      throw new Refusal(CODE, `unknown certificate section ${type}`);
     }
   }
   return { authority: authority.length === 0 ? null : authority.toString('base64'), serials, ranges, keyIds };
@@ -124,7 +123,7 @@ function readBitmap(part: SshWire): [bigint, bigint][] {
   const offset = part.uint64();
   const bitmap = part.positiveInteger();
   part.end('the serial bitmap');
-  if (bitmap.length > LARGEST_BITMAP_BYTES) throw new Refusal(CODE, 'serial bitmap too large');
+  if (bitmap.length > MAX_BITMAP_BYTES) throw new Refusal(CODE, 'serial bitmap too large');
   const ranges: [bigint, bigint][] = [];
   let start = -1;
   const bits = bitmap.length * 8;

@@ -1,5 +1,4 @@
-// OpenPGP packets (RFC 4880): splits keyrings into keys, and reads the fields of version 4 signatures that the rules
-// judge. Synchronous and without cryptography: openpgp.ts verifies what this file reads.
+// Parses OpenPGP packets, keyrings and version 4 signature fields (RFC 4880) without verifying them.
 
 import { createHash } from 'node:crypto';
 import { decodePgpBody } from './armor.ts';
@@ -24,39 +23,39 @@ export const TAG = {
 /** Splits a sequence of packets with definite lengths; throws Error on anything else. */
 export function splitPackets(bytes: Buffer): OpenPgpPacket[] {
   const packets: OpenPgpPacket[] = [];
-  let at = 0;
-  while (at < bytes.length) {
-    const head = bytes[at++]!;
+  let offset = 0;
+  while (offset < bytes.length) {
+    const head = bytes[offset++]!;
     if ((head & 0x80) === 0) throw new Error('not a packet header');
     const isNew = (head & 0x40) !== 0;
     const tag = isNew ? head & 0x3f : (head >> 2) & 0x0f;
-    const [length, next] = isNew ? newLength(bytes, at) : oldLength(bytes, at, head & 3);
+    const [length, next] = isNew ? readNewFormatLength(bytes, offset) : readOldFormatLength(bytes, offset, head & 3);
     if (tag === 0) throw new Error('packet tag 0');
     if (next + length > bytes.length) throw new Error('truncated packet');
     packets.push({ tag, body: bytes.subarray(next, next + length) });
-    at = next + length;
+    offset = next + length;
   }
   return packets;
 }
 
-function readUint(bytes: Buffer, at: number, size: number): number {
-  if (at + size > bytes.length) throw new Error('truncated length');
-  return bytes.readUIntBE(at, size);
+function readUint(bytes: Buffer, offset: number, size: number): number {
+  if (offset + size > bytes.length) throw new Error('truncated length');
+  return bytes.readUIntBE(offset, size);
 }
 
 /** Lengths of packets in the new format and of subpackets; partial lengths are refused. */
-function newLength(bytes: Buffer, at: number): [length: number, next: number] {
-  const first = readUint(bytes, at, 1);
-  if (first < 192) return [first, at + 1];
-  if (first < 224) return [((first - 192) << 8) + readUint(bytes, at + 1, 1) + 192, at + 2];
-  if (first === 255) return [readUint(bytes, at + 1, 4), at + 5];
+function readNewFormatLength(bytes: Buffer, offset: number): [length: number, next: number] {
+  const first = readUint(bytes, offset, 1);
+  if (first < 192) return [first, offset + 1];
+  if (first < 224) return [((first - 192) << 8) + readUint(bytes, offset + 1, 1) + 192, offset + 2];
+  if (first === 255) return [readUint(bytes, offset + 1, 4), offset + 5];
   throw new Error('partial length');
 }
 
-function oldLength(bytes: Buffer, at: number, kind: number): [length: number, next: number] {
+function readOldFormatLength(bytes: Buffer, offset: number, kind: number): [length: number, next: number] {
   if (kind === 3) throw new Error('indeterminate length');
   const size = 1 << kind;
-  return [readUint(bytes, at, size), at + size];
+  return [readUint(bytes, offset, size), offset + size];
 }
 
 export interface SignatureFields {
@@ -72,7 +71,7 @@ export interface SignatureFields {
   /** Seconds after the creation of the key; null when it does not expire. */
   readonly keyExpiresAfter: number | null;
   readonly keyFlags: number | null;
-  /** 16 lower-case hex, and 40; either area, because they only help to find the key. */
+  /** Issuer hints in lower-case hex. They may come from the unsigned area, because they only help to find the key. */
   readonly issuerIds: readonly string[];
   readonly issuerFingerprints: readonly string[];
   /** First octet of the reason of a revocation; null when absent. */
@@ -97,8 +96,8 @@ const SUB = {
   issuerFingerprint: 33,
 } as const;
 
-/** Subpackets whose meaning is honoured, or can safely be passed over. */
-const UNDERSTOOD: ReadonlySet<number> = new Set([
+/** The subpacket types that are either enforced or safe to ignore. */
+const KNOWN_SUBPACKETS: ReadonlySet<number> = new Set([
   2, 3, 4, 7, 9, 11, 12, 16, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 32, 33, 34,
 ]);
 
@@ -109,10 +108,10 @@ export function readSignature(body: Buffer): SignatureFields {
   if (body.length < 10) throw new Error('truncated signature');
   const hashedLength = body.readUInt16BE(4);
   const hashed = splitSubpackets(body, 6, hashedLength);
-  const unhashedAt = 6 + hashedLength;
-  const unhashedLength = readUint(body, unhashedAt, 2);
-  const unhashed = splitSubpackets(body, unhashedAt + 2, unhashedLength);
-  if (unhashedAt + 2 + unhashedLength + 2 > body.length) throw new Error('truncated signature');
+  const unhashedOffset = 6 + hashedLength;
+  const unhashedLength = readUint(body, unhashedOffset, 2);
+  const unhashed = splitSubpackets(body, unhashedOffset + 2, unhashedLength);
+  if (unhashedOffset + 2 + unhashedLength + 2 > body.length) throw new Error('truncated signature');
 
   const values = (type: number) => hashed.filter((subpacket) => subpacket.type === type).map(({ value }) => value);
   const both = [...hashed, ...unhashed];
@@ -151,9 +150,9 @@ function splitSubpackets(body: Buffer, start: number, length: number): Subpacket
   if (end > body.length) throw new Error('truncated subpackets');
   const area = body.subarray(0, end);
   const subpackets: Subpacket[] = [];
-  let at = start;
-  while (at < end) {
-    const [size, next] = newSubpacketLength(area, at);
+  let offset = start;
+  while (offset < end) {
+    const [size, next] = readSubpacketLength(area, offset);
     if (size === 0 || next + size > end) throw new Error('malformed subpacket');
     const head = area[next]!;
     subpackets.push({
@@ -161,20 +160,20 @@ function splitSubpackets(body: Buffer, start: number, length: number): Subpacket
       isCritical: (head & 0x80) !== 0,
       value: area.subarray(next + 1, next + size),
     });
-    at = next + size;
+    offset = next + size;
   }
   return subpackets;
 }
 
 /** Subpackets have no partial lengths: 192 to 254 start a two-octet length. */
-function newSubpacketLength(bytes: Buffer, at: number): [length: number, next: number] {
-  const first = readUint(bytes, at, 1);
-  if (first < 192) return [first, at + 1];
-  if (first < 255) return [((first - 192) << 8) + readUint(bytes, at + 1, 1) + 192, at + 2];
-  return [readUint(bytes, at + 1, 4), at + 5];
+function readSubpacketLength(bytes: Buffer, offset: number): [length: number, next: number] {
+  const first = readUint(bytes, offset, 1);
+  if (first < 192) return [first, offset + 1];
+  if (first < 255) return [((first - 192) << 8) + readUint(bytes, offset + 1, 1) + 192, offset + 2];
+  return [readUint(bytes, offset + 1, 4), offset + 5];
 }
 
-/** The shortest of repeated durations; zero means never. */
+/** Returns the shortest duration, or null if there is none. In OpenPGP, zero means no expiry. */
 function readDuration(values: readonly Buffer[]): number | null {
   const durations = values
     .filter((value) => value.length === 4)
@@ -186,7 +185,7 @@ function readDuration(values: readonly Buffer[]): number | null {
 function findCritical(subpackets: readonly Subpacket[]): string | null {
   for (const { type, isCritical } of subpackets) {
     if (isCritical && type === SUB.notation) return 'notation';
-    if (isCritical && !UNDERSTOOD.has(type)) return `subpacket ${type}`;
+    if (isCritical && !KNOWN_SUBPACKETS.has(type)) return `subpacket ${type}`;
   }
   return null;
 }
@@ -208,7 +207,7 @@ export interface KeyBlock {
 
 export interface KeyringPackets {
   readonly blocks: readonly KeyBlock[];
-  /** Every key revocation of the ring, and signatures that stand before any key. */
+  /** All key revocations in the keyring, and any signatures that precede the first key. */
   readonly loose: readonly Buffer[];
 }
 
@@ -218,28 +217,28 @@ export function readKeyring(content: Uint8Array): KeyringPackets {
   try {
     const blocks: KeyBlock[] = [];
     const loose: Buffer[] = [];
-    for (const sequence of keyringSequences(bytes)) groupPackets(splitPackets(sequence), blocks, loose);
+    for (const sequence of splitKeyring(bytes)) groupPackets(splitPackets(sequence), blocks, loose);
     return { blocks, loose };
   } catch (error) {
     throw new Refusal('bad-keyring', error instanceof Error ? error.message : 'unreadable');
   }
 }
 
-function keyringSequences(bytes: Buffer): Buffer[] {
+function splitKeyring(bytes: Buffer): Buffer[] {
   if (bytes.length === 0) return [];
-  if (bytes.length >= 32 && bytes[4] === 1 && bytes.toString('latin1', 8, 12) === 'KBXf') return keyboxSequences(bytes);
+  if (bytes.length >= 32 && bytes[4] === 1 && bytes.toString('latin1', 8, 12) === 'KBXf') return splitKeybox(bytes);
   if ((bytes[0]! & 0x80) !== 0 && bytes[0] !== 0xef) return [bytes];
-  return armoredSequences(bytes.toString('latin1'));
+  return splitArmoredKeyring(bytes.toString('latin1'));
 }
 
-function armoredSequences(text: string): Buffer[] {
+function splitArmoredKeyring(text: string): Buffer[] {
   const lines = text.split('\n').map((line) => line.replace(/[ \t\r]+$/, ''));
   const sequences: Buffer[] = [];
   let start = -1;
   lines.forEach((line, index) => {
-    if (/^-----BEGIN PGP PRIVATE KEY BLOCK-----/.test(line)) throw new Error('holds a private key');
+    if (/^-----BEGIN PGP PRIVATE KEY BLOCK-----/.test(line)) throw new Error('the keyring contains a private key');
     if (line === '-----BEGIN PGP PUBLIC KEY BLOCK-----') {
-      if (start >= 0) throw new Error('armor inside an armor');
+      if (start >= 0) throw new Error('nested armor blocks');
       start = index;
     } else if (line === '-----END PGP PUBLIC KEY BLOCK-----') {
       if (start < 0) throw new Error('END without BEGIN');
@@ -252,35 +251,35 @@ function armoredSequences(text: string): Buffer[] {
   return sequences;
 }
 
-/** A keyring is the admin's own file: whatever armor headers its exporter wrote are passed over. */
+/** Drops the armor headers. The keyring is a trusted local file, so any header is acceptable. */
 function withoutHeaders(lines: readonly string[]): readonly string[] {
   const blank = lines.indexOf('');
   return blank < 0 ? lines : lines.slice(blank);
 }
 
-/** GnuPG keybox: blobs with a length, a type, and the offset and length of the key inside. */
-function keyboxSequences(bytes: Buffer): Buffer[] {
+/** Extracts the keys of a GnuPG keybox. Each blob has a length, a type, and the offset and length of its key. */
+function splitKeybox(bytes: Buffer): Buffer[] {
   const sequences: Buffer[] = [];
-  let at = 0;
-  while (at < bytes.length) {
-    const length = readUint(bytes, at, 4);
-    if (length < 5 || at + length > bytes.length) throw new Error('truncated keybox');
-    const blob = bytes.subarray(at, at + length);
+  let offset = 0;
+  while (offset < bytes.length) {
+    const length = readUint(bytes, offset, 4);
+    if (length < 5 || offset + length > bytes.length) throw new Error('truncated keybox');
+    const blob = bytes.subarray(offset, offset + length);
     const isKey = blob[4] === 2;
     const isEphemeral = isKey && (readUint(blob, 6, 2) & 2) !== 0;
     if (isKey && !isEphemeral) {
-      const keyAt = readUint(blob, 8, 4);
+      const keyOffset = readUint(blob, 8, 4);
       const keyLength = readUint(blob, 12, 4);
-      if (keyAt + keyLength > blob.length) throw new Error('truncated keybox');
-      sequences.push(blob.subarray(keyAt, keyAt + keyLength));
+      if (keyOffset + keyLength > blob.length) throw new Error('truncated keybox');
+      sequences.push(blob.subarray(keyOffset, keyOffset + keyLength));
     }
-    at += length;
+    offset += length;
   }
   return sequences;
 }
 
-/** GnuPG's trust notes, markers, padding. */
-const PASSED_OVER: ReadonlySet<number> = new Set([TAG.trust, 10, 21]);
+/** Trust, marker and padding packets. */
+const IGNORED_TAGS: ReadonlySet<number> = new Set([TAG.trust, 10, 21]);
 
 function isKeyRevocation(body: Buffer): boolean {
   return body[0] === 3 ? body[2] === 0x20 : body[1] === 0x20;
@@ -295,14 +294,14 @@ function groupPackets(packets: readonly OpenPgpPacket[], blocks: KeyBlock[], loo
   } | null = null;
   let signatures = loose;
   for (const { tag, body } of packets) {
-    if (tag === TAG.secretKey || tag === TAG.secretSubkey) throw new Error('holds a secret key');
+    if (tag === TAG.secretKey || tag === TAG.secretSubkey) throw new Error('the keyring contains a secret key');
     if (tag === TAG.publicKey) {
       block = { primary: body, direct: [], users: [], subkeys: [] };
       blocks.push(block);
       signatures = block.direct;
     } else if (tag === TAG.signature) {
       signatures.push(body);
-      // Wherever it stands, also behind a subkey or in front of every key, a revocation certificate counts.
+      // A revocation certificate applies at any position, even after a subkey or before the first key.
       if (signatures !== loose && isKeyRevocation(body)) loose.push(body);
     } else if (tag === TAG.userId && block) {
       block.users.push({ id: body, signatures: [] });
@@ -310,12 +309,12 @@ function groupPackets(packets: readonly OpenPgpPacket[], blocks: KeyBlock[], loo
     } else if (tag === TAG.publicSubkey && block) {
       block.subkeys.push({ body, signatures: [] });
       signatures = block.subkeys.at(-1)!.signatures;
-    } else if (PASSED_OVER.has(tag)) {
-      // no evidence
+    } else if (IGNORED_TAGS.has(tag)) {
+      // These packets do not affect verification.
     } else if (tag === TAG.userAttribute && block) {
-      signatures = []; // pictures bind nothing
+      signatures = []; // Signatures on photo IDs are discarded.
     } else {
-      throw new Error(`packet ${tag} in a keyring`);
+      throw new Error(`unexpected packet type ${tag} in the keyring`);
     }
   }
 }

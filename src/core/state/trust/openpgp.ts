@@ -1,8 +1,4 @@
-// OpenPGP: verifies the keys of a keyring once, then judges one detached signature against them.
-//
-// The one file of this room that awaits: openpgp.js is asynchronous throughout. It does arithmetic only; no file, clock,
-// chance or environment is read, and every date is a parameter. openpgp.js is loaded on first use and verifies single
-// packets; everything that it leaves open (type, dates, expiry, revocation, flags, binding) is decided here.
+// Verifies a detached OpenPGP signature against a keyring: type, dates, expiry, revocation, key flags and binding.
 
 import type { TrustProblem } from './allowed-signers.ts';
 import {
@@ -19,7 +15,7 @@ import type { ReasonCode, RefusalCode } from './reason.ts';
 import { Refusal } from './refusal.ts';
 import { bitLength } from './ssh-key.ts';
 
-/** Seconds between the signature's own time and the date of the object. */
+/** The largest allowed difference between the signature's timestamp and the object's date. */
 const DATE_TOLERANCE_SECONDS = 300;
 
 const TYPE = {
@@ -39,11 +35,11 @@ const KEY_ALGORITHMS: ReadonlySet<number> = new Set([1, 3, 19, 22, 27, 28]);
 const DSA = 17;
 /** SHA-256, SHA-384, SHA-512. */
 const HASH_ALGORITHMS: ReadonlySet<number> = new Set([8, 9, 10]);
-const LEAST_RSA_BITS = 2048;
-/** Reasons that leave older signatures good: superseded, retired. */
+const MIN_RSA_BITS = 2048;
+/** These revocation reasons (superseded, retired) leave earlier signatures valid as history. */
 const SOFT_REASONS: ReadonlySet<number> = new Set([1, 3]);
 
-type Library = typeof import('openpgp');
+type OpenPgpLibrary = typeof import('openpgp');
 
 /** The parts of openpgp.js packets that are used; its own declarations hide some as private. */
 interface LibraryKey {
@@ -62,16 +58,16 @@ interface Revocation {
   readonly isHard: boolean;
 }
 
-/** What a verified self-signature says. */
-interface Claim {
+/** The contents of a verified self-signature. */
+interface SelfSignature {
   readonly created: number;
   /** When the signature itself expires; seconds since the epoch. */
   readonly expires: number | null;
   readonly keyExpiresAfter: number | null;
   readonly flags: number | null;
-  /** Of a subkey binding: the subkey signed back. */
-  readonly isSignedBack: boolean;
-  /** Made with a hash that is not accepted (SHA-1 and older). */
+  /** True for a subkey binding with a valid back-signature. */
+  readonly hasBackSignature: boolean;
+  /** True if the signature uses a weak hash (SHA-1 or older). */
   readonly isWeak: boolean;
 }
 
@@ -79,35 +75,35 @@ interface KeyMaterial {
   readonly fingerprint: string;
   readonly created: number;
   readonly packet: LibraryKey;
-  /** Why this key may sign nothing; null when it is strong. */
+  /** Why the key is too weak to use, or null if it is strong enough. */
   readonly weakness: string | null;
 }
 
 interface Subkey {
   readonly material: KeyMaterial;
-  readonly bindings: readonly Claim[];
+  readonly bindings: readonly SelfSignature[];
   readonly revocations: readonly Revocation[];
 }
 
-interface UserClaims {
-  readonly claims: readonly Claim[];
+interface UserSignatures {
+  readonly selfSignatures: readonly SelfSignature[];
   readonly revocations: readonly Revocation[];
 }
 
 export interface OpenPgpKey {
   readonly primary: KeyMaterial;
   readonly revocations: readonly Revocation[];
-  readonly direct: readonly Claim[];
-  readonly users: readonly UserClaims[];
+  readonly direct: readonly SelfSignature[];
+  readonly users: readonly UserSignatures[];
   readonly subkeys: readonly Subkey[];
-  /** A property that cannot be honoured, so nothing by this key is accepted; null when there is none. */
+  /** Names an unsupported feature that invalidates all signatures by this key, or is null. */
   readonly unusable: string | null;
 }
 
 export interface Keyring {
   readonly keys: readonly OpenPgpKey[];
   readonly problems: readonly TrustProblem[];
-  readonly library: Library | null;
+  readonly library: OpenPgpLibrary | null;
 }
 
 export const EMPTY_KEYRING: Keyring = { keys: [], problems: [], library: null };
@@ -118,7 +114,7 @@ export interface OpenPgpQuestion {
   readonly payload: Buffer;
   /** Date of the committer or tagger; seconds since the epoch. */
   readonly dated: number;
-  /** Our clock; seconds since the epoch. */
+  /** The verification time, in seconds since the epoch. */
   readonly at: number;
   readonly skewSeconds: number;
   /** Fingerprints of the local revocation list. */
@@ -128,22 +124,22 @@ export interface OpenPgpQuestion {
 export interface OpenPgpAnswer {
   readonly reason: ReasonCode;
   readonly detail: string;
-  /** Primary fingerprint, 40 upper-case hex; null until the signature has been proved. */
+  /** The primary fingerprint in upper-case hex, once the cryptographic check has passed. */
   readonly fingerprint: string | null;
 }
 
-let library: Promise<Library> | undefined;
+let library: Promise<OpenPgpLibrary> | undefined;
 
-function loadLibrary(): Promise<Library> {
+function loadOpenPgp(): Promise<OpenPgpLibrary> {
   library ??= import('openpgp');
   return library;
 }
 
-/** Parses and verifies a keyring; throws Refusal `bad-keyring`. Keys that cannot be judged become problems. */
+/** Parses and verifies a keyring, or throws Refusal `bad-keyring`. Unusable keys are reported as problems. */
 export async function loadKeyring(content: Uint8Array, fileName: string): Promise<Keyring> {
   const packets = readKeyring(content);
   if (packets.blocks.length === 0) return EMPTY_KEYRING;
-  const openpgp = await loadLibrary();
+  const openpgp = await loadOpenPgp();
   const keys: OpenPgpKey[] = [];
   const problems: TrustProblem[] = [];
   for (const block of mergeBlocks(packets.blocks)) {
@@ -160,7 +156,7 @@ export async function loadKeyring(content: Uint8Array, fileName: string): Promis
   return { keys, problems, library: openpgp };
 }
 
-/** The same key twice in the ring is one key: a revocation in either copy counts. */
+/** Merges duplicate keys, so that a revocation in either copy applies. */
 function mergeBlocks(blocks: readonly KeyBlock[]): KeyBlock[] {
   const merged = new Map<string, KeyBlock>();
   for (const block of blocks) {
@@ -186,12 +182,12 @@ function mergeBlocks(blocks: readonly KeyBlock[]): KeyBlock[] {
 }
 
 function mergeBy<T extends { readonly signatures: readonly Buffer[] }>(
-  some: readonly T[],
-  more: readonly T[],
+  existing: readonly T[],
+  added: readonly T[],
   id: (item: T) => Buffer,
 ): T[] {
   const merged = new Map<string, T>();
-  for (const item of [...some, ...more]) {
+  for (const item of [...existing, ...added]) {
     const name = id(item).toString('latin1');
     const known = merged.get(name);
     merged.set(name, known ? { ...item, signatures: [...known.signatures, ...item.signatures] } : item);
@@ -199,41 +195,42 @@ function mergeBy<T extends { readonly signatures: readonly Buffer[] }>(
   return [...merged.values()];
 }
 
-async function readMaterial(openpgp: Library, body: Buffer): Promise<KeyMaterial> {
+async function readMaterial(openpgp: OpenPgpLibrary, body: Buffer): Promise<KeyMaterial> {
   if (body[0] !== 4) throw new Error(`key version ${body[0] ?? 0} is not supported`);
   const packet = new openpgp.PublicKeyPacket() as unknown as LibraryKey;
-  const read = await packet.read(body);
+  const bytesRead = await packet.read(body);
   const fingerprint = fingerprintV4(body);
-  if (read !== body.length || packet.getFingerprint() !== fingerprint) throw new Error('key packet is not canonical');
-  return { fingerprint, created: body.readUInt32BE(1), packet, weakness: weaknessOf(packet) };
+  if (bytesRead !== body.length || packet.getFingerprint() !== fingerprint)
+    throw new Error('key packet is not canonical');
+  return { fingerprint, created: body.readUInt32BE(1), packet, weakness: findKeyWeakness(packet) };
 }
 
-function weaknessOf(packet: LibraryKey): string | null {
+function findKeyWeakness(packet: LibraryKey): string | null {
   if (!KEY_ALGORITHMS.has(packet.algorithm)) return packet.algorithm === DSA ? 'dsa' : `algorithm ${packet.algorithm}`;
   const { n, e, oid } = packet.publicParams;
   if (n && e) {
     const bits = bitLength(n);
-    if (bits < LEAST_RSA_BITS || bits > 16384) return `rsa of ${bits} bits`;
+    if (bits < MIN_RSA_BITS || bits > 16384) return `rsa of ${bits} bits`;
     if (bitLength(e) < 2 || bitLength(e) > 64 || (e.at(-1)! & 1) === 0 || (n.at(-1)! & 1) === 0)
       return 'rsa with an unsound exponent or modulus';
   }
   return oid && oid.getName() === 'secp256k1' ? 'curve secp256k1' : null;
 }
 
-/** A signature by the primary key over key data: what it says, when it holds. */
-type Checked =
-  | { readonly kind: 'holds'; readonly fields: SignatureFields }
+/** The result of checking a signature over key data. `foreign` covers other issuers, other types and bad signatures. */
+type KeySignatureCheck =
+  | { readonly kind: 'valid'; readonly fields: SignatureFields }
   | { readonly kind: 'foreign' | 'unsupported' };
 
-/** `laxHash`: a revocation counts whatever its hash, for a weak one must not bring a key back. */
+/** Set `allowWeakHash` for revocations: ignoring one for its weak hash would reinstate the key. */
 async function checkKeySignature(
-  openpgp: Library,
+  openpgp: OpenPgpLibrary,
   body: Buffer,
   issuer: KeyMaterial,
   types: (type: number) => boolean,
   data: object,
-  laxHash: boolean,
-): Promise<Checked> {
+  allowWeakHash: boolean,
+): Promise<KeySignatureCheck> {
   let fields: SignatureFields;
   try {
     fields = readSignature(body);
@@ -241,14 +238,14 @@ async function checkKeySignature(
     return { kind: mentionsIssuer(body, issuer) ? 'unsupported' : 'foreign' };
   }
   if (!types(fields.type) || !isIssuedBy(fields, issuer)) return { kind: 'foreign' };
-  const outcome = await verifyPacket(openpgp, fields, issuer, data, laxHash);
+  const outcome = await verifyPacket(openpgp, fields, issuer, data, allowWeakHash);
   if (outcome === 'bad') return { kind: 'foreign' };
   if (outcome === 'unsupported' || fields.created === null || fields.criticalUnknown !== null)
     return { kind: 'unsupported' };
-  return { kind: 'holds', fields };
+  return { kind: 'valid', fields };
 }
 
-/** For signatures in forms that are not read (version 3): does the issuer's key id occur in it? */
+/** Searches an unparsable signature, such as version 3, for the issuer's key ID. */
 function mentionsIssuer(body: Buffer, issuer: KeyMaterial): boolean {
   return body.includes(Buffer.from(issuer.fingerprint.slice(-16), 'hex'));
 }
@@ -259,13 +256,13 @@ function isIssuedBy(fields: SignatureFields, issuer: KeyMaterial): boolean {
 }
 
 async function verifyPacket(
-  openpgp: Library,
+  openpgp: OpenPgpLibrary,
   fields: SignatureFields,
   key: KeyMaterial,
   data: object,
-  laxHash: boolean,
+  allowWeakHash: boolean,
 ): Promise<'good' | 'bad' | 'unsupported'> {
-  const config = laxHash
+  const config = allowWeakHash
     ? { ...openpgp.config, rejectHashAlgorithms: new Set(), rejectMessageHashAlgorithms: new Set() }
     : openpgp.config;
   try {
@@ -281,25 +278,32 @@ async function verifyPacket(
   }
 }
 
-async function verifyKey(openpgp: Library, block: KeyBlock, ring: KeyringPackets): Promise<OpenPgpKey> {
+async function verifyKey(openpgp: OpenPgpLibrary, block: KeyBlock, ring: KeyringPackets): Promise<OpenPgpKey> {
   const primary = await readMaterial(openpgp, block.primary);
   const key = primary.packet;
   const notes = { unusable: null as string | null };
 
   const revocations = await collectRevocations(openpgp, ring.loose, primary, TYPE.keyRevocation, { key });
-  const direct = await collectClaims(openpgp, block.direct, primary, (type) => type === TYPE.direct, { key }, notes);
-  const users: UserClaims[] = [];
+  const direct = await collectSelfSignatures(
+    openpgp,
+    block.direct,
+    primary,
+    (type) => type === TYPE.direct,
+    { key },
+    notes,
+  );
+  const users: UserSignatures[] = [];
   for (const user of block.users) {
     const data = { key, userID: { write: () => user.id } };
     users.push({
-      claims: await collectClaims(openpgp, user.signatures, primary, isCertification, data, notes),
+      selfSignatures: await collectSelfSignatures(openpgp, user.signatures, primary, isCertification, data, notes),
       revocations: await collectRevocations(openpgp, user.signatures, primary, TYPE.userRevocation, data),
     });
   }
   const subkeys: Subkey[] = [];
   for (const { body, signatures } of block.subkeys) {
     const material = await readMaterial(openpgp, body).catch(() => null);
-    if (!material) continue; // a subkey of a form that is not known signs nothing here
+    if (!material) continue; // A subkey in an unsupported format cannot sign.
     const data = { key, bind: material.packet };
     subkeys.push({
       material,
@@ -314,34 +318,33 @@ function isCertification(type: number): boolean {
   return type >= TYPE.certificationFirst && type <= TYPE.certificationLast;
 }
 
-function claimOf(fields: SignatureFields, isSignedBack: boolean): Claim {
+function toSelfSignature(fields: SignatureFields, hasBackSignature: boolean): SelfSignature {
   return {
     created: fields.created!,
     expires: fields.expiresAfter === null ? null : fields.created! + fields.expiresAfter,
     keyExpiresAfter: fields.keyExpiresAfter,
     flags: fields.keyFlags,
-    isSignedBack,
+    hasBackSignature,
     isWeak: !HASH_ALGORITHMS.has(fields.hashAlgorithm),
   };
 }
 
-async function collectClaims(
-  openpgp: Library,
+async function collectSelfSignatures(
+  openpgp: OpenPgpLibrary,
   bodies: readonly Buffer[],
   primary: KeyMaterial,
   types: (type: number) => boolean,
   data: object,
   notes: { unusable: string | null },
-): Promise<Claim[]> {
-  const claims: Claim[] = [];
+): Promise<SelfSignature[]> {
+  const selfSignatures: SelfSignature[] = [];
   for (const body of bodies) {
-    if (isDesignatedRevoker(body, primary))
-      notes.unusable = 'names a designated revoker, whose word could not be heard';
+    if (isDesignatedRevoker(body, primary)) notes.unusable = 'keys with a designated revoker are not supported';
     const checked = await checkKeySignature(openpgp, body, primary, types, data, false);
-    if (checked.kind === 'holds' && checked.fields.created! >= primary.created)
-      claims.push(claimOf(checked.fields, false));
+    if (checked.kind === 'valid' && checked.fields.created! >= primary.created)
+      selfSignatures.push(toSelfSignature(checked.fields, false));
   }
-  return claims;
+  return selfSignatures;
 }
 
 function isDesignatedRevoker(body: Buffer, primary: KeyMaterial): boolean {
@@ -353,9 +356,9 @@ function isDesignatedRevoker(body: Buffer, primary: KeyMaterial): boolean {
   }
 }
 
-/** A revocation that mentions the key but cannot be checked counts as a hard one: silence must not bring a key back. */
+/** Fails closed: a revocation that names the key but cannot be verified counts as a hard revocation. */
 async function collectRevocations(
-  openpgp: Library,
+  openpgp: OpenPgpLibrary,
   bodies: readonly Buffer[],
   primary: KeyMaterial,
   type: number,
@@ -367,7 +370,7 @@ async function collectRevocations(
     if ((isVersion3 ? body[2] : body[1]) !== type) continue;
     const checked = await checkKeySignature(openpgp, body, primary, (found) => found === type, data, true);
     if (checked.kind === 'unsupported') revocations.push({ created: 0, isHard: true });
-    if (checked.kind !== 'holds') continue;
+    if (checked.kind !== 'valid') continue;
     const { created, revocationReason } = checked.fields;
     const isHard = revocationReason === null || !SOFT_REASONS.has(revocationReason);
     revocations.push({ created: created!, isHard });
@@ -376,51 +379,52 @@ async function collectRevocations(
 }
 
 async function collectBindings(
-  openpgp: Library,
+  openpgp: OpenPgpLibrary,
   bodies: readonly Buffer[],
   primary: KeyMaterial,
   subkey: KeyMaterial,
   data: object,
-): Promise<Claim[]> {
-  const bindings: Claim[] = [];
+): Promise<SelfSignature[]> {
+  const bindings: SelfSignature[] = [];
   for (const body of bodies) {
     const checked = await checkKeySignature(openpgp, body, primary, (type) => type === TYPE.subkeyBinding, data, false);
-    // As GnuPG: a signature older than the key that it speaks of, or that made it, is none.
+    // Like GnuPG, ignore a signature that is older than either key.
     const isOlder = (fields: SignatureFields) => fields.created! < Math.max(primary.created, subkey.created);
-    if (checked.kind !== 'holds' || isOlder(checked.fields)) continue;
-    let isSignedBack = false;
+    if (checked.kind !== 'valid' || isOlder(checked.fields)) continue;
+    let hasBackSignature = false;
     for (const embedded of checked.fields.embedded) {
       const back = await checkKeySignature(openpgp, embedded, subkey, (type) => type === TYPE.keyBinding, data, false);
-      isSignedBack ||= back.kind === 'holds' && HASH_ALGORITHMS.has(back.fields.hashAlgorithm) && !isOlder(back.fields);
+      hasBackSignature ||=
+        back.kind === 'valid' && HASH_ALGORITHMS.has(back.fields.hashAlgorithm) && !isOlder(back.fields);
     }
-    bindings.push(claimOf(checked.fields, isSignedBack));
+    bindings.push(toSelfSignature(checked.fields, hasBackSignature));
   }
   return bindings;
 }
 
-/** Judges one detached signature; throws Refusal while nothing is proved, answers afterwards. */
-export async function judgeOpenPgp(keyring: Keyring, question: OpenPgpQuestion): Promise<OpenPgpAnswer> {
-  const fields = readOnlySignature(question.signature);
+/** Throws Refusal unless the cryptographic check passes. Later failures are returned with the key's fingerprint. */
+export async function judgeOpenPgp(keyring: Keyring, input: OpenPgpQuestion): Promise<OpenPgpAnswer> {
+  const fields = readSingleSignature(input.signature);
   checkForm(fields);
   const candidates = findCandidates(keyring, fields);
   if (candidates.length === 0)
-    throw new Refusal(mentionsUnreadable(keyring, fields) ? 'key-unusable' : 'unknown-key', issuerOf(fields));
+    throw new Refusal(isIssuerUnreadable(keyring, fields) ? 'key-unusable' : 'unknown-key', formatIssuer(fields));
   const openpgp = keyring.library!;
-  const literal = { text: null, getBytes: () => question.payload };
-  const answers: OpenPgpAnswer[] = [];
+  const literal = { text: null, getBytes: () => input.payload };
+  const results: OpenPgpAnswer[] = [];
   for (const candidate of candidates) {
     if ((await verifyPacket(openpgp, fields, candidate.material, literal, false)) !== 'good') continue;
-    const { reason, detail } = decide(candidate, fields, question);
-    answers.push({ reason, detail, fingerprint: candidate.key.primary.fingerprint.toUpperCase() });
+    const { reason, detail } = applyKeyRules(candidate, fields, input);
+    results.push({ reason, detail, fingerprint: candidate.key.primary.fingerprint.toUpperCase() });
   }
-  // One subkey may hang on two primary keys: a revocation of either outweighs the other's good standing.
-  const answer =
-    answers.find(({ reason }) => reason === 'revoked') ?? answers.find(({ reason }) => reason === 'ok') ?? answers[0];
-  if (!answer) throw new Refusal('bad-signature');
-  return answer;
+  // A subkey can be bound to two primary keys. It is revoked if either of them is.
+  const result =
+    results.find(({ reason }) => reason === 'revoked') ?? results.find(({ reason }) => reason === 'ok') ?? results[0];
+  if (!result) throw new Refusal('bad-signature');
+  return result;
 }
 
-function readOnlySignature(bytes: Buffer): SignatureFields {
+function readSingleSignature(bytes: Buffer): SignatureFields {
   let packets: ReturnType<typeof splitPackets>;
   try {
     packets = splitPackets(bytes);
@@ -454,11 +458,11 @@ function checkForm(fields: SignatureFields): void {
   if (fields.issuerIds.length === 0 && fields.issuerFingerprints.length === 0) throw new Refusal('no-issuer');
 }
 
-function issuerOf(fields: SignatureFields): string {
+function formatIssuer(fields: SignatureFields): string {
   return `issuer ${(fields.issuerFingerprints[0] ?? fields.issuerIds[0] ?? '').toUpperCase()}`;
 }
 
-function mentionsUnreadable(keyring: Keyring, fields: SignatureFields): boolean {
+function isIssuerUnreadable(keyring: Keyring, fields: SignatureFields): boolean {
   return keyring.problems.some(({ message }) => {
     const fingerprint = message.slice(0, 40).toLowerCase();
     return fields.issuerFingerprints.includes(fingerprint) || fields.issuerIds.includes(fingerprint.slice(-16));
@@ -486,50 +490,48 @@ interface Decision {
   readonly detail: string;
 }
 
-/** The rules after the arithmetic, first match wins: revocation, strength, binding, then dates. */
-function decide(candidate: Candidate, fields: SignatureFields, question: OpenPgpQuestion): Decision {
+/** Checks revocation, strength, binding and dates, in that order, after the cryptographic check has passed. */
+function applyKeyRules(candidate: Candidate, fields: SignatureFields, input: OpenPgpQuestion): Decision {
   const { key, material, subkey } = candidate;
-  const { at, dated, skewSeconds } = question;
-  const made = fields.created!;
+  const { at: now, dated: objectTime, skewSeconds } = input;
+  const signedAt = fields.created!;
   const refuse = (reason: RefusalCode, detail = ''): Decision => ({ reason, detail });
 
-  const listed = [key.primary.fingerprint, material.fingerprint].find((fingerprint) =>
-    question.revoked.has(fingerprint),
-  );
+  const listed = [key.primary.fingerprint, material.fingerprint].find((fingerprint) => input.revoked.has(fingerprint));
   if (listed !== undefined) return refuse('revoked', `${listed} is in the revocation list`);
   const revocations = [...key.revocations, ...(subkey?.revocations ?? [])];
-  if (revocations.some(({ isHard, created }) => isHard || made >= created))
-    return refuse('revoked', 'by a revocation in the keyring');
+  if (revocations.some(({ isHard, created }) => isHard || signedAt >= created))
+    return refuse('revoked', 'the keyring contains a revocation of this key');
   if (key.unusable !== null) return refuse('key-unusable', key.unusable);
   const weakness = key.primary.weakness ?? material.weakness;
   if (weakness !== null) return refuse('weak-key', weakness);
 
-  const latest = at + skewSeconds;
-  const standing = standingOf(key, latest);
-  if (!standing) return refuse('key-not-bound', 'no valid self-signature on a user id');
-  const binding = subkey ? latestClaim(subkey.bindings, latest) : null;
+  const latest = now + skewSeconds;
+  const validity = getKeyValidity(key, latest);
+  if (!validity) return refuse('key-not-bound', 'no valid self-signature on a user id');
+  const binding = subkey ? findLatestSelfSignature(subkey.bindings, latest) : null;
   if (subkey && !binding) return refuse('key-not-bound', 'no valid binding of the subkey');
-  if ([standing, binding].some((claim) => claim?.isWeak === true)) return refuse('weak-self-signature');
-  if (!hasSignFlag(binding ? binding.flags : standing.flags)) return refuse('key-cannot-sign');
-  if (binding && !binding.isSignedBack) return refuse('key-not-bound', 'the subkey did not sign back');
+  if ([validity, binding].some((selfSignature) => selfSignature?.isWeak === true)) return refuse('weak-self-signature');
+  if (!hasSignFlag(binding ? binding.flags : validity.flags)) return refuse('key-cannot-sign');
+  if (binding && !binding.hasBackSignature) return refuse('key-not-bound', 'the subkey has no valid back-signature');
 
-  if (dated > latest || made > latest) return refuse('dated-in-future');
-  if (Math.abs(made - dated) > DATE_TOLERANCE_SECONDS)
-    return refuse('signature-date-mismatch', `${made - dated} s apart`);
-  if (made < key.primary.created || made < material.created)
-    return refuse('not-yet-valid', 'signed before the key was made');
+  if (objectTime > latest || signedAt > latest) return refuse('dated-in-future');
+  if (Math.abs(signedAt - objectTime) > DATE_TOLERANCE_SECONDS)
+    return refuse('signature-date-mismatch', `${signedAt - objectTime} s apart`);
+  if (signedAt < key.primary.created || signedAt < material.created)
+    return refuse('not-yet-valid', 'signed before the key was created');
   const expires = Math.min(
-    standing.expires,
+    validity.expires,
     binding ? (binding.keyExpiresAfter === null ? Infinity : material.created + binding.keyExpiresAfter) : Infinity,
     binding?.expires ?? Infinity,
   );
-  if (made >= expires) return refuse('key-expired');
-  const signatureExpires = fields.expiresAfter === null ? Infinity : made + fields.expiresAfter;
-  if (dated >= signatureExpires) return refuse('signature-expired');
+  if (signedAt >= expires) return refuse('key-expired');
+  const signatureExpires = fields.expiresAfter === null ? Infinity : signedAt + fields.expiresAfter;
+  if (objectTime >= signatureExpires) return refuse('signature-expired');
 
   if (revocations.length > 0) return { reason: 'key-retired-since', detail: '' };
-  if (at >= expires) return { reason: 'key-expired-since', detail: '' };
-  if (at >= signatureExpires) return { reason: 'signature-expired-since', detail: '' };
+  if (now >= expires) return { reason: 'key-expired-since', detail: '' };
+  if (now >= signatureExpires) return { reason: 'signature-expired-since', detail: '' };
   return { reason: 'ok', detail: '' };
 }
 
@@ -538,23 +540,23 @@ function hasSignFlag(flags: number | null): boolean {
 }
 
 /**
- * The newest claim that is not dated after `latest`; of several in one second, the one that grants least. When all are
- * younger, the oldest: tools replace self-signatures on renewal, and a renewed key must still prove its old signatures.
+ * Returns the newest self-signature up to `latest`; on a tie, the shortest-lived. If all are newer, it returns the
+ * oldest, because tools replace self-signatures on renewal and a renewed key must still verify its old signatures.
  */
-function latestClaim(claims: readonly Claim[], latest: number): Claim | null {
-  const known = claims.filter((claim) => claim.created <= latest);
+function findLatestSelfSignature(selfSignatures: readonly SelfSignature[], latest: number): SelfSignature | null {
+  const known = selfSignatures.filter((selfSignature) => selfSignature.created <= latest);
   const [first = null] =
     known.length > 0
-      ? known.toSorted((a, b) => b.created - a.created || lifetime(a) - lifetime(b))
-      : claims.toSorted((a, b) => a.created - b.created || lifetime(a) - lifetime(b));
+      ? known.toSorted((a, b) => b.created - a.created || getLifetime(a) - getLifetime(b))
+      : selfSignatures.toSorted((a, b) => a.created - b.created || getLifetime(a) - getLifetime(b));
   return first;
 }
 
-function lifetime(claim: Claim): number {
-  return Math.min(claim.keyExpiresAfter ?? Infinity, claim.expires ?? Infinity);
+function getLifetime(selfSignature: SelfSignature): number {
+  return Math.min(selfSignature.keyExpiresAfter ?? Infinity, selfSignature.expires ?? Infinity);
 }
 
-interface Standing {
+interface KeyValidity {
   readonly flags: number | null;
   /** Seconds since the epoch, or Infinity. */
   readonly expires: number;
@@ -562,23 +564,25 @@ interface Standing {
 }
 
 /**
- * What the primary key may do, by its newest self-signatures, as GnuPG reads them: flags from the newest one that has
- * some, expiry from the newest one that sets it. Null when no user id stands (or, without user ids, no direct-key signature).
+ * Derives the primary key's flags and expiry as GnuPG does: each from the newest self-signature that sets it. Returns
+ * null if the key has no valid user ID, or has no user IDs at all and no direct-key signature.
  */
-function standingOf(key: OpenPgpKey, latest: number): Standing | null {
-  const claims: Claim[] = [];
+function getKeyValidity(key: OpenPgpKey, latest: number): KeyValidity | null {
+  const selfSignatures: SelfSignature[] = [];
   for (const user of key.users) {
-    const claim = latestClaim(user.claims, latest);
-    if (claim && !user.revocations.some(({ created }) => created === 0 || created >= claim.created)) claims.push(claim);
+    const selfSignature = findLatestSelfSignature(user.selfSignatures, latest);
+    if (selfSignature && !user.revocations.some(({ created }) => created === 0 || created >= selfSignature.created))
+      selfSignatures.push(selfSignature);
   }
-  if (key.users.length > 0 && claims.length === 0) return null;
-  const direct = latestClaim(key.direct, latest);
-  if (direct) claims.push(direct);
-  if (claims.length === 0) return null;
-  const newestFirst = claims.toSorted((a, b) => b.created - a.created || lifetime(a) - lifetime(b));
-  const flags = newestFirst.find((claim) => claim.flags !== null)?.flags ?? null;
-  const keyExpiresAfter = newestFirst.find((claim) => claim.keyExpiresAfter !== null)?.keyExpiresAfter ?? null;
+  if (key.users.length > 0 && selfSignatures.length === 0) return null;
+  const direct = findLatestSelfSignature(key.direct, latest);
+  if (direct) selfSignatures.push(direct);
+  if (selfSignatures.length === 0) return null;
+  const newestFirst = selfSignatures.toSorted((a, b) => b.created - a.created || getLifetime(a) - getLifetime(b));
+  const flags = newestFirst.find((selfSignature) => selfSignature.flags !== null)?.flags ?? null;
+  const keyExpiresAfter =
+    newestFirst.find((selfSignature) => selfSignature.keyExpiresAfter !== null)?.keyExpiresAfter ?? null;
   const keyExpires = keyExpiresAfter === null ? Infinity : key.primary.created + keyExpiresAfter;
-  const claimsExpire = Math.max(...claims.map((claim) => claim.expires ?? Infinity));
-  return { flags, expires: Math.min(keyExpires, claimsExpire), isWeak: newestFirst[0]!.isWeak };
+  const selfSignaturesExpire = Math.max(...selfSignatures.map((selfSignature) => selfSignature.expires ?? Infinity));
+  return { flags, expires: Math.min(keyExpires, selfSignaturesExpire), isWeak: newestFirst[0]!.isWeak };
 }

@@ -1,44 +1,44 @@
-// OpenSSH patterns: `*`, `?`, and comma lists with `!` negation. Case sensitive. Pure text.
+// Matches case-sensitive OpenSSH patterns: `*`, `?`, and lists with `!` negation.
 
-/** True when the whole text fits the pattern. Linear in text × pattern, without backtracking blow-up. */
+/** Matches the whole text in O(text × pattern) time, without exponential backtracking. */
 export function fitsPattern(text: string, pattern: string): boolean {
-  let textAt = 0;
-  let patternAt = 0;
-  let starAt = -1;
-  let resumeAt = 0;
-  while (textAt < text.length) {
-    const sign = pattern[patternAt];
-    if (sign === '*') {
-      starAt = patternAt++;
-      resumeAt = textAt;
-    } else if (sign !== undefined && (sign === '?' || sign === text[textAt])) {
-      patternAt++;
-      textAt++;
-    } else if (starAt >= 0) {
-      patternAt = starAt + 1;
-      textAt = ++resumeAt;
+  let textIndex = 0;
+  let patternIndex = 0;
+  let starIndex = -1;
+  let resumeIndex = 0;
+  while (textIndex < text.length) {
+    const character = pattern[patternIndex];
+    if (character === '*') {
+      starIndex = patternIndex++;
+      resumeIndex = textIndex;
+    } else if (character !== undefined && (character === '?' || character === text[textIndex])) {
+      patternIndex++;
+      textIndex++;
+    } else if (starIndex >= 0) {
+      patternIndex = starIndex + 1;
+      textIndex = ++resumeIndex;
     } else {
       return false;
     }
   }
-  while (pattern[patternAt] === '*') patternAt++;
-  return patternAt === pattern.length;
+  while (pattern[patternIndex] === '*') patternIndex++;
+  return patternIndex === pattern.length;
 }
 
-/** True when some pattern of the list fits and no negated one does. */
+/** Returns true if at least one pattern matches and no negated pattern does. */
 export function fitsPatternList(text: string, patterns: readonly string[]): boolean {
-  let fits = false;
+  let matches = false;
   for (const pattern of patterns) {
     if (pattern.startsWith('!')) {
       if (fitsPattern(text, pattern.slice(1))) return false;
     } else if (fitsPattern(text, pattern)) {
-      fits = true;
+      matches = true;
     }
   }
-  return fits;
+  return matches;
 }
 
-/** True when the entry names one text exactly: no wildcard, no negation. */
+/** Returns true if the pattern has no wildcard or negation. */
 export function isLiteral(pattern: string): boolean {
   return pattern !== '' && !pattern.startsWith('!') && !/[*?]/.test(pattern);
 }

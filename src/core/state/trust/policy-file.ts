@@ -1,5 +1,4 @@
-// Policy file: bytes → one policy version and its digest, or diagnostics with file:line:column. Beyond its schema it checks what needs
-// the keys themselves: that each can be read, that none belongs to two people, that every name exists, that every threshold can be met.
+// Parses a policy file and validates its schema, keys, principal names and thresholds.
 import { createHash } from 'node:crypto';
 import { checkText, hasErrors, sorted } from '../../spec/check.ts';
 import type { Diagnostic } from '../../spec/diagnostic.ts';
@@ -20,7 +19,7 @@ export interface PolicyFile {
 
 export interface PolicyVersion {
   readonly version: number;
-  /** Of the bytes; 64 hex. */
+  /** The hex SHA-256 of the file. */
   readonly sha256: string;
   readonly bytes: Uint8Array;
   readonly policy: Policy;
@@ -32,9 +31,11 @@ export interface PolicyReading {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/** Keys with which forges sign what they make themselves: whoever may press their buttons would hold them. Primary fingerprints. */
-const FORGE_KEYS: ReadonlySet<string> = new Set([
-  // GitHub web-flow, of 2017 and of 2024.
+/**
+ * The primary fingerprints of git hosting services. Anyone who can use the web UI can get a signature from these keys.
+ */
+const GIT_HOST_KEYS: ReadonlySet<string> = new Set([
+  // GitHub's web-flow keys from 2017 and 2024.
   '5DE3E0509C47EA3CF04A42D34AEE18F83AFDEB23',
   '968479A1AFF927E37D1A566BB5690EEEBB952194',
 ]);
@@ -43,14 +44,14 @@ export const sha256Of = (bytes: Uint8Array): string => createHash('sha256').upda
 
 export const policyPath = (version: number): string => `trust/policy/v${String(version).padStart(4, '0')}.yaml`;
 
-/** The number in the name of a policy file; null for a path that is none. */
+/** Returns the version number in a policy file's path, or null for any other path. */
 export function versionOfPath(path: string): number | null {
-  const found = /^trust\/policy\/v([0-9]{4,7})\.yaml$/.exec(path);
-  const version = found ? Number(found[1]) : 0;
+  const match = /^trust\/policy\/v([0-9]{4,7})\.yaml$/.exec(path);
+  const version = match ? Number(match[1]) : 0;
   return version > 0 && policyPath(version) === path ? version : null;
 }
 
-/** Bytes as text; null when they are no UTF-8. */
+/** Returns null if the bytes are not valid UTF-8. */
 export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -62,22 +63,22 @@ export function decodeUtf8(bytes: Uint8Array): string | null {
 export const openPgpKeys = (policy: Policy, principal: string): readonly string[] =>
   (policy.principals[principal]?.openpgp ?? []).map((key) => (typeof key === 'string' ? key : key.key));
 
-/** Never throws. */
+/** Never throws: errors are returned as diagnostics with file, line and column. */
 export function readPolicy({ path, bytes }: PolicyFile): PolicyReading {
-  const whole = (summary: string): PolicyReading => ({
+  const fileError = (summary: string): PolicyReading => ({
     version: null,
     diagnostics: [{ severity: 'error', code: 'POLICY_INVALID', summary, place: { file: path, line: 0, column: 0 } }],
   });
-  if (bytes.length > MAX_TEXT_BYTES) return whole(`${path} is larger than 1 MiB`);
+  if (bytes.length > MAX_TEXT_BYTES) return fileError(`${path} is larger than 1 MiB`);
   const text = decodeUtf8(bytes);
-  if (text === null) return whole(`${path} is not UTF-8`);
+  if (text === null) return fileError(`${path} is not UTF-8`);
   const checked = checkText('Policy', path, text);
   if (checked.value === null) return { version: null, diagnostics: checked.diagnostics };
-  const mistakes = new Mistakes(checked.place);
-  checkNumbers(checked.value, path, mistakes);
-  checkKeys(checked.value, mistakes);
-  checkPeople(checked.value, mistakes);
-  const diagnostics = sorted([...checked.diagnostics, ...mistakes.found]);
+  const report = new PolicyDiagnostics(checked.place);
+  checkVersionFields(checked.value, path, report);
+  checkKeys(checked.value, report);
+  checkPrincipals(checked.value, report);
+  const diagnostics = sorted([...checked.diagnostics, ...report.diagnostics]);
   if (hasErrors(diagnostics)) return { version: null, diagnostics };
   const version = {
     version: checked.value.version,
@@ -88,57 +89,57 @@ export function readPolicy({ path, bytes }: PolicyFile): PolicyReading {
   return { version, diagnostics };
 }
 
-class Mistakes {
-  readonly found: Diagnostic[] = [];
+class PolicyDiagnostics {
+  readonly diagnostics: Diagnostic[] = [];
   readonly #place: (path: Path, of?: 'key' | 'value') => NonNullable<Diagnostic['place']>;
 
   constructor(place: (path: Path, of?: 'key' | 'value') => NonNullable<Diagnostic['place']>) {
     this.#place = place;
   }
 
-  say(path: Path, summary: string, more: { detail?: string; help?: string; warning?: boolean; key?: boolean } = {}) {
-    this.found.push({
-      severity: more.warning === true ? 'warning' : 'error',
+  add(path: Path, summary: string, options: { detail?: string; help?: string; warning?: boolean; key?: boolean } = {}) {
+    this.diagnostics.push({
+      severity: options.warning === true ? 'warning' : 'error',
       code: 'POLICY_INVALID',
       summary,
-      ...(more.detail === undefined ? {} : { detail: more.detail }),
-      ...(more.help === undefined ? {} : { help: more.help }),
-      place: this.#place(path, more.key === true ? 'key' : 'value'),
+      ...(options.detail === undefined ? {} : { detail: options.detail }),
+      ...(options.help === undefined ? {} : { help: options.help }),
+      place: this.#place(path, options.key === true ? 'key' : 'value'),
     });
   }
 }
 
-function checkNumbers(policy: Policy, path: string, mistakes: Mistakes): void {
+function checkVersionFields(policy: Policy, path: string, report: PolicyDiagnostics): void {
   const { version, previous } = policy;
   if (version === 1 && previous !== undefined)
-    mistakes.say(['previous'], 'version 1 has no version before it', { key: true, help: 'remove `previous`' });
+    report.add(['previous'], 'version 1 cannot have a previous version', { key: true, help: 'remove `previous`' });
   if (version > 1 && previous === undefined)
-    mistakes.say(['version'], `version ${version} does not name the version before it`, {
-      detail: 'expected `previous`: the SHA-256 of that file',
+    report.add(['version'], `version ${version} is missing \`previous\``, {
+      detail: 'expected `previous`: the SHA-256 of the previous policy file',
     });
   if (path !== policyPath(version))
-    mistakes.say(['version'], `version ${version} in a file of another name`, {
+    report.add(['version'], `version ${version} does not match the file name`, {
       detail: `expected the file ${policyPath(version)}; found ${path}`,
     });
 }
 
-/** One key as an owner holds it, whatever it is wrapped in. */
-interface OwnedKey {
+/** Identifies a key independently of its format. */
+interface KeyIdentity {
   readonly fingerprint: string;
-  /** The public numbers themselves: equal for one secret that is wrapped as two keys. */
+  /** The raw public key, which is equal when one key pair is packaged as two different keys. */
   readonly material: string;
 }
 
-function checkKeys(policy: Policy, mistakes: Mistakes): void {
+function checkKeys(policy: Policy, report: PolicyDiagnostics): void {
   const owners = new Map<string, string>();
-  const claim = (principal: string, path: Path, keys: readonly OwnedKey[]): void => {
+  const registerKeys = (principal: string, path: Path, keys: readonly KeyIdentity[]): void => {
     for (const { fingerprint, material } of keys)
-      for (const mark of [fingerprint, material]) {
-        const owner = owners.get(mark) ?? principal;
-        owners.set(mark, owner);
+      for (const identity of [fingerprint, material]) {
+        const owner = owners.get(identity) ?? principal;
+        owners.set(identity, owner);
         if (owner === principal) continue;
-        mistakes.say(path, `a key of \`${principal}\` is also a key of \`${owner}\``, {
-          detail: `expected each key under one name; found ${fingerprint}`,
+        report.add(path, `a key of \`${principal}\` is also a key of \`${owner}\``, {
+          detail: `a key may belong to only one principal; found ${fingerprint}`,
         });
         return;
       }
@@ -147,8 +148,8 @@ function checkKeys(policy: Policy, mistakes: Mistakes): void {
     try {
       work();
     } catch (error) {
-      const detail = error instanceof Refusal ? error.message : 'it cannot be read';
-      mistakes.say(path, 'a key that cannot be used', { detail });
+      const detail = error instanceof Refusal ? error.message : 'the key cannot be parsed';
+      report.add(path, 'invalid public key', { detail });
     }
   };
   for (const [principal, { ssh = [], openpgp = [] }] of Object.entries(policy.principals)) {
@@ -157,137 +158,141 @@ function checkKeys(policy: Policy, mistakes: Mistakes): void {
       attempt(path, () => {
         const key = parseKeyLine(line);
         const weakness = weaknessOf(key);
-        if (weakness !== null) mistakes.say(path, 'a key that is too weak', { detail: weakness });
-        claim(principal, path, [{ fingerprint: key.fingerprint, material: sshMaterial(key) }]);
+        if (weakness !== null) report.add(path, 'the key is too weak', { detail: weakness });
+        registerKeys(principal, path, [{ fingerprint: key.fingerprint, material: getSshMaterial(key) }]);
       });
     }
     for (const [index, entry] of openpgp.entries()) {
       const path = ['principals', principal, 'openpgp', index];
       attempt(path, () => {
-        const keys = openPgpOwned(typeof entry === 'string' ? entry : entry.key);
+        const keys = listOpenPgpIdentities(typeof entry === 'string' ? entry : entry.key);
         const [primary] = keys;
         if (!primary) {
-          mistakes.say(path, 'an OpenPGP entry without exactly one key', { detail: 'expected one key in each entry' });
+          report.add(path, 'an OpenPGP entry must contain exactly one key', {
+            detail: 'expected one key in each entry',
+          });
           return;
         }
         if (typeof entry !== 'string' && entry.fingerprint.toUpperCase() !== primary.fingerprint)
-          mistakes.say([...path, 'fingerprint'], 'the fingerprint is not that of the key', {
+          report.add([...path, 'fingerprint'], 'the fingerprint does not match the key', {
             detail: `expected ${primary.fingerprint}; found ${entry.fingerprint}`,
           });
-        if (FORGE_KEYS.has(primary.fingerprint))
-          mistakes.say(path, 'the key of a forge is nobody', {
-            detail: 'it signs whatever is made in the browser of the forge',
-            help: 'name the keys of people',
+        if (GIT_HOST_KEYS.has(primary.fingerprint))
+          report.add(path, 'the signing key of a git hosting service is not allowed', {
+            detail: 'the service signs every commit made in its web UI with this key',
+            help: 'use personal signing keys',
           });
-        claim(principal, path, keys);
+        registerKeys(principal, path, keys);
       });
     }
   }
 }
 
-function sshMaterial({ key }: SshKey): string {
+function getSshMaterial({ key }: SshKey): string {
   const { n, x, y } = key.export({ format: 'jwk' });
   return n === undefined ? `point:${x}${y ?? ''}` : `rsa:${n}`;
 }
 
 /** The primary key first, then its subkeys; empty unless the armor holds exactly one key. */
-function openPgpOwned(armored: string): OwnedKey[] {
+function listOpenPgpIdentities(armored: string): KeyIdentity[] {
   const { blocks } = readKeyring(Buffer.from(armored, 'latin1'));
   const [block] = blocks;
   if (!block || blocks.length !== 1) return [];
   return [block.primary, ...block.subkeys.map(({ body }) => body)].map((body) => ({
     fingerprint: fingerprintV4(body).toUpperCase(),
-    material: openPgpMaterial(body),
+    material: getOpenPgpMaterial(body),
   }));
 }
 
 const RSA: ReadonlySet<number> = new Set([1, 2, 3]);
 
-/** In the words of `sshMaterial`, for the algorithms that both know; else the bytes that follow the date. */
-function openPgpMaterial(body: Buffer): string {
+/** Uses the format of `getSshMaterial` for algorithms that SSH shares, and a hash of the key fields for others. */
+function getOpenPgpMaterial(body: Buffer): string {
   const algorithm = body[5] ?? 0;
   const rest = body.subarray(6);
-  const number = (bytes: Buffer) => bytes.subarray(2, 2 + ((bytes.readUInt16BE(0) + 7) >> 3));
+  const readInteger = (bytes: Buffer) => bytes.subarray(2, 2 + ((bytes.readUInt16BE(0) + 7) >> 3));
   const text = (bytes: Buffer) => bytes.toString('base64url');
   try {
-    if (RSA.has(algorithm)) return `rsa:${text(number(rest))}`;
+    if (RSA.has(algorithm)) return `rsa:${text(readInteger(rest))}`;
     if (algorithm === 27) return `point:${text(rest.subarray(0, 32))}`;
     if (algorithm === 19 || algorithm === 22) {
-      const point = number(rest.subarray(1 + (rest[0] ?? 0))).subarray(1);
+      const point = readInteger(rest.subarray(1 + (rest[0] ?? 0))).subarray(1);
       if (algorithm === 22) return `point:${text(point)}`;
       const half = point.length / 2;
       return `point:${text(point.subarray(0, half))}${text(point.subarray(half))}`;
     }
   } catch {
-    // A cut body: its reader will refuse the key; here only equality counts.
+    // The body is truncated. Verification rejects such a key later; the hash below is enough to detect duplicates.
   }
   return `other:${algorithm}:${sha256Of(rest)}`;
 }
 
-function checkPeople(policy: Policy, mistakes: Mistakes): void {
+function checkPrincipals(policy: Policy, report: PolicyDiagnostics): void {
   const names = Object.keys(policy.principals);
   const known = new Set(names);
   const check = (path: Path, list: readonly string[] | undefined): void => {
     for (const [index, name] of (list ?? []).entries())
       if (!known.has(name))
-        mistakes.say([...path, index], `\`${name}\` is no principal of this policy`, {
-          detail: 'expected a name of `principals`',
+        report.add([...path, index], `unknown principal \`${name}\``, {
+          detail: 'expected a name defined in `principals`',
           ...didYouMean(name, names),
         });
   };
   const { members, threshold } = policy.admins;
   check(['admins', 'members'], members);
   if (threshold > members.length)
-    mistakes.say(['admins', 'threshold'], 'the threshold of the admins can never be met', {
+    report.add(['admins', 'threshold'], 'the admin threshold can never be met', {
       detail: `expected at most ${members.length}, the number of members; found ${threshold}`,
     });
   for (const [index, rule] of policy.rules.entries()) {
     check(['rules', index, 'requesters'], rule.requesters);
     check(['rules', index, 'approvers'], rule.approvers);
-    checkRule(rule, ['rules', index], mistakes);
+    checkRule(rule, ['rules', index], report);
   }
 }
 
-function checkRule(rule: PolicyRule, path: Path, mistakes: Mistakes): void {
+function checkRule(rule: PolicyRule, path: Path, report: PolicyDiagnostics): void {
   if (!rule.stacks.some((glob) => !glob.startsWith('!')))
-    mistakes.say([...path, 'stacks'], 'the rule names no stack', { detail: 'expected a name or glob without `!`' });
-  for (const word of ['maxLifetime', 'minDelay'] as const) {
-    const written = rule[word];
-    if (written !== undefined && parseDuration(written) === null)
-      mistakes.say([...path, word], `\`${word}\` is too long to be counted`);
+    report.add([...path, 'stacks'], 'the rule matches no stack', { detail: 'expected a name or glob without `!`' });
+  for (const field of ['maxLifetime', 'minDelay'] as const) {
+    const duration = rule[field];
+    if (duration !== undefined && parseDuration(duration) === null)
+      report.add([...path, field], `\`${field}\` is too large`);
   }
   if (rule.operation === 'deploy') {
-    for (const word of ['approvers', 'threshold', 'requesterMayApprove', 'maxLifetime', 'minDelay'] as const)
-      if (rule[word] !== undefined)
-        mistakes.say([...path, word], `\`${word}\` means nothing for deploy`, {
+    for (const field of ['approvers', 'threshold', 'requesterMayApprove', 'maxLifetime', 'minDelay'] as const)
+      if (rule[field] !== undefined)
+        report.add([...path, field], `\`${field}\` is not allowed in a deploy rule`, {
           key: true,
-          detail: 'a deploy is signed by one of `requesters`; nobody approves it',
+          detail: 'a deploy needs the signature of one of `requesters` and has no approval step',
         });
     return;
   }
   const { approvers, threshold } = rule;
-  for (const [word, value] of [
+  for (const [field, value] of [
     ['approvers', approvers],
     ['threshold', threshold],
   ] as const)
     if (value === undefined)
-      mistakes.say(path, `\`${word}\` is missing in the rule for ${rule.operation}`, {
-        detail: 'everything but deploy needs approvers and a threshold',
+      report.add(path, `\`${field}\` is missing in the rule for ${rule.operation}`, {
+        detail: 'every operation except deploy needs approvers and a threshold',
       });
   if (approvers === undefined || threshold === undefined) return;
-  const stuck = rule.requesters.filter((requester) => reach(rule, requester) < threshold);
-  if (stuck.length === 0) return;
-  const isNever = stuck.length === rule.requesters.length;
-  mistakes.say(
+  const blockedRequesters = rule.requesters.filter((requester) => countEligibleApprovers(rule, requester) < threshold);
+  if (blockedRequesters.length === 0) return;
+  const blocksAll = blockedRequesters.length === rule.requesters.length;
+  report.add(
     [...path, 'threshold'],
-    isNever ? 'the threshold can never be met' : `the threshold can never be met when ${stuck.join(', ')} ask`,
+    blocksAll
+      ? 'the threshold can never be met'
+      : `the threshold can never be met for requests by ${blockedRequesters.join(', ')}`,
     {
-      detail: `expected at most ${Math.min(...stuck.map((requester) => reach(rule, requester)))} approvers besides whoever asks; found ${threshold}`,
-      warning: !isNever,
+      detail: `expected at most ${Math.min(...blockedRequesters.map((requester) => countEligibleApprovers(rule, requester)))}, the number of eligible approvers; found ${threshold}`,
+      warning: !blocksAll,
     },
   );
 }
 
-/** How many may approve when this one asks. */
-const reach = (rule: PolicyRule, requester: string): number =>
+/** Counts the principals who may approve a request by this requester. */
+const countEligibleApprovers = (rule: PolicyRule, requester: string): number =>
   (rule.approvers ?? []).filter((name) => rule.requesterMayApprove === true || name !== requester).length;

@@ -1,4 +1,4 @@
-// Policy signers: the trust roots that one policy version gives, and whose each key is. Identity comes from the key alone.
+// Builds trust roots from a policy version and maps keys to principals. Only the key determines a signer's identity.
 import { parseKeyLine } from './allowed-signers.ts';
 import type { Judgement } from './judge.ts';
 import { fingerprintV4, readKeyring } from './openpgp-packet.ts';
@@ -6,22 +6,24 @@ import { openPgpKeys, type PolicyVersion } from './policy-file.ts';
 import { parseTrustRoots, type TrustRoots } from './roots.ts';
 
 export interface PolicySigners {
-  /** Of the policy version. */
+  /** The digest of the policy version. */
   readonly sha256: string;
   readonly roots: TrustRoots;
-  /** Fingerprint as `judge` reports it → principal. */
+  /** Maps fingerprints, as `verifyObjectSignature` reports them, to principals. */
   readonly principals: ReadonlyMap<string, string>;
 }
 
-/** Whose key made a signature that may authorise now; null for every other judgement. The name that a line carries must be the same one. */
-export function principalOf(signers: PolicySigners, judgement: Judgement): string | null {
-  const { verdict, fingerprint, principal } = judgement;
+/**
+ * Returns the key's owner if the signature is valid now and any allowed_signers name agrees. Otherwise returns null.
+ */
+export function principalOf(signers: PolicySigners, verification: Judgement): string | null {
+  const { verdict, fingerprint, principal } = verification;
   if (verdict !== 'valid' || fingerprint === null) return null;
   const owner = signers.principals.get(fingerprint) ?? null;
   return principal === null || principal === owner ? owner : null;
 }
 
-/** `revoked`: the bytes of the local revocation list; null when it could not be read, which refuses everything. Never rejects. */
+/** Never rejects. `revoked` is the local revocation list; null means unreadable, and invalidates every signature. */
 export function signersOf(
   { policy, sha256 }: Pick<PolicyVersion, 'policy' | 'sha256'>,
   revoked: Uint8Array | null,
@@ -33,17 +35,17 @@ export function signersOf(
     for (const [name, keys] of Object.entries(policy.principals)) {
       for (const line of keys.ssh ?? []) {
         const key = parseKeyLine(line);
-        own(principals, key.fingerprint, name);
+        registerOwner(principals, key.fingerprint, name);
         lines.push(`${name} namespaces="git" ${key.type} ${key.blob.toString('base64')}`);
       }
       for (const armored of openPgpKeys(policy, name)) {
         for (const { primary } of readKeyring(Buffer.from(armored, 'latin1')).blocks)
-          own(principals, fingerprintV4(primary).toUpperCase(), name);
+          registerOwner(principals, fingerprintV4(primary).toUpperCase(), name);
         armors.push(armored);
       }
     }
   } catch {
-    // A policy that was read has none of these; without roots every judgement refuses.
+    // A validated policy cannot fail here. Fail closed anyway: without roots, every signature is invalid.
     return parseTrustRoots({ allowedSigners: null }).then((roots) => ({ sha256, roots, principals: new Map() }));
   }
   return parseTrustRoots({
@@ -55,8 +57,8 @@ export function signersOf(
   }).then((roots) => ({ sha256, roots, principals }));
 }
 
-function own(principals: Map<string, string>, fingerprint: string, name: string): void {
+function registerOwner(principals: Map<string, string>, fingerprint: string, name: string): void {
   const owner = principals.get(fingerprint);
-  if (owner !== undefined && owner !== name) throw new Error(`${fingerprint} under two names`);
+  if (owner !== undefined && owner !== name) throw new Error(`key ${fingerprint} belongs to two principals`);
   principals.set(fingerprint, name);
 }

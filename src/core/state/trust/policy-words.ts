@@ -1,4 +1,4 @@
-// Policy words: a rule as a sentence, and what changes from one policy version to the next. It judges nothing.
+// Describes policy rules and the differences between two policy versions for display.
 import type { Policy, PolicyRule } from '../../spec/policy.ts';
 import { parseKeyLine } from './allowed-signers.ts';
 import { fingerprintV4, readKeyring } from './openpgp-packet.ts';
@@ -9,20 +9,20 @@ export interface PolicyChange {
   readonly text: string;
 }
 
-/** `restore of *: asked for by anna; 2 of bert, cleo approve; lives at most 7d` */
+/** Formats a rule, for example `restore of *: requested by anna; approved by 2 of bert, cleo; valid for at most 7d`. */
 export function ruleInWords(rule: PolicyRule): string {
   const { operation, stacks, requesters, approvers = [], threshold = 0 } = rule;
-  const what = `${operation} of ${stacks.join(', ')}`;
-  if (operation === 'deploy') return `${what}: signed by one of ${requesters.join(', ')}`;
+  const scope = `${operation} of ${stacks.join(', ')}`;
+  if (operation === 'deploy') return `${scope}: signed by one of ${requesters.join(', ')}`;
   return [
-    `${what}: asked for by ${requesters.join(', ')}`,
-    `${threshold} of ${approvers.join(', ')} approve${rule.requesterMayApprove === true ? ', whoever asks included' : ''}`,
-    ...(rule.maxLifetime === undefined ? [] : [`lives at most ${rule.maxLifetime}`]),
+    `${scope}: requested by ${requesters.join(', ')}`,
+    `approved by ${threshold} of ${approvers.join(', ')}${rule.requesterMayApprove === true ? ', self-approval allowed' : ''}`,
+    ...(rule.maxLifetime === undefined ? [] : [`valid for at most ${rule.maxLifetime}`]),
     ...(rule.minDelay === undefined ? [] : [`runs ${rule.minDelay} after the last approval`]),
   ].join('; ');
 }
 
-/** Each key of a principal, as `ssh SHA256:…` or `openpgp 40 hex`. */
+/** Lists a principal's keys as `ssh SHA256:…` or `openpgp FINGERPRINT`. */
 export function keysInWords(policy: Policy, principal: string): readonly string[] {
   const ssh = (policy.principals[principal]?.ssh ?? []).map((line) => `ssh ${parseKeyLine(line).fingerprint}`);
   const openpgp = openPgpKeys(policy, principal).flatMap((armored) =>
@@ -33,48 +33,55 @@ export function keysInWords(policy: Policy, principal: string): readonly string[
   return [...ssh, ...openpgp];
 }
 
-/** In the order of the file; empty when only comments differ. */
+/** Lists the changes in file order. The list is empty if only comments differ. */
 export function policyChanges(before: Policy, after: Policy): readonly PolicyChange[] {
-  return [...peopleChanges(before, after), ...adminChanges(before, after), ...ruleChanges(before, after)];
+  return [...diffPrincipals(before, after), ...diffAdmins(before, after), ...diffRules(before, after)];
 }
 
-function peopleChanges(before: Policy, after: Policy): PolicyChange[] {
+function diffPrincipals(before: Policy, after: Policy): PolicyChange[] {
   const names = [...new Set([...Object.keys(before.principals), ...Object.keys(after.principals)])].sort();
   return names.flatMap((name): PolicyChange[] => {
-    const had = Object.hasOwn(before.principals, name) ? keysInWords(before, name) : null;
-    const has = Object.hasOwn(after.principals, name) ? keysInWords(after, name) : null;
-    if (had === null) return [{ sign: '+', text: `principal ${name} with ${(has ?? []).join(', ')}` }];
-    if (has === null) return [{ sign: '-', text: `principal ${name} with ${had.join(', ')}` }];
+    const oldKeys = Object.hasOwn(before.principals, name) ? keysInWords(before, name) : null;
+    const newKeys = Object.hasOwn(after.principals, name) ? keysInWords(after, name) : null;
+    if (oldKeys === null) return [{ sign: '+', text: `principal ${name} with ${(newKeys ?? []).join(', ')}` }];
+    if (newKeys === null) return [{ sign: '-', text: `principal ${name} with ${oldKeys.join(', ')}` }];
     return [
-      ...lacking(had, has).map((key) => ({ sign: '+' as const, text: `key of ${name}: ${key}` })),
-      ...lacking(has, had).map((key) => ({ sign: '-' as const, text: `key of ${name}: ${key}` })),
+      ...findAdded(oldKeys, newKeys).map((key) => ({ sign: '+' as const, text: `key of ${name}: ${key}` })),
+      ...findAdded(newKeys, oldKeys).map((key) => ({ sign: '-' as const, text: `key of ${name}: ${key}` })),
     ];
   });
 }
 
-function adminChanges({ admins: before }: Policy, { admins: after }: Policy): PolicyChange[] {
+function diffAdmins({ admins: before }: Policy, { admins: after }: Policy): PolicyChange[] {
   return [
-    ...lacking(before.members, after.members).map((name) => ({ sign: '+' as const, text: `admin ${name}` })),
-    ...lacking(after.members, before.members).map((name) => ({ sign: '-' as const, text: `admin ${name}` })),
+    ...findAdded(before.members, after.members).map((name) => ({ sign: '+' as const, text: `admin ${name}` })),
+    ...findAdded(after.members, before.members).map((name) => ({ sign: '-' as const, text: `admin ${name}` })),
     ...(before.threshold === after.threshold
       ? []
-      : [{ sign: '~' as const, text: `admins who must sign a version: ${before.threshold} → ${after.threshold}` }]),
+      : [{ sign: '~' as const, text: `admin threshold: ${before.threshold} → ${after.threshold}` }]),
   ];
 }
 
-function ruleChanges(before: Policy, after: Policy): PolicyChange[] {
-  const had = before.rules.map(ruleInWords);
-  const has = after.rules.map(ruleInWords);
-  const kept = (list: readonly string[], other: readonly string[]) =>
-    list.filter((one) => other.includes(one)).join('\n');
+function diffRules(before: Policy, after: Policy): PolicyChange[] {
+  const oldRules = before.rules.map(ruleInWords);
+  const newRules = after.rules.map(ruleInWords);
+  const joinShared = (list: readonly string[], other: readonly string[]) =>
+    list.filter((entry) => other.includes(entry)).join('\n');
   return [
-    ...lacking(had, has).map((text) => ({ sign: '+' as const, text: `rule ${has.indexOf(text) + 1}: ${text}` })),
-    ...lacking(has, had).map((text) => ({ sign: '-' as const, text: `rule ${had.indexOf(text) + 1}: ${text}` })),
-    ...(kept(had, has) === kept(has, had)
+    ...findAdded(oldRules, newRules).map((text) => ({
+      sign: '+' as const,
+      text: `rule ${newRules.indexOf(text) + 1}: ${text}`,
+    })),
+    ...findAdded(newRules, oldRules).map((text) => ({
+      sign: '-' as const,
+      text: `rule ${oldRules.indexOf(text) + 1}: ${text}`,
+    })),
+    ...(joinShared(oldRules, newRules) === joinShared(newRules, oldRules)
       ? []
-      : [{ sign: '~' as const, text: 'the order of the rules: the first that fits holds' }]),
+      : [{ sign: '~' as const, text: 'rule order (the first matching rule applies)' }]),
   ];
 }
 
-/** What `list` has and `of` lacks. */
-const lacking = (of: readonly string[], list: readonly string[]): string[] => list.filter((one) => !of.includes(one));
+/** Returns the entries of `list` that are not in `base`. */
+const findAdded = (base: readonly string[], list: readonly string[]): string[] =>
+  list.filter((entry) => !base.includes(entry));

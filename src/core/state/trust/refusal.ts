@@ -1,11 +1,11 @@
-// Refusal: how the parsers and checks of this room stop. It never leaves the room: `judge` turns it into a judgement.
+// Defines the error that signature parsers and checks throw. `verifyObjectSignature` turns it into a verdict.
 
 import type { RefusalCode } from './reason.ts';
 
 export class Refusal extends Error {
   readonly code: RefusalCode;
 
-  /** `detail` says what was found; it is for people and never decides anything. */
+  /** `detail` is for display only. Code must branch on `code`. */
   constructor(code: RefusalCode, detail = '') {
     super(detail);
     this.name = 'Refusal';
@@ -13,7 +13,7 @@ export class Refusal extends Error {
   }
 }
 
-/** A detail that quotes hostile text safely: printable ASCII, at most 80 characters. */
+/** Quotes untrusted text for a message, as at most 80 printable ASCII characters. */
 export function quote(text: string): string {
   const shown = text.length > 80 ? `${text.slice(0, 77)}...` : text;
   return JSON.stringify(shown).replace(/[^ -~]/g, '?');

@@ -1,36 +1,43 @@
-// Request rules: which rules of a policy hold for a request, whom they let ask, whose approvals count and how long it may live.
+// Combines the policy rules that apply to a request: its requesters, approvers, threshold and maximum lifetime.
 import { operationOf, type Request, touchedStacks } from '../../spec/request.ts';
 import type { PolicyVersion } from './policy-file.ts';
 import { type HoldingRule, longestLifeMs, ruleFor } from './policy-rule.ts';
 
 export interface RequestRules {
-  /** Each once, in the order of the policy. */
+  /** The distinct matching rules, in policy order. */
   readonly holding: readonly HoldingRule[];
-  /** Stacks that the request touches and that no rule names for its operation: one is enough to refuse it. */
+  /** The affected stacks that no rule matches. If there are any, the request is refused. */
   readonly without: readonly string[];
-  /** Those whom every rule lets ask. */
+  /** The principals that every matching rule allows as requesters. */
   readonly requesters: readonly string[];
-  /** Those whose approval counts for some rule. */
+  /** The principals that at least one matching rule allows as approvers. */
   readonly approvers: readonly string[];
-  /** How many approvals the rule that asks for most asks for. */
+  /** The highest threshold among the matching rules. */
   readonly threshold: number;
-  /** From when it is asked for. */
+  /** The maximum lifetime, measured from the date of the request statement. */
   readonly mostMs: number;
 }
 
-export function rulesFor(request: Request, { policy }: Pick<PolicyVersion, 'policy'>, mostMs: number): RequestRules {
-  const found = touchedStacks(request).map((stack) => ({ stack, rule: ruleFor(policy, operationOf(request), stack) }));
-  const byIndex = new Map(found.flatMap(({ rule }) => (rule === null ? [] : [[rule.index, rule] as const])));
-  const holding = [...byIndex.values()].sort((a, b) => a.index - b.index);
-  const [first] = holding;
+export function rulesFor(
+  request: Request,
+  { policy }: Pick<PolicyVersion, 'policy'>,
+  maxLifetimeMs: number,
+): RequestRules {
+  const stackRules = touchedStacks(request).map((stack) => ({
+    stack,
+    rule: ruleFor(policy, operationOf(request), stack),
+  }));
+  const byIndex = new Map(stackRules.flatMap(({ rule }) => (rule === null ? [] : [[rule.index, rule] as const])));
+  const matching = [...byIndex.values()].sort((a, b) => a.index - b.index);
+  const [first] = matching;
   return {
-    holding,
-    without: found.flatMap(({ stack, rule }) => (rule === null ? [stack] : [])),
+    holding: matching,
+    without: stackRules.flatMap(({ stack, rule }) => (rule === null ? [stack] : [])),
     requesters: (first?.rule.requesters ?? []).filter((name) =>
-      holding.every(({ rule }) => rule.requesters.includes(name)),
+      matching.every(({ rule }) => rule.requesters.includes(name)),
     ),
-    approvers: [...new Set(holding.flatMap(({ rule }) => rule.approvers ?? []))],
-    threshold: Math.max(0, ...holding.map(({ rule }) => rule.threshold ?? 0)),
-    mostMs: Math.min(mostMs, ...holding.map(({ rule }) => longestLifeMs(rule, mostMs))),
+    approvers: [...new Set(matching.flatMap(({ rule }) => rule.approvers ?? []))],
+    threshold: Math.max(0, ...matching.map(({ rule }) => rule.threshold ?? 0)),
+    mostMs: Math.min(maxLifetimeMs, ...matching.map(({ rule }) => longestLifeMs(rule, maxLifetimeMs))),
   };
 }

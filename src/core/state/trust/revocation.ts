@@ -1,5 +1,4 @@
-// The local revocation list: a binary KRL, or text with one key or fingerprint a line. It answers whether a key, an
-// authority, a certificate or an OpenPGP key is revoked. A list that cannot be read in full refuses everything.
+// Parses and queries the local revocation list: a binary KRL, or text with one key or fingerprint per line.
 
 import { createHash } from 'node:crypto';
 import { decodeBase64 } from './armor.ts';
@@ -67,14 +66,14 @@ function parseEntry(line: string): Entry | null {
     const isCanonical = digest.toString('base64') === `${first.slice(7)}=`;
     return isCanonical ? { kind: 'sha256', value: digest.toString('hex') } : null;
   }
-  // With or without gpg's spaces; text may follow a fingerprint written in one word.
+  // Accept a fingerprint with or without gpg's spaces. Only the form without spaces may be followed by a comment.
   const packed = /^(?:0x)?([0-9a-f]{40})$/i.exec(first) ?? /^(?:0x)?([0-9a-f]{40})$/i.exec(line.replace(/[ \t]+/g, ''));
   if (packed) return { kind: 'openpgp', value: packed[1]!.toLowerCase() };
   if (!/^[a-z][a-z0-9@.-]+$/.test(first)) return null;
   return parseKeyEntry(first, second);
 }
 
-/** A public key of any type, even one that is refused anyway; of a certificate, the key that it certifies. */
+/** Accepts any key type, even an unsupported one. A certificate entry revokes the certified key. */
 function parseKeyEntry(type: string, encoded: string): Entry | null {
   try {
     const blob = decodeBase64(encoded);
@@ -95,14 +94,14 @@ export function isKeyRevoked(list: RevocationList, key: SshKey): boolean {
   );
 }
 
-/** By serial or key id, in the sections of its authority and in those of every authority. */
+/** Looks up the serial and key ID in the sections for the certificate's CA and in the sections for all CAs. */
 export function isCertificateRevoked(list: RevocationList, certificate: SshCertificate): boolean {
   const authority = certificate.authority.blob.toString('base64');
   return list.certificates.some(
     (section) =>
       (section.authority === null || section.authority === authority) &&
       (section.serials.has(certificate.serial) ||
-        section.ranges.some(([least, most]) => least <= certificate.serial && certificate.serial <= most) ||
+        section.ranges.some(([min, max]) => min <= certificate.serial && certificate.serial <= max) ||
         section.keyIds.has(certificate.keyId)),
   );
 }

@@ -1,5 +1,4 @@
-// Trust roots: the parsed allowed signers, keyring and revocation list, made once and asked for many objects.
-// A root that cannot be used as a whole refuses everything; it never shrinks to a warning.
+// Parses the trust roots (allowed signers, keyring and revocation list) once, for use in many verifications.
 
 import { type AllowedSigners, type LocalOffset, parseAllowedSigners, type TrustProblem } from './allowed-signers.ts';
 import { EMPTY_KEYRING, type Keyring, loadKeyring } from './openpgp.ts';
@@ -11,22 +10,22 @@ export interface TrustRoots {
   readonly signers: AllowedSigners;
   readonly keyring: Keyring;
   readonly revocations: RevocationList;
-  /** Set when a root is unusable: every judgement is this refusal. */
+  /** Set if a trust root is unusable. Every verification then fails with this refusal; it is never just a warning. */
   readonly refusal: { readonly code: RefusalCode; readonly detail: string } | null;
-  /** Lines and keys that grant nothing because they are malformed; for people. */
+  /** The malformed lines and keys that were ignored, for display. */
   readonly problems: readonly TrustProblem[];
 }
 
-/** Absent is "none given"; null is "given, but could not be read", and refuses everything. */
+/** An omitted file is not configured. A null file is configured but unreadable, which invalidates every signature. */
 export interface TrustRootsInput {
   readonly allowedSigners?: string | null | undefined;
   readonly keyring?: Uint8Array | null | undefined;
   readonly revoked?: Uint8Array | null | undefined;
   /** Minutes east of UTC for allowed_signers times without `Z`; default: they are UTC. */
   readonly offsetMinutes?: LocalOffset | undefined;
-  /** A bad line refuses everything instead of granting nothing by itself; default false. */
+  /** Invalidates every signature if any line is malformed. By default, only that line is ignored. */
   readonly refuseBadLines?: boolean | undefined;
-  /** How problems name the files. */
+  /** The file names to show in problems. */
   readonly names?:
     | { readonly allowedSigners?: string; readonly keyring?: string; readonly revoked?: string }
     | undefined;

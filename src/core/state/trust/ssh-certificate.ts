@@ -1,5 +1,4 @@
-// OpenSSH user certificates (PROTOCOL.certkeys): parses one and checks everything that does not depend on time or on
-// the trust roots. Validity, principals and the authority's standing are judged by the caller.
+// Parses and checks OpenSSH user certificates (PROTOCOL.certkeys). The caller checks dates, principals and CA trust.
 
 import { quote, Refusal } from './refusal.ts';
 import { fingerprintOf, parseSshKey, readKeyFields, type SshKey, verifyWithSshKey, weaknessOf } from './ssh-key.ts';
@@ -15,7 +14,7 @@ export interface SshCertificate {
   readonly kind: number;
   readonly criticalOptions: readonly string[];
   readonly authority: SshKey;
-  /** What the authority signed, and its signature. */
+  /** The bytes that the CA's signature covers. */
   readonly signedBytes: Buffer;
   readonly authoritySignature: Buffer;
 }
@@ -49,7 +48,7 @@ export function parseSshCertificate(blob: Buffer): { readonly key: SshKey; reado
   const validAfter = wire.uint64();
   const validBefore = wire.uint64();
   const criticalOptions = readOptions(wire.string());
-  readOptions(wire.string()); // extensions grant logins; they say nothing about signatures
+  readOptions(wire.string()); // Extensions only apply to logins.
   if (wire.string().length > 0) throw new Refusal(code, 'reserved field is not empty');
   const authorityBlob = wire.string();
   const signedBytes = blob.subarray(0, wire.offset);
@@ -108,7 +107,7 @@ function readOptions(bytes: Buffer): string[] {
   return names;
 }
 
-/** Checks what holds at any time: user kind, no critical option, principals, and the authority's signature. */
+/** Requires a user certificate with principals, no critical options and a valid CA signature. Throws Refusal. */
 export function checkCertificate(certificate: SshCertificate): void {
   const { authority } = certificate;
   verifyWithSshKey(authority, certificate.authoritySignature, certificate.signedBytes, {

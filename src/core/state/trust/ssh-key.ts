@@ -1,5 +1,4 @@
-// SSH public keys: parses a key blob, names it by fingerprint, verifies one raw SSH signature with it.
-// Synchronous, over node:crypto. It decides nothing about who the key belongs to or when it may sign.
+// Parses SSH public keys and verifies raw SSH signatures with node:crypto. It does not decide whether a key is trusted.
 
 import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
 import type { RefusalCode } from './reason.ts';
@@ -40,12 +39,12 @@ const CURVES: Readonly<Record<string, Curve>> = {
 };
 
 const ED25519_TYPES = new Set(['ssh-ed25519', 'sk-ssh-ed25519@openssh.com']);
-const LEAST_RSA_BITS = 2048;
-const MOST_RSA_BITS = 16384;
+const MIN_RSA_BITS = 2048;
+const MAX_RSA_BITS = 16384;
 const USER_PRESENT = 0x01;
 const USER_VERIFIED = 0x04;
 
-/** Types that this room can verify; others are refused as a type, not as malformed. */
+/** Reports whether the type is supported. Other types are refused as unsupported rather than malformed. */
 export function isKnownKeyType(type: string): boolean {
   return type === 'ssh-rsa' || ED25519_TYPES.has(type) || Object.hasOwn(CURVES, type);
 }
@@ -89,7 +88,7 @@ function readMaterial(
     const exponent = wire.positiveInteger();
     const modulus = wire.positiveInteger();
     const bits = bitLength(modulus);
-    if (bits > MOST_RSA_BITS) throw new Refusal(code, `rsa modulus of ${bits} bits`);
+    if (bits > MAX_RSA_BITS) throw new Refusal(code, `rsa modulus of ${bits} bits`);
     // An exponent of 1 or an even one makes every signature forgeable; a huge one makes verification slow.
     const isOdd = (exponent.at(-1)! & 1) === 1 && (modulus.at(-1)! & 1) === 1;
     const isSound = isOdd && exponent.length <= 8 && bitLength(exponent) > 1;
@@ -121,7 +120,7 @@ function importJwk(jwk: Record<string, string>, code: RefusalCode): KeyObject {
   try {
     return createPublicKey({ key: jwk, format: 'jwk' });
   } catch {
-    throw new Refusal(code, 'not a point of the curve, or not a usable modulus');
+    throw new Refusal(code, 'invalid curve point or RSA modulus');
   }
 }
 
@@ -130,17 +129,17 @@ export function bitLength(magnitude: Uint8Array): number {
   return first < 0 ? 0 : (magnitude.length - first) * 8 - (Math.clz32(magnitude[first]!) - 24);
 }
 
-/** Why the key may sign nothing, or null. */
+/** Returns why the key is too weak to use, or null if it is strong enough. */
 export function weaknessOf(key: SshKey): string | null {
   if (key.algorithm.kind !== 'rsa') return null;
-  if (key.algorithm.bits < LEAST_RSA_BITS) return `rsa of ${key.algorithm.bits} bits`;
+  if (key.algorithm.bits < MIN_RSA_BITS) return `rsa of ${key.algorithm.bits} bits`;
   return key.algorithm.isSound ? null : 'rsa with an unsound exponent or modulus';
 }
 
 export interface VerifyOptions {
   /** Security keys must also have checked a PIN or a fingerprint. */
   readonly requireUserVerification?: boolean;
-  /** Codes by who is verified: the signer's signature, or the authority's on a certificate. */
+  /** The failure codes, which differ between an object's signature and a CA's signature on a certificate. */
   readonly codes: {
     readonly malformed: RefusalCode;
     readonly bad: RefusalCode;
@@ -149,7 +148,7 @@ export interface VerifyOptions {
   };
 }
 
-/** Verifies a signature blob over `data`; throws Refusal unless it holds. */
+/** Verifies a signature blob over `data`. Throws Refusal if it is invalid. */
 export function verifyWithSshKey(key: SshKey, signatureBlob: Buffer, data: Buffer, options: VerifyOptions): void {
   const { codes } = options;
   const wire = new SshWire(signatureBlob, codes.malformed);
@@ -166,22 +165,23 @@ export function verifyWithSshKey(key: SshKey, signatureBlob: Buffer, data: Buffe
   const signed = key.applicationHash
     ? Buffer.concat([key.applicationHash, Buffer.of(flags), counter, createHash('sha256').update(data).digest()])
     : data;
-  if (!holds(key, name, signature, signed, codes.malformed)) throw new Refusal(codes.bad);
+  if (!isSignatureValid(key, name, signature, signed, codes.malformed)) throw new Refusal(codes.bad);
   if (isSecurityKey && (flags & USER_PRESENT) === 0) throw new Refusal('no-user-presence');
   if (isSecurityKey && options.requireUserVerification === true && (flags & USER_VERIFIED) === 0) {
     throw new Refusal('no-user-verification');
   }
 }
 
-function holds(key: SshKey, name: string, signature: Buffer, data: Buffer, malformed: RefusalCode): boolean {
+function isSignatureValid(key: SshKey, name: string, signature: Buffer, data: Buffer, malformed: RefusalCode): boolean {
   const { algorithm } = key;
   switch (algorithm.kind) {
     case 'ed25519':
       if (signature.length !== 64) throw new Refusal(malformed, `ed25519 signature of ${signature.length} bytes`);
       return verify(null, data, key.key, signature);
     case 'rsa':
-      // Exactly the modulus' length: a shorter or longer form of the same number is another encoding of the signature.
-      if (signature.length !== Math.ceil(algorithm.bits / 8)) throw new Refusal(malformed, 'rsa signature length');
+      // Require the exact modulus length, so that a signature has only one valid encoding.
+      if (signature.length !== Math.ceil(algorithm.bits / 8))
+        throw new Refusal(malformed, 'invalid rsa signature length');
       return verify(name === 'rsa-sha2-512' ? 'sha512' : 'sha256', data, key.key, signature);
     case 'ecdsa': {
       const wire = new SshWire(signature, malformed);
@@ -193,7 +193,7 @@ function holds(key: SshKey, name: string, signature: Buffer, data: Buffer, malfo
       const fixed = Buffer.alloc(2 * sizeBytes);
       r.copy(fixed, sizeBytes - r.length);
       s.copy(fixed, 2 * sizeBytes - s.length);
-      // (r, n-s) verifies too, and OpenSSH writes either: never key anything on the bytes of a signature.
+      // (r, n-s) also verifies, and OpenSSH writes either form. Never use signature bytes as an identifier.
       return verify(algorithm.hash, data, { key: key.key, dsaEncoding: 'ieee-p1363' }, fixed);
     }
   }

@@ -1,5 +1,5 @@
-// SSHSIG (PROTOCOL.sshsig): parses the blob inside the armor and verifies it over the signed payload.
-// Synchronous. Whether the key may sign is not decided here.
+// Parses an SSHSIG blob (PROTOCOL.sshsig) and verifies it over a payload. It does not decide whether the key is
+// trusted.
 
 import { createHash } from 'node:crypto';
 import { quote, Refusal } from './refusal.ts';
@@ -11,7 +11,7 @@ const MAGIC = 'SSHSIG';
 const NAMESPACE = 'git';
 
 export interface SshSignature {
-  /** The key that signed; of a certificate, the certified key. */
+  /** The signing key. If the signature has a certificate, this is the certified key. */
   readonly key: SshKey;
   readonly certificate: SshCertificate | null;
   readonly hash: 'sha256' | 'sha512';
@@ -21,7 +21,8 @@ export interface SshSignature {
 /** Parses the blob; throws Refusal. Keys found in `known` (by base64 of their blob) are not imported again. */
 export function parseSshSignature(blob: Buffer, known: ReadonlyMap<string, SshKey>): SshSignature {
   const wire = new SshWire(blob, 'malformed-ssh-signature');
-  if (wire.bytes(MAGIC.length).toString('latin1') !== MAGIC) throw new Refusal('malformed-ssh-signature', 'magic');
+  if (wire.bytes(MAGIC.length).toString('latin1') !== MAGIC)
+    throw new Refusal('malformed-ssh-signature', 'missing SSHSIG prefix');
   const version = wire.uint32();
   if (version !== 1) throw new Refusal('ssh-signature-version', `version ${version}`);
   const keyBlob = wire.string();

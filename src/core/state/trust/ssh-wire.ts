@@ -1,4 +1,4 @@
-// Reads the SSH wire encoding (RFC 4251, section 5), refusing whatever is short, over-long or not canonical.
+// Reads the SSH wire encoding (RFC 4251, section 5), and rejects truncated, trailing or non-canonical data.
 
 import type { RefusalCode } from './reason.ts';
 import { quote, Refusal } from './refusal.ts';
@@ -6,9 +6,9 @@ import { quote, Refusal } from './refusal.ts';
 export class SshWire {
   readonly #bytes: Buffer;
   readonly #code: RefusalCode;
-  #at = 0;
+  #offset = 0;
 
-  /** `code` is the refusal of everything that is malformed. */
+  /** `code` is the refusal code to throw for malformed data. */
   constructor(bytes: Buffer, code: RefusalCode) {
     this.#bytes = bytes;
     this.#code = code;
@@ -16,17 +16,17 @@ export class SshWire {
 
   /** Bytes read so far. */
   get offset(): number {
-    return this.#at;
+    return this.#offset;
   }
 
   get isAtEnd(): boolean {
-    return this.#at === this.#bytes.length;
+    return this.#offset === this.#bytes.length;
   }
 
   bytes(length: number): Buffer {
-    if (length > this.#bytes.length - this.#at) throw new Refusal(this.#code, 'truncated');
-    const taken = this.#bytes.subarray(this.#at, this.#at + length);
-    this.#at += length;
+    if (length > this.#bytes.length - this.#offset) throw new Refusal(this.#code, 'truncated');
+    const taken = this.#bytes.subarray(this.#offset, this.#offset + length);
+    this.#offset += length;
     return taken;
   }
 
@@ -49,27 +49,27 @@ export class SshWire {
   /** A string that must be printable ASCII: names of types and algorithms. */
   name(): string {
     const text = this.string().toString('latin1');
-    if (!/^[!-~]*$/.test(text)) throw new Refusal(this.#code, `name ${quote(text)}`);
+    if (!/^[!-~]*$/.test(text)) throw new Refusal(this.#code, `invalid name ${quote(text)}`);
     return text;
   }
 
-  /** A positive integer in its one canonical form; big-endian magnitude without leading zeros. */
+  /** Reads a canonical positive mpint and returns its big-endian magnitude without leading zeros. */
   positiveInteger(): Buffer {
     const bytes = this.string();
     const first = bytes[0];
     if (first === undefined) throw new Refusal(this.#code, 'integer is zero');
     if (first >= 0x80) throw new Refusal(this.#code, 'integer is negative');
     if (first !== 0) return bytes;
-    if ((bytes[1] ?? 0) < 0x80) throw new Refusal(this.#code, 'integer has needless zeros');
+    if ((bytes[1] ?? 0) < 0x80) throw new Refusal(this.#code, 'integer has redundant leading zeros');
     return bytes.subarray(1);
   }
 
-  end(what: string): void {
-    if (!this.isAtEnd) throw new Refusal(this.#code, `${this.#bytes.length - this.#at} bytes after ${what}`);
+  end(structure: string): void {
+    if (!this.isAtEnd) throw new Refusal(this.#code, `${this.#bytes.length - this.#offset} bytes after ${structure}`);
   }
 }
 
-/** The `string` form of a value. */
+/** Encodes a value as a length-prefixed SSH `string`. */
 export function sshString(value: Uint8Array | string): Buffer {
   const bytes = typeof value === 'string' ? Buffer.from(value) : value;
   const length = Buffer.alloc(4);

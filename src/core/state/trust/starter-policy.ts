@@ -1,4 +1,4 @@
-// Starter policy: the text of version 1 for a few admins and their keys, with a rule for each operation, to be edited by people.
+// Generates an editable policy version 1 from the admins and their keys, with one rule per operation.
 import { REQUEST_KINDS } from '../../spec/request.ts';
 import { parseKeyLine } from './allowed-signers.ts';
 import { readKeyring } from './openpgp-packet.ts';
@@ -15,15 +15,15 @@ export interface StarterAdmin {
 
 const ARMOR = /-----BEGIN PGP PUBLIC KEY BLOCK-----[\s\S]*?-----END PGP PUBLIC KEY BLOCK-----/;
 
-/** The one public key that a file holds, or what is wrong with it. */
+/** Returns the single public key in a file, or a validation error. */
 export function publicKeyOf(text: string): { readonly key: PublicKey } | { readonly wrong: string } {
-  if (/PRIVATE KEY/.test(text)) return { wrong: 'it holds a secret key; give the public half' };
+  if (/PRIVATE KEY/.test(text)) return { wrong: 'the file contains a secret key; use the public key instead' };
   try {
     const armored = ARMOR.exec(text)?.[0];
     if (armored !== undefined) {
       const clean = `${armored.replace(/[ \t\r]+$/gm, '')}\n`;
       const count = readKeyring(Buffer.from(text, 'utf8')).blocks.length;
-      if (count !== 1) return { wrong: `it holds ${count} OpenPGP keys; export one: gpg --armor --export ID` };
+      if (count !== 1) return { wrong: `the file contains ${count} OpenPGP keys; export one: gpg --armor --export ID` };
       return { key: { kind: 'openpgp', armored: clean } };
     }
     const lines = text
@@ -31,37 +31,37 @@ export function publicKeyOf(text: string): { readonly key: PublicKey } | { reado
       .map((line) => line.trim())
       .filter((line) => line !== '' && !line.startsWith('#'));
     const [line = ''] = lines;
-    if (lines.length !== 1) return { wrong: `it holds ${lines.length} lines where one SSH public key is expected` };
+    if (lines.length !== 1) return { wrong: `expected one SSH public key, found ${lines.length} lines` };
     parseKeyLine(line);
     const [type = '', blob = '', ...comment] = line.split(/[ \t]+/);
     return { key: { kind: 'ssh', line: [type, blob, ...comment].join(' ').slice(0, 12_000) } };
   } catch (error) {
     return {
-      wrong: error instanceof Refusal ? error.message : 'it is neither an SSH nor an armored OpenPGP public key',
+      wrong: error instanceof Refusal ? error.message : 'expected an SSH or armored OpenPGP public key',
     };
   }
 }
 
-const quoted = (text: string): string => JSON.stringify(text);
-/** A name that no reader of YAML takes for something else. */
-const plain = (name: string): string =>
-  /^[a-z][a-z0-9._@+-]*$/.test(name) && !/^(?:true|false|null|yes|no|on|off|y|n)$/.test(name) ? name : quoted(name);
+const quoteYaml = (text: string): string => JSON.stringify(text);
+/** Quotes a name unless every YAML parser would read it as a string. */
+const formatName = (name: string): string =>
+  /^[a-z][a-z0-9._@+-]*$/.test(name) && !/^(?:true|false|null|yes|no|on|off|y|n)$/.test(name) ? name : quoteYaml(name);
 
-function keysOf({ name, keys }: StarterAdmin): string {
-  const ssh = keys.flatMap((key) => (key.kind === 'ssh' ? [`      - ${quoted(key.line)}\n`] : []));
+function formatPrincipal({ name, keys }: StarterAdmin): string {
+  const ssh = keys.flatMap((key) => (key.kind === 'ssh' ? [`      - ${quoteYaml(key.line)}\n`] : []));
   const openpgp = keys.flatMap((key) =>
     key.kind === 'openpgp'
       ? [`      - |\n${key.armored.replace(/\n$/, '').replace(/^/gm, '        ').replace(/^ +$/gm, '')}\n`]
       : [],
   );
   return [
-    `  ${plain(name)}:\n`,
+    `  ${formatName(name)}:\n`,
     ...(ssh.length > 0 ? ['    ssh:\n', ...ssh] : []),
     ...(openpgp.length > 0 ? ['    openpgp:\n', ...openpgp] : []),
   ].join('');
 }
 
-/** Whether somebody must approve what they asked for themselves, because there are too few people. */
+/** Reports whether there are too few admins to meet the threshold without the requester's own approval. */
 export const mustApproveOwn = (admins: number, threshold: number): boolean => threshold > admins - 1;
 
 export function starterPolicy(input: {
@@ -70,32 +70,32 @@ export function starterPolicy(input: {
   readonly threshold: number;
 }): string {
   const { fleet, admins, threshold } = input;
-  const everybody = `[${admins.map(({ name }) => plain(name)).join(', ')}]`;
-  const own = mustApproveOwn(admins.length, threshold);
+  const allAdmins = `[${admins.map(({ name }) => formatName(name)).join(', ')}]`;
+  const allowSelfApproval = mustApproveOwn(admins.length, threshold);
   const requests = REQUEST_KINDS.map((kind) => kind.toLowerCase()).map(
     (operation) =>
       `  - operation: ${operation}
     stacks: ["*"]
-    requesters: ${everybody}
-    approvers: ${everybody}
+    requesters: ${allAdmins}
+    approvers: ${allAdmins}
     threshold: ${threshold}
-${own ? '    requesterMayApprove: true\n' : ''}    maxLifetime: 7d
+${allowSelfApproval ? '    requesterMayApprove: true\n' : ''}    maxLifetime: 7d
 ${operation === 'purge' ? '    # minDelay: 1h\n' : ''}`,
   );
-  return `# Who may ask for, approve and sign what. A version that is in effect is never edited: windlass trust policy new.
+  return `# Defines who may request, approve and deploy. Once this version is in effect, do not edit it: run windlass trust policy new.
 apiVersion: windlass/v1
 kind: Policy
 version: 1
-fleet: ${quoted(fleet)}
+fleet: ${quoteYaml(fleet)}
 principals:
-${admins.map(keysOf).join('')}admins:
-  members: ${everybody}
+${admins.map(formatPrincipal).join('')}admins:
+  members: ${allAdmins}
   threshold: ${threshold}
-# For each stack the first rule that names the operation and the stack holds; without one it is refused.
+# The first rule that matches the operation and the stack applies. Without a match, the operation is refused.
 rules:
-${own ? '  # Too few people to leave out whoever asks: requesterMayApprove can go when there are more.\n' : ''}${requests.join('')}  # Counts when the controller says trust.deploy: head or all.
+${allowSelfApproval ? '  # The threshold needs self-approval. Remove requesterMayApprove once there are more approvers.\n' : ''}${requests.join('')}  # Applies when the controller sets trust.deploy to head or all.
   - operation: deploy
     stacks: ["*"]
-    requesters: ${everybody}
+    requesters: ${allAdmins}
 `;
 }

@@ -1,5 +1,4 @@
-// Statement: a signed commit or tag whose last paragraph says, in eight trailers, what its signer wants. Parses and proves one object;
-// writes the message of a new one. Whether a statement counts for something is decided elsewhere.
+// Parses, verifies and formats statements: signed commits or tags whose eight trailers state the signer's intent.
 import { formatInstant, parseInstant } from '../../spec/request.ts';
 import type { IgnoredCode, StatementRefusalCode } from './authority.ts';
 import { readGitObject } from './git-object.ts';
@@ -12,35 +11,35 @@ import { inOneLine } from './unseen.ts';
 export const STATEMENT_TYPES = ['request', 'approve', 'reject', 'withdraw', 'policy'] as const;
 export type StatementType = (typeof STATEMENT_TYPES)[number];
 
-/** What the trailers say. */
+/** The values of a statement's trailers. */
 export interface StatementClaims {
   readonly type: StatementType;
   readonly fleet: string;
-  /** The full ref. */
+  /** The full ref name, such as `refs/heads/main`. */
   readonly ref: string;
   readonly environment: string;
-  /** SHA-256 of the file it speaks of; 64 hex, without the `sha256:` that is written. */
+  /** The hex SHA-256 of the request or policy file, without the trailer's `sha256:` prefix. */
   readonly subject: string;
-  /** SHA-256 of the policy in effect when it was made; 64 hex. For a statement about a policy: of the version before. */
+  /** The hex SHA-256 of the policy in effect at signing. For a policy statement, that is the previous version. */
   readonly policy: string;
   readonly expiresMs: number;
   readonly nonce: string;
 }
 
 export interface Statement extends StatementClaims {
-  /** SHA-256 of the signed payload, 64 hex: the same words under another commit id are the same statement. */
+  /** The hex SHA-256 of the signed payload. The same payload under another commit ID is the same statement. */
   readonly id: string;
-  /** Of the commit or tag; 40 hex. */
+  /** The object ID of the commit or tag. */
   readonly oid: string;
   readonly carrier: 'commit' | 'tag';
-  /** Whose key signed; from the key alone. */
+  /** The owner of the signing key. The author and committer names are not used. */
   readonly principal: string;
   readonly fingerprint: string;
   /** The date of the committer or tagger. */
   readonly datedMs: number;
 }
 
-/** Unproved words of one object. `none`: an object without any Windlass trailer, which is no statement and no mistake. */
+/** A parsed but unverified statement. `none` is an ordinary object without Windlass trailers. */
 export type StatementParse =
   | { readonly kind: 'none' }
   | {
@@ -56,7 +55,7 @@ export type StatementReading =
   | {
       readonly kind: 'statement';
       readonly statement: Statement;
-      /** SHA-256 of the policy whose keys proved it, and when. */
+      /** The digest of the policy whose keys verified the statement. */
       readonly judgedBy: string;
       readonly judgedAtMs: number;
     }
@@ -66,31 +65,35 @@ export type StatementReading =
       /** Null when the object could not be read. */
       readonly statementId: string | null;
       readonly reason: IgnoredCode;
-      /** For people. */
+      /** A human-readable explanation. */
       readonly detail: string;
-      /** What it would say if it were signed rightly: unproved, to explain with; null when unreadable. */
+      /** The unverified trailers, for diagnostics only, or null if they could not be parsed. */
       readonly claims: StatementClaims | null;
-      /** Subjects that it names anywhere, also where trailers mean nothing, as a squash leaves them: unproved, to explain with. */
+      /**
+       * The unverified subjects found anywhere in the message, for example after a squash merge. For diagnostics only.
+       */
       readonly mentions: readonly string[];
     };
 
 const KEYS = ['Type', 'Fleet', 'Ref', 'Environment', 'Subject', 'Policy', 'Expires', 'Nonce'] as const;
 type Key = (typeof KEYS)[number];
 
-/** Controls but tab and line feed, what is invisible or turns the direction of writing, and letters that show as a blank. */
-const UNSEEN = /(?![\t\n])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
+/** Matches control characters other than tab and LF, and invisible, bidirectional and blank-looking characters. */
+const INVISIBLE_CHARACTER = /(?![\t\n])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
 
-const LARGEST_BYTES = 1024 * 1024;
-/** Every controller reads those about policies before it deploys, and whoever may push may write as many as they like. */
-const LARGEST_POLICY_BYTES = 64 * 1024;
-/** Any line that a person could take for a trailer of ours, also quoted, indented or in other case. */
-const LOOKS_OURS = /windlass-[a-z]/i;
+const MAX_STATEMENT_BYTES = 1024 * 1024;
+/**
+ * This limit is lower because controllers read policy statements before deploying, and anyone can push many of them.
+ */
+const MAX_POLICY_STATEMENT_BYTES = 64 * 1024;
+/** These patterns match anything that resembles a Windlass trailer, even if quoted, indented or in another case. */
+const MENTIONS_WINDLASS = /windlass-[a-z]/i;
 const LOOKS_LIKE_TRAILER = /^[\s>*-]*windlass-[a-z-]*\s*:/i;
 const TRAILER = /^Windlass-([A-Za-z-]+): (\S(?:.*\S)?)$/;
-/** Trailers of other tools may stand beside ours. */
+/** Trailers of other tools may share the paragraph with Windlass trailers. */
 const OTHER_TRAILER = /^[A-Za-z][A-Za-z0-9-]*: \S/;
 
-const FORM: Readonly<Record<Key, RegExp>> = {
+const TRAILER_PATTERNS: Readonly<Record<Key, RegExp>> = {
   Type: /^(?:request|approve|reject|withdraw|policy)$/,
   Fleet: /^[0-9a-zA-Z-]{8,64}$/,
   Ref: /^refs\/[^\s~^:?*[\\\x00-\x1f\x7f]{1,250}$/,
@@ -108,17 +111,18 @@ type TrailerParse =
 
 const refused = (reason: StatementRefusalCode, detail = '') => ({ kind: 'refused', reason, detail }) as const;
 
-/** The trailers of a message (of a tag: without its signature). Never throws. */
+/** Parses the trailers of a message. A tag's signature must already be removed. Never throws. */
 export function parseTrailers(message: Uint8Array): TrailerParse {
   const text = decodeUtf8(message);
   if (text === null)
-    return LOOKS_OURS.test(Buffer.from(message).toString('latin1'))
+    return MENTIONS_WINDLASS.test(Buffer.from(message).toString('latin1'))
       ? refused('message-form', 'not UTF-8')
       : { kind: 'none' };
-  // A line may be hidden from some readers behind a carriage return or another line break of Unicode.
-  const isOurs = text.split(/[\n\r\v\f\x85\u2028\u2029]/).some((line) => LOOKS_LIKE_TRAILER.test(line));
-  if (!isOurs) return { kind: 'none' };
-  if (UNSEEN.test(text)) return refused('message-form', 'a control character, or one that is not seen');
+  // A carriage return or a Unicode line separator can hide a line from some tools, so split on those too.
+  const hasTrailer = text.split(/[\n\r\v\f\x85\u2028\u2029]/).some((line) => LOOKS_LIKE_TRAILER.test(line));
+  if (!hasTrailer) return { kind: 'none' };
+  if (INVISIBLE_CHARACTER.test(text))
+    return refused('message-form', 'the message contains a control or invisible character');
   if (!text.endsWith('\n')) return refused('message-form', 'no line break at the end');
   const lines = text.slice(0, -1).split('\n');
   const start = lines.lastIndexOf('') + 1;
@@ -127,7 +131,7 @@ export function parseTrailers(message: Uint8Array): TrailerParse {
   const stray = lines.slice(0, start).find((line) => LOOKS_LIKE_TRAILER.test(line));
   if (stray !== undefined) return refused('trailers-not-last', quote(stray));
 
-  const found = new Map<Key, string>();
+  const trailers = new Map<Key, string>();
   for (const line of paragraph) {
     if (!LOOKS_LIKE_TRAILER.test(line)) {
       if (!OTHER_TRAILER.test(line)) return refused('trailers-not-last', quote(line));
@@ -135,16 +139,16 @@ export function parseTrailers(message: Uint8Array): TrailerParse {
     }
     const [, name = '', value = ''] = TRAILER.exec(line) ?? [];
     if (name === '') return refused('trailer-malformed', quote(line));
-    const key = KEYS.find((one) => one === name);
+    const key = KEYS.find((candidate) => candidate === name);
     if (key === undefined) return refused('trailer-unknown', quote(`Windlass-${name}`));
-    if (found.has(key)) return refused('trailer-duplicated', `Windlass-${key}`);
-    if (!FORM[key].test(value)) return refused('trailer-malformed', quote(line));
-    found.set(key, value);
+    if (trailers.has(key)) return refused('trailer-duplicated', `Windlass-${key}`);
+    if (!TRAILER_PATTERNS[key].test(value)) return refused('trailer-malformed', quote(line));
+    trailers.set(key, value);
   }
-  const missing = KEYS.find((key) => !found.has(key));
+  const missing = KEYS.find((key) => !trailers.has(key));
   if (missing !== undefined) return refused('trailer-missing', `Windlass-${missing}`);
-  const value = (key: Key): string => found.get(key) ?? '';
-  const type = STATEMENT_TYPES.find((one) => one === value('Type'));
+  const value = (key: Key): string => trailers.get(key) ?? '';
+  const type = STATEMENT_TYPES.find((candidate) => candidate === value('Type'));
   const expiresMs = parseInstant(value('Expires'));
   if (type === undefined || expiresMs === null) return refused('trailer-malformed', quote(value('Expires')));
   return {
@@ -162,58 +166,58 @@ export function parseTrailers(message: Uint8Array): TrailerParse {
   };
 }
 
-/** What an object says, unproved. A merge, a root or a tag of something else than a commit is never a statement. Never throws. */
+/** Parses a statement without verifying it. Merges, root commits and tags of non-commits are refused. Never throws. */
 export function parseStatement(object: Pick<RawGitObject, 'type' | 'bytes'>): StatementParse {
   try {
     const { type, bytes } = object;
     if (type !== 'commit' && type !== 'tag') return { kind: 'none' };
-    if (!LOOKS_OURS.test(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')))
+    if (!MENTIONS_WINDLASS.test(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')))
       return { kind: 'none' };
-    if (bytes.length > LARGEST_BYTES)
+    if (bytes.length > MAX_STATEMENT_BYTES)
       return { kind: 'refused', reason: 'object-too-large', detail: `${bytes.length} bytes` };
-    const read = readGitObject(type, bytes, { strict: true });
-    if (read.kind === 'refused') {
-      // An ordinary merge whose title speaks of us is nobody's mistake; one that carries trailers is.
+    const parsed = readGitObject(type, bytes, { strict: true });
+    if (parsed.kind === 'refused') {
+      // A merge that only mentions Windlass is an ordinary commit. It is refused only if it has trailers.
       const loose = readGitObject(type, bytes, { strict: false });
       if (loose.kind === 'parsed' && parseTrailers(loose.object.message).kind === 'none') return { kind: 'none' };
-      return { kind: 'refused', reason: read.reason, detail: read.detail };
+      return { kind: 'refused', reason: parsed.reason, detail: parsed.detail };
     }
-    const trailers = parseTrailers(read.object.message);
+    const trailers = parseTrailers(parsed.object.message);
     if (trailers.kind !== 'claims') return trailers;
-    const person = read.object.kind === 'commit' ? read.object.committer : read.object.tagger;
+    const person = parsed.object.kind === 'commit' ? parsed.object.committer : parsed.object.tagger;
     if (person === null) return { kind: 'refused', reason: 'no-date', detail: '' };
-    if (trailers.claims.type === 'policy' && bytes.length > LARGEST_POLICY_BYTES)
+    if (trailers.claims.type === 'policy' && bytes.length > MAX_POLICY_STATEMENT_BYTES)
       return { kind: 'refused', reason: 'object-too-large', detail: `${bytes.length} bytes` };
-    return { kind: 'claims', claims: trailers.claims, carrier: read.object.kind, datedMs: person.seconds * 1000 };
+    return { kind: 'claims', claims: trailers.claims, carrier: parsed.object.kind, datedMs: person.seconds * 1000 };
   } catch (error) {
     return { kind: 'refused', reason: 'internal-error', detail: error instanceof Error ? error.message : '' };
   }
 }
 
-const MOST_MENTIONS = 20;
+const MAX_MENTIONS = 20;
 
-/** Subjects that the text names anywhere, in the form of a trailer. */
+/** Finds subject trailers anywhere in the object, including positions where they are not valid. */
 export function mentionsOf({ bytes }: Pick<RawGitObject, 'bytes'>): readonly string[] {
-  if (!(bytes instanceof Uint8Array) || bytes.length > LARGEST_BYTES) return [];
+  if (!(bytes instanceof Uint8Array) || bytes.length > MAX_STATEMENT_BYTES) return [];
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  const found = new Set<string>();
+  const subjects = new Set<string>();
   for (const [, subject = ''] of text.matchAll(/Windlass-Subject: sha256:([0-9a-f]{64})\b/g)) {
-    if (found.size >= MOST_MENTIONS) break;
-    found.add(subject);
+    if (subjects.size >= MAX_MENTIONS) break;
+    subjects.add(subject);
   }
-  return [...found];
+  return [...subjects];
 }
 
-/** Why its signer says it: the paragraph `Reason: …` of the message, on one line, bounded, with what is not seen written out. Null when there is none. */
+/** Returns the message's `Reason: …` paragraph as one escaped, length-limited line, or null if there is none. */
 export function reasonOf({ type, bytes }: Pick<RawGitObject, 'type' | 'bytes'>): string | null {
-  if ((type !== 'commit' && type !== 'tag') || bytes.length > LARGEST_BYTES) return null;
-  const read = readGitObject(type, bytes, { strict: true });
-  const text = read.kind === 'parsed' ? decodeUtf8(read.object.message) : null;
+  if ((type !== 'commit' && type !== 'tag') || bytes.length > MAX_STATEMENT_BYTES) return null;
+  const parsed = readGitObject(type, bytes, { strict: true });
+  const text = parsed.kind === 'parsed' ? decodeUtf8(parsed.object.message) : null;
   const paragraphs = text?.split('\n\n').slice(1, -1) ?? [];
-  const said = paragraphs.find((paragraph) => paragraph.startsWith('Reason: '));
-  if (said === undefined) return null;
-  // Line by line: one pattern over all of it would take hours for a long row of blanks, which anybody may push.
-  const lines = said.slice('Reason: '.length).split('\n');
+  const reasonParagraph = paragraphs.find((paragraph) => paragraph.startsWith('Reason: '));
+  if (reasonParagraph === undefined) return null;
+  // Trim line by line. A regular expression could take hours on a long run of spaces, which anyone can push.
+  const lines = reasonParagraph.slice('Reason: '.length).split('\n');
   return inOneLine(
     lines
       .map((line) => line.trim())
@@ -222,7 +226,7 @@ export function reasonOf({ type, bytes }: Pick<RawGitObject, 'type' | 'bytes'>):
   );
 }
 
-/** Parses one object and proves who signed it, by the keys of one policy, now. Never rejects. */
+/** Parses a statement and verifies its signer against the keys of one policy version. Never rejects. */
 export function verifyStatement(
   object: RawGitObject,
   signers: PolicySigners,
@@ -232,12 +236,12 @@ export function verifyStatement(
   const refuse = (
     reason: IgnoredCode,
     detail: string,
-    judgement?: Judgement,
+    verification?: Judgement,
     claims: StatementClaims | null = null,
   ) => ({
     kind: 'refused' as const,
     oid: String(object.oid),
-    statementId: judgement?.payloadSha256 ?? null,
+    statementId: verification?.payloadSha256 ?? null,
     reason,
     detail,
     claims,
@@ -250,14 +254,14 @@ export function verifyStatement(
   return judge(object, signers.roots, now, {
     strict: true,
     skewSeconds: clockSkewMs / 1000,
-    largestBytes: LARGEST_BYTES,
+    largestBytes: MAX_STATEMENT_BYTES,
   })
-    .then((judgement): StatementReading => {
-      const { reason, detail, fingerprint, payloadSha256 } = judgement;
-      if (reason !== 'ok') return refuse(reason, detail, judgement, claims);
-      const principal = principalOf(signers, judgement);
+    .then((verification): StatementReading => {
+      const { reason, detail, fingerprint, payloadSha256 } = verification;
+      if (reason !== 'ok') return refuse(reason, detail, verification, claims);
+      const principal = principalOf(signers, verification);
       if (principal === null || fingerprint === null || payloadSha256 === null)
-        return refuse('signer-unnamed', fingerprint ?? '', judgement, claims);
+        return refuse('signer-unnamed', fingerprint ?? '', verification, claims);
       const statement = {
         ...claims,
         id: payloadSha256,
@@ -272,7 +276,7 @@ export function verifyStatement(
     .catch((error: unknown) => refuse('internal-error', error instanceof Error ? error.message : ''));
 }
 
-/** The message of a new statement, for `git commit -F` or `git tag -F`. Throws a plain error when a part has no valid form. */
+/** Formats a statement's message for `git commit -F` or `git tag -F`. Throws if any field is invalid. */
 export function formatStatement(input: StatementClaims & { readonly title: string; readonly body?: string }): string {
   const values: Record<Key, string> = {
     Type: input.type,
@@ -290,12 +294,14 @@ export function formatStatement(input: StatementClaims & { readonly title: strin
     KEYS.map((key) => `Windlass-${key}: ${values[key]}`).join('\n'),
   ];
   const message = `${paragraphs.join('\n\n')}\n`;
-  if (input.title === '' || input.title.includes('\n')) throw new Error('the title of a statement is one line');
+  if (input.title === '' || input.title.includes('\n')) throw new Error('a statement title must be one line');
   const parsed = parseTrailers(Buffer.from(message));
-  const wrong = parsed.kind === 'refused' ? `${parsed.reason} ${parsed.detail}` : '';
-  const isSame =
-    parsed.kind === 'claims' && KEYS.every((key) => FORM[key].test(values[key])) && sameClaims(parsed.claims, input);
-  if (!isSame) throw new Error(`a statement cannot say this: ${wrong}`);
+  const problem = parsed.kind === 'refused' ? `${parsed.reason} ${parsed.detail}` : '';
+  const roundTrips =
+    parsed.kind === 'claims' &&
+    KEYS.every((key) => TRAILER_PATTERNS[key].test(values[key])) &&
+    sameClaims(parsed.claims, input);
+  if (!roundTrips) throw new Error(`invalid statement: ${problem}`);
   return message;
 }
 

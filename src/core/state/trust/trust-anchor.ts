@@ -1,17 +1,17 @@
-// Trust anchor: what the host of the controller knows about its fleet, outside the repository and beyond the reach of a push.
+// Defines the trust anchor: the fleet's identity, stored on the controller's host where a git push cannot change it.
 
 export interface TrustAnchor {
   readonly fleetId: string;
-  /** The full ref, as `refs/heads/main`. */
+  /** The full ref name, such as `refs/heads/main`. */
   readonly ref: string;
-  /** 40 hex. */
+  /** The commit ID from which every accepted commit must descend. */
   readonly genesis: string;
   readonly environment: string;
-  /** Of the file of policy version 1; 64 hex. */
+  /** The hex SHA-256 of policy version 1. */
   readonly policySha256: string;
   readonly clockSkewMs: number;
-  /** The longest life of a request and of a statement about one. */
+  /** The maximum lifetime of a request and of its statements. */
   readonly maxLifetimeMs: number;
-  /** The bytes of the local revocation list, as read just now; null when it could not be read, which refuses everything. */
+  /** The freshly read local revocation list. Null means unreadable, and invalidates every signature. */
   readonly revoked: Uint8Array | null;
 }

@@ -1,11 +1,10 @@
-// verifyRevs: what `windlass trust verify` and other callers run over many revs: roots parsed once, one judgement a rev.
-// Reading the repository is the caller's function; nothing here opens a file.
+// Verifies a list of revisions for `windlass trust verify`, parsing the trust roots only once.
 
 import { type Judgement, type JudgeOptions, judge, type RawGitObject, refuseUnread } from './judge.ts';
 import type { RefusalCode } from './reason.ts';
 import { parseTrustRoots, type TrustRoots, type TrustRootsInput } from './roots.ts';
 
-/** What reading one rev gave: the raw object, or why there is none. */
+/** The raw object of a revision, or the reason why it could not be read. */
 export type ReadOutcome =
   | ({ readonly kind: 'object' } & RawGitObject)
   | { readonly kind: 'refused'; readonly reason: RefusalCode; readonly detail: string; readonly oid: string | null };
@@ -20,11 +19,11 @@ export interface VerifyRevsInput extends TrustRootsInput, JudgeOptions {
   readonly revs: readonly string[];
   /** Resolves a rev in `gitDir`; a rejection refuses that rev only. */
   readonly readObject: (gitDir: string, rev: string) => Promise<ReadOutcome>;
-  /** Told once, before the first judgement, what in the roots grants nothing. */
+  /** Called once before the first result, so that the caller can report problems in the trust roots. */
   readonly onRoots?: (roots: TrustRoots) => void;
 }
 
-/** Yields one judgement a rev, in order, and never fails. */
+/** Yields one result per revision, in order. Never throws. */
 export function verifyRevs(input: VerifyRevsInput): AsyncIterableIterator<RevJudgement> {
   const revs = [...input.revs];
   let roots: Promise<TrustRoots> | undefined;
@@ -38,15 +37,15 @@ export function verifyRevs(input: VerifyRevsInput): AsyncIterableIterator<RevJud
         return parsed;
       });
       return roots
-        .then((parsed) => judgeRev(input, rev, parsed))
+        .then((parsed) => verifyRevision(input, rev, parsed))
         .catch((error: unknown) => refuseUnread('internal-error', error instanceof Error ? error.message : ''))
-        .then((judgement) => ({ done: false, value: { rev, ...judgement } }));
+        .then((verification) => ({ done: false, value: { rev, ...verification } }));
     },
   };
   return iterator;
 }
 
-function judgeRev(input: VerifyRevsInput, rev: string, roots: TrustRoots): Promise<Judgement> {
+function verifyRevision(input: VerifyRevsInput, rev: string, roots: TrustRoots): Promise<Judgement> {
   return Promise.resolve(input.readObject(input.gitDir, rev)).then((outcome) =>
     outcome.kind === 'object'
       ? judge(outcome, roots, input.at, input)
@@ -54,8 +53,8 @@ function judgeRev(input: VerifyRevsInput, rev: string, roots: TrustRoots): Promi
   );
 }
 
-/** One line of `windlass trust verify --json`: the seven fields of the contract, in order. */
-export function formatRevJudgement(judgement: RevJudgement): string {
-  const { rev, oid, verdict, format, principal, fingerprint, reason } = judgement;
+/** Formats one line of `windlass trust verify --json`. The seven fields and their order are a public format. */
+export function formatRevJudgement(verification: RevJudgement): string {
+  const { rev, oid, verdict, format, principal, fingerprint, reason } = verification;
   return JSON.stringify({ rev, oid, verdict, format, principal, fingerprint, reason });
 }
