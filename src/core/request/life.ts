@@ -149,6 +149,10 @@ export interface RequestSnapshot {
   readonly sinceMs: number;
   /** The state changes, oldest first. */
   readonly history: readonly LifeMark[];
+  /** While the file is off the branch, the commit at which it was first found missing. Older records lack this field. */
+  readonly removedAtCommit?: string;
+  /** While the request waits for free space, the fault code. It identifies the cause, as the sizes in `detail` vary. */
+  readonly waitCode?: string;
 }
 
 const MAX_HISTORY_ENTRIES = 100;
@@ -175,9 +179,11 @@ export function advance(
 ): RequestSnapshot {
   const state = events.reduce<LifeState>(step, snapshot.state);
   const { atMs, reason, detail = '' } = change;
-  if (state === snapshot.state) return { ...snapshot, reason, detail };
+  // These fields belong to the previous reason.
+  const { removedAtCommit: _commit, waitCode: _code, ...base } = snapshot;
+  if (state === snapshot.state) return { ...base, reason, detail };
   const history = [...snapshot.history, { state, atMs, reason }].slice(-MAX_HISTORY_ENTRIES);
-  return { ...snapshot, state, reason, detail, sinceMs: atMs, history };
+  return { ...base, state, reason, detail, sinceMs: atMs, history };
 }
 
 /** Maps an evaluation to events for an unclaimed request. `ready` stops at `scheduled`; the runner sends CLAIM. */

@@ -1,5 +1,5 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
-import { Fault } from '../../core/fault.ts';
+import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
 import { backup } from '../archive/backup.ts';
 import { type ClonePlan, clone, cloneDigest, cloneRecord, planClone } from '../archive/clone.ts';
@@ -19,7 +19,7 @@ export type RequestWork =
 export type WorkPlan =
   | { readonly kind: 'plan'; readonly work: RequestWork }
   /** The request stays pending, and its approvals are not consumed. */
-  | { readonly kind: 'wait'; readonly why: string };
+  | { readonly kind: 'wait'; readonly why: string; readonly code?: FaultCode };
 
 /** Plans the request without changing anything. A planning fault leaves the request pending instead of failing it. */
 export async function planWork(ctx: Workbench, request: Request, signal: AbortSignal): Promise<WorkPlan> {
@@ -45,7 +45,11 @@ export async function planWork(ctx: Workbench, request: Request, signal: AbortSi
     }
   } catch (error) {
     if (!(error instanceof Fault) || error.code === 'CANCELLED') throw error;
-    return { kind: 'wait', why: ctx.house.redact(`${error.message}${formatPortHelp(request, error)}`) };
+    return {
+      kind: 'wait',
+      code: error.code,
+      why: ctx.house.redact(`${error.message}${formatPortHelp(request, error)}`),
+    };
   }
 }
 

@@ -1,5 +1,5 @@
 // Evaluates the requests at a branch tip, then claims and runs the authorised ones, each at most once.
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, Fault, type FaultCode } from '../../core/fault.ts';
 import {
   advance,
   isReachable,
@@ -137,11 +137,13 @@ function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLook, rep
       : duplicate
         ? `; ${duplicate.path} has identical content`
         : '';
-    const isNew = previous.reason !== LEFT_BRANCH;
-    const since = isNew ? tip : (/ at commit ([0-9a-f]+)/.exec(previous.detail)?.[1] ?? tip);
-    const detail = `${requestPath(id)} is no longer on the branch at commit ${since.slice(0, 12)}${duplicateNote}`;
+    // A record from an older release has the commit only in its text. Keep that text unless there is more to report.
+    if (previous.reason === LEFT_BRANCH && previous.removedAtCommit === undefined && duplicateNote === '') continue;
+    const removedAtCommit = previous.removedAtCommit ?? tip;
+    const detail = `${requestPath(id)} is no longer on the branch at commit ${removedAtCommit.slice(0, 12)}${duplicateNote}`;
     if (previous.detail === detail) continue;
-    ledger.putSnapshot(advance(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: LEFT_BRANCH, detail }));
+    const updated = advance(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: LEFT_BRANCH, detail });
+    ledger.putSnapshot({ ...updated, removedAtCommit });
     const message = redact(`${id} ${LEFT_BRANCH}: ${detail}`);
     report(`request ${message}`);
     store.appendEvent({
@@ -286,7 +288,7 @@ async function claimAndExecute(
   if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
   const planned = await planWork(ctx, request, signal);
   if (planned.kind === 'wait') {
-    recordWaiting(ctx, trust, snapshot, report, planned.why);
+    recordWaiting(ctx, trust, snapshot, report, planned.why, planned.code);
     return null;
   }
   const { work } = planned;
@@ -360,18 +362,19 @@ function recordWaiting(
   snapshot: RequestSnapshot,
   report: RequestLog,
   message: string,
+  code?: FaultCode,
 ): void {
   if (snapshot.reason === WAITING_REASON && snapshot.detail === message) return;
-  const isNew = snapshot.reason !== WAITING_REASON || withoutAmounts(snapshot.detail) !== withoutAmounts(message);
+  // Free space changes on every poll and would repeat the event, so these faults are compared by code.
+  const lacksSpace = code === 'PAYLOAD_NO_SPACE' || code === 'ARCHIVE_NO_SPACE';
+  const { waitCode: previousCode, ...base } = snapshot;
+  const isNew = !lacksSpace || code !== previousCode;
   const sinceMs = isNew ? ctx.house.clock.nowMs() : snapshot.sinceMs;
-  const waiting = { ...snapshot, reason: WAITING_REASON, detail: message, sinceMs };
+  const waiting = { ...base, reason: WAITING_REASON, detail: message, sinceMs, ...(lacksSpace && { waitCode: code }) };
   trust.ledger.putSnapshot(waiting);
   const evaluated = trust.requests.find(({ id }) => id === snapshot.id);
   if (evaluated && isNew) emitStatusEvent(ctx, evaluated.evaluation, waiting, report);
 }
-
-/** Ignore sizes: free space changes on every poll and would repeat the event. */
-const withoutAmounts = (message: string): string => message.replace(/\d+\.\d MiB/g, '');
 
 /** Runs a `claimed` request or resumes an `executing` one. The caller holds the leases. */
 async function executeClaimed(

@@ -103,10 +103,12 @@ export interface OpenPgpKey {
 export interface Keyring {
   readonly keys: readonly OpenPgpKey[];
   readonly problems: readonly TrustProblem[];
+  /** The lower-case primary fingerprints of the keys in `problems`. */
+  readonly unusableFingerprints: readonly string[];
   readonly library: OpenPgpLibrary | null;
 }
 
-export const EMPTY_KEYRING: Keyring = { keys: [], problems: [], library: null };
+export const EMPTY_KEYRING: Keyring = { keys: [], problems: [], unusableFingerprints: [], library: null };
 
 export interface OpenPgpQuestion {
   /** The bytes inside the armor. */
@@ -142,18 +144,21 @@ export async function loadKeyring(content: Uint8Array, fileName: string): Promis
   const openpgp = await loadOpenPgp();
   const keys: OpenPgpKey[] = [];
   const problems: TrustProblem[] = [];
+  const unusableFingerprints: string[] = [];
+  const addProblem = (fingerprint: string, message: string): void => {
+    unusableFingerprints.push(fingerprint);
+    problems.push({ place: fileName, message: `${fingerprint.toUpperCase()}: ${message}` });
+  };
   for (const block of mergeBlocks(packets.blocks)) {
     try {
       const key = await verifyKey(openpgp, block, packets);
       keys.push(key);
-      if (key.unusable !== null)
-        problems.push({ place: fileName, message: `${key.primary.fingerprint}: ${key.unusable}` });
+      if (key.unusable !== null) addProblem(key.primary.fingerprint, key.unusable);
     } catch (error) {
-      const message = error instanceof Error ? error.message : 'unreadable';
-      problems.push({ place: fileName, message: `${fingerprintV4(block.primary).toUpperCase()}: ${message}` });
+      addProblem(fingerprintV4(block.primary), error instanceof Error ? error.message : 'unreadable');
     }
   }
-  return { keys, problems, library: openpgp };
+  return { keys, problems, unusableFingerprints, library: openpgp };
 }
 
 /** Merges duplicate keys, so that a revocation in either copy applies. */
@@ -463,10 +468,10 @@ function formatIssuer(fields: SignatureFields): string {
 }
 
 function isIssuerUnreadable(keyring: Keyring, fields: SignatureFields): boolean {
-  return keyring.problems.some(({ message }) => {
-    const fingerprint = message.slice(0, 40).toLowerCase();
-    return fields.issuerFingerprints.includes(fingerprint) || fields.issuerIds.includes(fingerprint.slice(-16));
-  });
+  return keyring.unusableFingerprints.some(
+    (fingerprint) =>
+      fields.issuerFingerprints.includes(fingerprint) || fields.issuerIds.includes(fingerprint.slice(-16)),
+  );
 }
 
 interface Candidate {
