@@ -14,7 +14,7 @@ import type { Request as SignedRequest } from './core/spec/request.ts';
 import { neverDeployed, unknownStack } from './core/spec/unknown-stack.ts';
 import type { Applied, Attempt, Hold } from './core/state/applied.ts';
 import type { Desired } from './core/state/desired.ts';
-import type { RequestEvaluation } from './core/state/trust/evaluate-request.ts';
+import type { RequestEvaluation } from './core/state/trust/request-evaluation.ts';
 import type { Condition, ConditionType } from './core/status/condition.ts';
 import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
 import { type Outcome, settle } from './core/status/settle.ts';

@@ -1,8 +1,8 @@
 // Ledger: the durable memory of trust of one fleet, which no restore rolls back. Synchronous, and on disk (fsync) when a call returns.
 // It makes sure that a request runs at most once; whether it may run is decided in core.
 import type { RequestSnapshot } from '../core/request/life.ts';
-import type { SpentFacts } from '../core/state/trust/evaluate-request.ts';
 import type { PolicyMemory } from '../core/state/trust/policy-chain.ts';
+import type { SpentFacts } from '../core/state/trust/request-evaluation.ts';
 import type { SignedObject } from './source.ts';
 
 export interface Claim {

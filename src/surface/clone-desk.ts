@@ -4,12 +4,13 @@ import { Fault } from '../core/fault.ts';
 import { parseDocument } from '../core/spec/document.ts';
 import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../core/state/trust/anchor-hint.ts';
 import { type AuthorityCode, helpOf } from '../core/state/trust/authority.ts';
-import { evaluateRequest, type RequestEvaluation } from '../core/state/trust/evaluate-request.ts';
+import { evaluateRequest } from '../core/state/trust/evaluate-request.ts';
 import type { RawGitObject } from '../core/state/trust/judge.ts';
 import { effectivePolicy, type PolicyDrift, type PolicyMemory } from '../core/state/trust/policy-chain.ts';
 import { decodeUtf8, type PolicyFile, type PolicyVersion, policyPath } from '../core/state/trust/policy-file.ts';
 import { type PolicySigners, signersOf } from '../core/state/trust/policy-signers.ts';
 import type { ReasonCode } from '../core/state/trust/reason.ts';
+import type { RequestEvaluation } from '../core/state/trust/request-evaluation.ts';
 import { requestPath } from '../core/state/trust/request-file.ts';
 import { rulesFor } from '../core/state/trust/request-rules.ts';
 import {

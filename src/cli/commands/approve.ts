@@ -1,8 +1,8 @@
 // `windlass approve|reject|withdraw` and `request sign`: sign a statement about the request as committed in HEAD.
 import { formatInstant } from '../../core/spec/request.ts';
 import { AUTHORITY } from '../../core/state/trust/authority.ts';
-import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
 import { decodeUtf8, sha256Of } from '../../core/state/trust/policy-file.ts';
+import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import { idOfPath, requestPath } from '../../core/state/trust/request-file.ts';
 import { type RequestRules, rulesFor } from '../../core/state/trust/request-rules.ts';
 import type { CloneAuthority, CloneDesk, RequestHere, Signer } from '../../surface/clone-desk.ts';

@@ -1,7 +1,7 @@
 // `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
 import { LEFT_BRANCH } from '../../core/request/life.ts';
 import { helpOf, type IgnoredCode } from '../../core/state/trust/authority.ts';
-import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
+import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
 import { type Command, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';

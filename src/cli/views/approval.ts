@@ -1,7 +1,7 @@
 // Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
 import { formatInstant, type Request } from '../../core/spec/request.ts';
-import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
 import { ruleInWords } from '../../core/state/trust/policy-words.ts';
+import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import type { RequestRules } from '../../core/state/trust/request-rules.ts';
 import { writtenOut } from '../../core/state/trust/unseen.ts';
 import type { CloneAuthority, Made } from '../../surface/clone-desk.ts';

@@ -1,6 +1,5 @@
 // Defines the request lifecycle as a statechart in plain JSON, and the stored snapshot of a request.
 import type { RequestStateCode } from '../state/trust/authority.ts';
-import type { RequestEvaluation } from '../state/trust/evaluate-request.ts';
 
 export const LIFE_STATES = [
   'observed',
@@ -103,20 +102,12 @@ export const LIFE_CHART = {
   readonly states: Readonly<Record<LifeState, LifecycleNode>>;
 };
 
-const getStateNode = (state: LifeState): LifecycleNode => {
+export const getStateNode = (state: LifeState): LifecycleNode => {
   if (!Object.hasOwn(LIFE_CHART.states, state)) throw new Error(`unknown request state: ${state}`);
   return LIFE_CHART.states[state];
 };
 
 export const isTerminal = (state: LifeState): boolean => getStateNode(state).type === 'final';
-
-/** Returns the state after an event. Throws if the state does not allow the event. */
-export function step(state: LifeState, event: LifeEvent): LifeState {
-  const on = getStateNode(state).on ?? {};
-  const next = Object.hasOwn(on, event) ? on[event] : undefined;
-  if (next === undefined) throw new Error(`event ${event} is not allowed in request state ${state}`);
-  return next.target;
-}
 
 /** Reports whether any sequence of events leads from one state to another. A state is reachable from itself. */
 export function isReachable(from: LifeState, target: LifeState): boolean {
@@ -153,66 +144,4 @@ export interface RequestSnapshot {
   readonly removedAtCommit?: string;
   /** While the request waits for free space, the fault code. It identifies the cause, as the sizes in `detail` vary. */
   readonly waitCode?: string;
-}
-
-const MAX_HISTORY_ENTRIES = 100;
-
-export function observe(id: string, subject: string | null, atMs: number): RequestSnapshot {
-  const state = LIFE_CHART.initial;
-  return {
-    chart: 1,
-    id,
-    subject,
-    state,
-    reason: '',
-    detail: '',
-    sinceMs: atMs,
-    history: [{ state, atMs, reason: '' }],
-  };
-}
-
-/** Applies the events in order and records only the resulting state. Throws if an event is not allowed. */
-export function advance(
-  snapshot: RequestSnapshot,
-  events: readonly LifeEvent[],
-  change: { readonly atMs: number; readonly reason: string; readonly detail?: string },
-): RequestSnapshot {
-  const state = events.reduce<LifeState>(step, snapshot.state);
-  const { atMs, reason, detail = '' } = change;
-  // These fields belong to the previous reason.
-  const { removedAtCommit: _commit, waitCode: _code, ...base } = snapshot;
-  if (state === snapshot.state) return { ...base, reason, detail };
-  const history = [...snapshot.history, { state, atMs, reason }].slice(-MAX_HISTORY_ENTRIES);
-  return { ...base, state, reason, detail, sinceMs: atMs, history };
-}
-
-/** Maps an evaluation to events for an unclaimed request. `ready` stops at `scheduled`; the runner sends CLAIM. */
-export function eventsOf(evaluation: Pick<RequestEvaluation, 'state' | 'isFinal'>): readonly LifeEvent[] {
-  switch (evaluation.state) {
-    case 'awaitingApprovals':
-      return ['VERIFY', 'AWAIT'];
-    case 'scheduled':
-    case 'ready':
-      return ['VERIFY', 'SCHEDULE'];
-    case 'rejected':
-      return ['VERIFY', 'REJECT'];
-    case 'expired':
-      return ['VERIFY', 'EXPIRE'];
-    case 'withdrawn':
-      return ['VERIFY', 'WITHDRAW'];
-    case 'refused':
-      // A refusal that can still be fixed leaves the request open.
-      return evaluation.isFinal ? ['VERIFY', 'REFUSE'] : ['VERIFY'];
-  }
-}
-
-/** Applies an evaluation to a snapshot. Claimed and finished requests are unaffected; a changed file starts over. */
-export function settle(snapshot: RequestSnapshot, evaluation: RequestEvaluation, atMs: number): RequestSnapshot {
-  if (!isReachable(snapshot.state, 'scheduled')) return snapshot;
-  const change = { atMs, reason: evaluation.reason, detail: evaluation.detail };
-  if (evaluation.subject !== null && snapshot.subject !== null && evaluation.subject !== snapshot.subject) {
-    const amended = advance(snapshot, ['AMEND'], { ...change, reason: 'amended' });
-    return advance({ ...amended, subject: evaluation.subject }, eventsOf(evaluation), change);
-  }
-  return advance({ ...snapshot, subject: evaluation.subject ?? snapshot.subject }, eventsOf(evaluation), change);
 }

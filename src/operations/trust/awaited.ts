@@ -2,7 +2,7 @@
 // cancelled.
 import { asFault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
-import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
+import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import { unrestoredHold } from '../by-request.ts';
 import { type Awaited, NONE_AWAITED } from '../hold-now.ts';
 import type { House } from '../house.ts';

@@ -11,8 +11,8 @@ import { parseTrustRoots } from '../../core/state/trust/roots.ts';
 import type { SignedObject } from '../../ports/source.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import type { House } from '../house.ts';
-import { lookAtPolicy } from './look.ts';
 import { policyHistory } from './policy-history.ts';
+import { lookAtPolicy } from './policy-snapshot.ts';
 
 const MAX_COMMITS = 100_000;
 const SKEW_SECONDS = 300;

@@ -1,15 +1,9 @@
 // Evaluates all requests at a branch tip. It records first-seen times and cancellations, but executes nothing.
-import { Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/life.ts';
-import {
-  evaluateRequest,
-  MOST_STATEMENTS,
-  type RequestEvaluation,
-  type SeenStatement,
-} from '../../core/state/trust/evaluate-request.ts';
-import { effectivePolicy, type PolicyChain, type PolicyMemory } from '../../core/state/trust/policy-chain.ts';
-import { type PolicyFile, sha256Of, versionOfPath } from '../../core/state/trust/policy-file.ts';
+import { evaluateRequest, MOST_STATEMENTS } from '../../core/state/trust/evaluate-request.ts';
+import { sha256Of } from '../../core/state/trust/policy-file.ts';
 import { type PolicySigners, signersOf } from '../../core/state/trust/policy-signers.ts';
+import type { RequestEvaluation, SeenStatement } from '../../core/state/trust/request-evaluation.ts';
 import { idOfPath, isMisnamed } from '../../core/state/trust/request-file.ts';
 import { parseStatement, type Statement, verifyStatement } from '../../core/state/trust/statement.ts';
 import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
@@ -17,47 +11,22 @@ import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
 import type { House } from '../house.ts';
 import { hasGoneOn } from '../lineage.ts';
+import { readBoundedFile } from './bounded-file.ts';
 import { earlierWords } from './earlier-words.ts';
-import { missingAfter } from './missing-policy.ts';
-import {
-  MOST_READ_BYTES,
-  MOST_SOME_BYTES,
-  readSomeWords,
-  readWords,
-  type Scan,
-  scanWords,
-  type Words,
-  whereSaid,
-} from './scan.ts';
+import { lookAtPolicy, type PolicyLook } from './policy-snapshot.ts';
+import { readWords, type Words, whereSaid } from './scan.ts';
 
-/** The size limit for policy and request files. */
-const MAX_FILE_BYTES = 1024 * 1024;
-const OVERSIZED_FILE = new Uint8Array(MAX_FILE_BYTES + 1);
 /** Limits one snapshot, so that flooding requests/ cannot block earlier requests or deploys. */
 const MAX_REQUESTS = 2_000;
 /** Limits how many misnamed files are reported. */
 const MAX_MISNAMED = 50;
 const MAX_TOTAL_REQUEST_BYTES = 8 * 1024 * 1024;
-/** Limits how many policy versions are read at once. The next snapshot continues from there. */
-const MAX_VERSIONS = 32;
 
 export interface RequestAt {
   readonly id: string;
   readonly path: string;
   readonly bytes: Uint8Array;
   readonly evaluation: RequestEvaluation;
-}
-
-/** The policy state at one branch tip. */
-export interface PolicyLook {
-  readonly anchor: TrustAnchor;
-  readonly ledger: Ledger;
-  readonly tip: string;
-  readonly descendsFromGenesis: boolean;
-  readonly descendsFromAccepted: boolean;
-  readonly chain: PolicyChain;
-  readonly scan: Scan;
-  readonly atMs: number;
 }
 
 export interface TrustLook extends PolicyLook {
@@ -70,112 +39,6 @@ export interface TrustLook extends PolicyLook {
   readonly passedOver: number;
   /** The IDs of all request files at the tip, including skipped ones. */
   readonly there: ReadonlySet<string>;
-}
-
-/** Throws USAGE without a trust anchor. Throws GIT_* if the repository is unreadable, which is not a refusal. */
-export async function lookAtPolicy(deps: House, tip: string): Promise<PolicyLook> {
-  const { anchor, ledger } = await requireAnchor(deps);
-  const accepted = ledger.acceptedTip();
-  const descendsFromGenesis = await hasGoneOn(deps, tip, anchor.genesis);
-  const descendsFromAccepted = accepted === null || (await hasGoneOn(deps, tip, accepted));
-  const scan = await scanWords(deps, tip);
-  const atMs = deps.clock.nowMs();
-  const stored = ledger.effectivePolicy();
-  const last = stored?.anchor === anchor.policySha256 ? stored : null;
-  // An incomplete scan is safe with a stored policy. Without one, it could roll back to an older version.
-  if (last === null && scan.incomplete) throw scan.incomplete;
-  const chain = await resolveChain(deps, tip, { anchor, last, scan, atMs });
-  const { effective } = chain;
-  // A policy on history that is not accepted is reported but not stored.
-  if (effective !== null && effective.sha256 !== last?.sha256 && descendsFromGenesis && descendsFromAccepted)
-    ledger.putEffectivePolicy({
-      anchor: anchor.policySha256,
-      version: effective.version,
-      sha256: effective.sha256,
-      bytes: effective.bytes,
-    });
-  return { anchor, ledger, tip, descendsFromGenesis, descendsFromAccepted, chain, scan, atMs };
-}
-
-interface ChainInput {
-  readonly anchor: TrustAnchor;
-  readonly last: PolicyMemory | null;
-  readonly scan: Scan;
-  readonly atMs: number;
-}
-
-async function resolveChain(deps: House, tip: string, { anchor, last, scan, atMs }: ChainInput): Promise<PolicyChain> {
-  const policyEntries = scan.words.filter((entry) => entry.isPolicy);
-  const filterBySubject = (subjects: ReadonlySet<string>): readonly Words[] =>
-    policyEntries.filter((entry) => entry.subjects.some((subject) => subjects.has(subject)));
-  let from = last;
-  for (;;) {
-    const start = from?.version ?? 1;
-    const files = await readPolicyFiles(deps, tip, start);
-    // Skip oversized and unread files. They cannot take effect here, and there may be any number of them.
-    const subjects = files.flatMap(({ bytes }) => (bytes === OVERSIZED_FILE ? [] : [sha256Of(bytes)]));
-    // With a stored policy, skipping statements is safe: that policy stays in effect and deploys continue.
-    const objects =
-      last === null
-        ? await readWords(deps, filterBySubject(new Set(subjects)))
-        : await readStatementsPerVersion(
-            deps,
-            subjects.filter((subject) => subject !== last.sha256).map((subject) => filterBySubject(new Set([subject]))),
-          );
-    const chain = await effectivePolicy({
-      anchor,
-      files,
-      last: from,
-      refusesExpired: last === null,
-      objects: [...objects.values()],
-      now: new Date(atMs),
-    });
-    const { effective } = chain;
-    if (last !== null || effective === null) return chain;
-    if (effective.version >= start + MAX_VERSIONS - 1) {
-      // Without a stored policy, continue to the last version now. Later snapshots do not check for missing versions.
-      from = { anchor: anchor.policySha256, ...effective };
-      continue;
-    }
-    const next = files.find(({ path }) => versionOfPath(path) === effective.version + 1);
-    const missing = await missingAfter(deps, anchor, policyEntries, effective, next ? sha256Of(next.bytes) : null);
-    return missing === null ? chain : { effective: null, drift: missing };
-  }
-}
-
-/**
- * Reads a limited number of statements per version, oldest version first, so that a flood about one version cannot
- * block its predecessor. Versions beyond the total size limit are left to the next snapshot.
- */
-async function readStatementsPerVersion(
-  deps: House,
-  entriesPerVersion: readonly (readonly Words[])[],
-): Promise<ReadonlyMap<string, SignedObject>> {
-  const objects = new Map<string, SignedObject>();
-  let remainingBytes = MOST_READ_BYTES;
-  for (const entries of entriesPerVersion) {
-    if (remainingBytes < MOST_SOME_BYTES) break;
-    for (const [oid, object] of await readSomeWords(deps, entries)) {
-      remainingBytes -= object.bytes.length;
-      objects.set(oid, object);
-    }
-  }
-  return objects;
-}
-
-/**
- * Lists the policy files by version. Only those from `from` up to the version limit are read; the rest get a
- * placeholder.
- */
-async function readPolicyFiles(deps: House, tip: string, from: number): Promise<readonly PolicyFile[]> {
-  const files: PolicyFile[] = [];
-  for (const { path, mode, oid } of (await deps.source.list(tip)).entries) {
-    const version = versionOfPath(path);
-    if (version === null || !mode.startsWith('100')) continue;
-    const isInRange = version >= from && version < from + MAX_VERSIONS;
-    files.push({ path, bytes: isInRange ? await readBoundedFile(deps, oid) : OVERSIZED_FILE });
-  }
-  return files.sort((a, b) => (versionOfPath(a.path) ?? 0) - (versionOfPath(b.path) ?? 0));
 }
 
 /**
@@ -332,37 +195,6 @@ function selectStatements(entries: readonly Words[], subjects: ReadonlySet<strin
     for (const subject of belowLimit) counts.set(subject, (counts.get(subject) ?? 0) + 1);
     return belowLimit.length > 0;
   });
-}
-
-async function requireAnchor(deps: House): Promise<{ anchor: TrustAnchor; ledger: Ledger }> {
-  const { trust } = deps;
-  if (!trust?.anchor || !trust.ledger)
-    throw new Fault(
-      'USAGE',
-      'no trust anchor is configured: add the `trust.anchor` block from `windlass trust init` to windlass.yaml',
-    );
-  const { ref } = deps.source.spec;
-  const fullRef = ref.startsWith('refs/') ? ref : `refs/heads/${ref}`;
-  if (fullRef !== trust.anchor.ref)
-    throw new Fault(
-      'USAGE',
-      `the trust anchor is for ${trust.anchor.ref} but the source ref is ${fullRef}: nothing is authorised until they match`,
-    );
-  const { revoked } = await trust.files();
-  return {
-    anchor: { ...trust.anchor, revoked: revoked === undefined ? new Uint8Array() : revoked },
-    ledger: trust.ledger,
-  };
-}
-
-/** Returns an oversized placeholder instead of throwing, so that validation reports only this file as too large. */
-async function readBoundedFile(deps: House, oid: string): Promise<Uint8Array> {
-  try {
-    return await deps.source.blob(oid, MAX_FILE_BYTES + 1);
-  } catch (error) {
-    if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return OVERSIZED_FILE;
-    throw error;
-  }
 }
 
 async function verifyAndRecordStatement(

@@ -1,18 +1,17 @@
 // Detects a signed policy version that was removed or modified, so that a push cannot roll back a new controller's
 // policy.
 
+import { drift, type PolicyDrift } from '../../core/state/trust/policy-chain.ts';
+import { type PolicyVersion, policyPath, sha256Of } from '../../core/state/trust/policy-file.ts';
 import {
-  drift,
   followerOf,
   type NextProof,
-  type PolicyDrift,
   type PolicyProof,
   provedAfter,
   provedFor,
   signedEnough,
   wereEnough,
-} from '../../core/state/trust/policy-chain.ts';
-import { type PolicyVersion, policyPath, sha256Of } from '../../core/state/trust/policy-file.ts';
+} from '../../core/state/trust/policy-signatures.ts';
 import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
 import type { House } from '../house.ts';
 import { eachOf, fileWhereSaid, type Words } from './scan.ts';

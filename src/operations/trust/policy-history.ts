@@ -1,10 +1,10 @@
 // Finds the policy version in effect at each commit, so that a permission is only usable after the commit that grants
 // it.
 import { createHash } from 'node:crypto';
-import { type PolicyProof, provedFor, wereEnough } from '../../core/state/trust/policy-chain.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
+import { type PolicyProof, provedFor, wereEnough } from '../../core/state/trust/policy-signatures.ts';
 import type { House } from '../house.ts';
-import type { PolicyLook } from './look.ts';
+import type { PolicyLook } from './policy-snapshot.ts';
 import { readSomeWords } from './scan.ts';
 
 /** A larger policy file is invalid. */

@@ -1,6 +1,6 @@
 // Claimer: a process of its own that claims a request, says how that went, and then acts for as long as it lives. It is killed by the test.
 import { openLedger } from '../../../src/adapters/journal/ledger.ts';
-import { advance, observe } from '../../../src/core/request/life.ts';
+import { advance, observe } from '../../../src/core/request/transitions.ts';
 
 const [directory, id, nonce] = process.argv.slice(2);
 const ledger = openLedger({ directory: directory!, fleet: 'fleet-4b1d2c' });

@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LEDGER_FILE, openLedger } from '../../../src/adapters/journal/ledger.ts';
-import { advance, type LifeEvent, observe, type RequestSnapshot } from '../../../src/core/request/life.ts';
+import type { LifeEvent, RequestSnapshot } from '../../../src/core/request/life.ts';
+import { advance, observe } from '../../../src/core/request/transitions.ts';
 import type { Claim, Ledger, Receipt } from '../../../src/ports/ledger.ts';
 
 const FLEET = 'fleet-4b1d2c';

@@ -2,8 +2,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  advance,
-  eventsOf,
   isReachable,
   isTerminal,
   LIFE_CHART,
@@ -11,11 +9,9 @@ import {
   LIFE_STATES,
   type LifeEvent,
   type LifeState,
-  observe,
-  settle,
-  step,
 } from '../../../src/core/request/life.ts';
-import type { RequestEvaluation } from '../../../src/core/state/trust/evaluate-request.ts';
+import { advance, eventsOf, observe, settle, step } from '../../../src/core/request/transitions.ts';
+import type { RequestEvaluation } from '../../../src/core/state/trust/request-evaluation.ts';
 
 const evaluation = (more: Partial<RequestEvaluation>): RequestEvaluation => ({
   state: 'refused',

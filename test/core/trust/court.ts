@@ -3,16 +3,16 @@
 import { createHash } from 'node:crypto';
 import type { RuledOperation } from '../../../src/core/spec/policy.ts';
 import { formatInstant } from '../../../src/core/spec/request.ts';
-import {
-  type EvaluateRequestInput,
-  evaluateRequest,
-  type RequestEvaluation,
-  type SeenStatement,
-} from '../../../src/core/state/trust/evaluate-request.ts';
+import { evaluateRequest } from '../../../src/core/state/trust/evaluate-request.ts';
 import { parseCommit } from '../../../src/core/state/trust/git-object.ts';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
 import { type PolicyVersion, policyPath, readPolicy, sha256Of } from '../../../src/core/state/trust/policy-file.ts';
 import { type PolicySigners, signersOf } from '../../../src/core/state/trust/policy-signers.ts';
+import type {
+  EvaluateRequestInput,
+  RequestEvaluation,
+  SeenStatement,
+} from '../../../src/core/state/trust/request-evaluation.ts';
 import { formatStatement, type StatementClaims, verifyStatement } from '../../../src/core/state/trust/statement.ts';
 import type { TrustAnchor } from '../../../src/core/state/trust/trust-anchor.ts';
 import { commitPayload, type HandKey, handEd25519, handSign, insertSignature, objectId } from './material.ts';

@@ -1,13 +1,10 @@
 // Whatever statements are thrown together, a request is ready only by enough people whom the rule names; and more noes never make a yes.
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
-import {
-  type EvaluateRequestInput,
-  evaluateRequest,
-  type SeenStatement,
-} from '../../../src/core/state/trust/evaluate-request.ts';
+import { evaluateRequest } from '../../../src/core/state/trust/evaluate-request.ts';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
 import type { PolicyVersion } from '../../../src/core/state/trust/policy-file.ts';
+import type { EvaluateRequestInput, SeenStatement } from '../../../src/core/state/trust/request-evaluation.ts';
 import { STATEMENT_TYPES } from '../../../src/core/state/trust/statement.ts';
 import {
   anchorOf,

@@ -318,3 +318,15 @@ function groupPackets(packets: readonly OpenPgpPacket[], blocks: KeyBlock[], loo
     }
   }
 }
+
+export const TYPE = {
+  binary: 0x00,
+  certificationFirst: 0x10,
+  certificationLast: 0x13,
+  subkeyBinding: 0x18,
+  keyBinding: 0x19,
+  direct: 0x1f,
+  keyRevocation: 0x20,
+  subkeyRevocation: 0x28,
+  userRevocation: 0x30,
+} as const;

@@ -1,7 +1,7 @@
 // Parses the trust roots (allowed signers, keyring and revocation list) once, for use in many verifications.
 
 import { type AllowedSigners, type LocalOffset, parseAllowedSigners, type TrustProblem } from './allowed-signers.ts';
-import { EMPTY_KEYRING, type Keyring, loadKeyring } from './openpgp.ts';
+import { EMPTY_KEYRING, type Keyring, loadKeyring } from './openpgp-keyring.ts';
 import type { RefusalCode } from './reason.ts';
 import { Refusal } from './refusal.ts';
 import { NOTHING_REVOKED, parseRevocationList, type RevocationList } from './revocation.ts';
