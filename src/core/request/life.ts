@@ -102,7 +102,7 @@ export const LIFE_CHART = {
   readonly states: Readonly<Record<LifeState, LifecycleNode>>;
 };
 
-export const getStateNode = (state: LifeState): LifecycleNode => {
+const getStateNode = (state: LifeState): LifecycleNode => {
   if (!Object.hasOwn(LIFE_CHART.states, state)) throw new Error(`unknown request state: ${state}`);
   return LIFE_CHART.states[state];
 };

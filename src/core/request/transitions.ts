@@ -1,13 +1,18 @@
 // Advances a request through its lifecycle. This file loads XState, so only code that changes requests imports it.
+import { createMachine, transition } from 'xstate';
 import type { RequestEvaluation } from '../state/trust/request-evaluation.ts';
-import { getStateNode, isReachable, LIFE_CHART, type LifeEvent, type LifeState, type RequestSnapshot } from './life.ts';
+import { isReachable, LIFE_CHART, LIFE_STATES, type LifeEvent, type LifeState, type RequestSnapshot } from './life.ts';
+
+const machine = createMachine(LIFE_CHART);
 
 /** Returns the state after an event. Throws if the state does not allow the event. */
 export function step(state: LifeState, event: LifeEvent): LifeState {
-  const on = getStateNode(state).on ?? {};
-  const next = Object.hasOwn(on, event) ? on[event] : undefined;
-  if (next === undefined) throw new Error(`event ${event} is not allowed in request state ${state}`);
-  return next.target;
+  if (!LIFE_STATES.includes(state)) throw new Error(`unknown request state: ${state}`);
+  const current = machine.resolveState({ value: state, context: {} });
+  // XState silently ignores an unhandled event, which would hide a bug such as claiming a request twice.
+  if (!current.can({ type: event })) throw new Error(`event ${event} is not allowed in request state ${state}`);
+  const [next] = transition(machine, current, { type: event });
+  return next.value as LifeState;
 }
 
 const MAX_HISTORY_ENTRIES = 100;
