@@ -51,6 +51,8 @@ import { awaitsArchive, holdNow, holdsShown, settleHolds } from './operations/ho
 import { runByHand } from './operations/hook-by-hand.ts';
 import { unfitNames } from './operations/hook-check.ts';
 import { previewUninstall } from './operations/hook-subject.ts';
+import { hookLogs } from './operations/hooks/run-history.ts';
+import { describeLeft, notBack } from './operations/hooks/unfinished-work.ts';
 import { type HookPreview, previewHooks } from './operations/hooks-of.ts';
 import type { House } from './operations/house.ts';
 import { isHeld, leaseName } from './operations/leases.ts';
@@ -68,7 +70,6 @@ import { manualRollback, rollBack } from './operations/rollback.ts';
 import { type Scaled, scaleStack } from './operations/scale-stack.ts';
 import { settleStack, untouchedOutcome } from './operations/settle-stack.ts';
 import { tolerateMissingKeys } from './operations/sops/decrypt.ts';
-import { describeLeft, hookLogs, notBack } from './operations/steps/run-hook.ts';
 import { comingOf, type Judged, type Surveyed } from './operations/survey.ts';
 import { formatTakenUp, stacksLeft, takeUp } from './operations/take-up.ts';
 import type { TrustLook } from './operations/trust/look.ts';

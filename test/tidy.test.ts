@@ -17,7 +17,7 @@ const MAY: Record<string, readonly string[]> = {
   hooks: ['core', 'ports', 'refs', 'hooks'],
   operations: ['core', 'ports', 'engine', 'refs', 'operations'],
   // Hooks fire on operations, never on primitives: one door.
-  'operations/steps/run-hook.ts': ['core', 'ports', 'engine', 'refs', 'hooks', 'operations'],
+  'operations/hooks': ['core', 'ports', 'engine', 'refs', 'hooks', 'operations'],
   controller: ['core', 'ports', 'operations', 'controller', 'engine/observer.ts'],
   surface: ['core', 'ports', 'operations', 'controller', 'engine'],
   cli: ['core', 'surface', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
@@ -93,7 +93,7 @@ const OURS = ALL.filter((one) => one.target.startsWith('.')).map((one) => ({
 describe('the house', () => {
   it('imports only along the arrows of the table', () => {
     const breaches = OURS.filter((one) => {
-      const allowed = MAY[inSrc(one.file)] ?? MAY[roomOf(one.file)];
+      const allowed = MAY[dirname(inSrc(one.file))] ?? MAY[roomOf(one.file)];
       if (!allowed) return true;
       const target = inSrc(one.path);
       return !allowed.some(

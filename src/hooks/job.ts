@@ -3,7 +3,8 @@ import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/token.ts';
 import type { LogLine } from '../ports/runtime.ts';
-import { isOutage, NotEnded, outlast, withDeadline } from './deadline.ts';
+import { NotEnded, withDeadline } from './deadline.ts';
+import { isOutage, outlast } from './engine-outage.ts';
 import { type ActionContext, done, failed, type Outcome, ofCommand } from './outcome.ts';
 
 export function runJob(ctx: ActionContext, job: JobSpec): Promise<Outcome> {

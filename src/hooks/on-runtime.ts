@@ -1,14 +1,13 @@
 // Implements the hook ports (scaling, health, jobs, exec and HTTP) for one stack on a container engine.
 import { Fault } from '../core/fault.ts';
 import type { HttpCall } from '../core/hook/job.ts';
-import { fieldOf, type RawEntry, type RawValue, readRaw, writeRaw } from '../core/render/config-hash.ts';
 import { jobVolumesKey } from '../core/render/decrypted-mounts.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
-import type { Clock } from '../ports/clock.ts';
 import type { HookPorts, HttpAnswer } from '../ports/hooks.ts';
 import type { OneShots } from '../ports/one-shots.ts';
 import type { Runtime } from '../ports/runtime.ts';
+import { withReplicas } from './model-replicas.ts';
 
 export interface HookWorld {
   readonly runtime: Runtime;
@@ -216,45 +215,4 @@ function hasCompleted(service: DesiredService, containers: readonly ObservedCont
   return (
     containers.length > 0 && containers.every((container) => container.state === 'exited' && container.exitCode === 0)
   );
-}
-
-/** Edits the raw text, because Compose's config hash depends on how values are written. It excludes replica counts. */
-function withReplicas(model: Model, service: string, count: number): Model {
-  const raw: RawValue = { kind: 'scalar', raw: String(count) };
-  const root = readRaw(model.text);
-  const definition = fieldOf(fieldOf(root, 'services'), service);
-  if (definition === undefined) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`);
-  const scaled =
-    fieldOf(definition, 'deploy') === undefined
-      ? withField(definition, 'scale', raw)
-      : withField(definition, 'deploy', withField(fieldOf(definition, 'deploy')!, 'replicas', raw));
-  const services = withField(fieldOf(root, 'services')!, service, scaled);
-  return { ...model, text: writeRaw(withField(root, 'services', services)) };
-}
-
-function withField(value: RawValue, key: string, field: RawValue): RawValue {
-  if (value.kind !== 'object') throw new Error(`cannot set ${key}: its parent is not an object`);
-  const entry: RawEntry = { key, rawKey: JSON.stringify(key), value: field };
-  const index = value.entries.findIndex((candidate) => candidate.key === key);
-  const entries =
-    index < 0 ? [...value.entries, entry] : value.entries.with(index, { ...value.entries[index]!, value: field });
-  return { ...value, entries };
-}
-
-/** Removes the finished job containers whose TTL has expired, for projects under `home`. Call it periodically. */
-export async function sweepJobs(
-  { oneShots, clock }: Pick<HookWorld, 'oneShots'> & { readonly clock: Pick<Clock, 'nowMs'> },
-  home: string,
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  const removed: string[] = [];
-  const failures: unknown[] = [];
-  // One failed removal must not prevent the others.
-  for (const name of await oneShots.expired(home, clock.nowMs(), signal))
-    await oneShots.remove(name, signal).then(
-      () => removed.push(name),
-      (error: unknown) => failures.push(error),
-    );
-  if (failures.length > 0) throw failures[0];
-  return removed;
 }

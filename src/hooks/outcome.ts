@@ -3,7 +3,7 @@ import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
 import type { ActionResult, HookRun } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookPorts } from '../ports/hooks.ts';
-import type { Outages } from './deadline.ts';
+import type { Outages } from './engine-outage.ts';
 import type { ActionLog } from './log.ts';
 
 export interface Outcome {

@@ -1,7 +1,8 @@
 // Restores the replica counts that a hook run changed. Counts that were changed externally are reported and kept.
 import { Fault } from '../core/fault.ts';
 import type { Unrestored } from '../core/hook/run-state.ts';
-import { isOutage, pauseMs, withDeadline } from './deadline.ts';
+import { withDeadline } from './deadline.ts';
+import { isOutage, pauseMs } from './engine-outage.ts';
 import { isWithin, messageOf, type Session } from './session.ts';
 
 /**

@@ -1,18 +1,13 @@
-// Runs the statechart of a hook phase on XState, and resumes runs that a crash interrupted.
-import { type AnyActorLogic, assign, createActor, createMachine, fromPromise } from 'xstate';
-import { Fault } from '../core/fault.ts';
+// Starts the run of a hook phase, and resumes runs that a crash interrupted.
 import type { HookAction } from '../core/hook/action.ts';
-import { ACTION_KINDS } from '../core/hook/action.ts';
-import type { Ending, HookOutcome } from '../core/hook/chart.ts';
-import { OUTCOMES } from '../core/hook/chart.ts';
 import { compile } from '../core/hook/compile.ts';
 import { isPre } from '../core/hook/phase.ts';
-import type { HookRun, HookState } from '../core/hook/run-state.ts';
-import { runKey } from '../core/hook/run-state.ts';
+import { type HookRun, type HookState, runKey } from '../core/hook/run-state.ts';
 import type { HookJournal } from '../ports/hooks.ts';
-import type { Outcome } from './outcome.ts';
+import { runMachine } from './machine.ts';
 import { ACTORS } from './registry.ts';
 import { restoreServices } from './restore.ts';
+import { type HookResult, resultOf } from './result.ts';
 import { type HookDeps, Session } from './session.ts';
 
 export type { HookDeps, HookLimits } from './session.ts';
@@ -24,15 +19,6 @@ export interface HookInput {
   readonly actions: readonly HookAction[];
   /** Aborts the current action. The run then restores replica counts and ends as `cancelled`. */
   readonly signal?: AbortSignal;
-}
-
-export interface HookResult {
-  readonly outcome: HookOutcome;
-  /** True if the phase succeeded or halted, so that the operation can continue. */
-  readonly isGood: boolean;
-  readonly state: HookState;
-  /** The error to throw if the phase was not successful. */
-  readonly fault: Fault | null;
 }
 
 export interface HookHandle {
@@ -149,42 +135,6 @@ export async function resumeHooks(
   return results;
 }
 
-export function resultOf(state: HookState): HookResult {
-  if (!state.ended) throw new Error(`hook run ${runKey(state.run)} has not finished`);
-  const { outcome } = state.ended;
-  return { outcome, isGood: outcome === 'succeeded' || outcome === 'halted', state, fault: toFault(state) };
-}
-
-/** How many log lines of the failed action the error includes. The stored log has the rest. */
-const ERROR_LOG_LINES = 10;
-
-function toFault({ ended, run, unrestored, records }: HookState): Fault | null {
-  if (!ended) return null;
-  const { outcome, message } = ended;
-  const data = { stack: run.stack, phase: run.phase, outcome };
-  const label = `${run.phase} of ${run.stack}`;
-  switch (outcome) {
-    case 'succeeded':
-    case 'halted':
-      return null;
-    case 'failed': {
-      const last = records.at(-1);
-      const log = last?.result === 'failed' ? last.tail.slice(-ERROR_LOG_LINES) : [];
-      const read = last ? { read: `windlass hooks log ${run.stack} ${run.phase} ${last.id}` } : {};
-      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, { data: { ...data, ...read, log } });
-    }
-    case 'cancelled':
-    case 'superseded':
-      return new Fault('CANCELLED', `${label} was ${outcome}`, {
-        data: message === '' ? data : { ...data, why: message },
-      });
-    case 'restoreFailed':
-      return new Fault('RESTORE_FAILED', `${label}: ${message}`, {
-        data: { ...data, services: unrestored.map((failure) => `${failure.service}=${failure.captured}`) },
-      });
-  }
-}
-
 function createHandle(session: Session, work: (machine: () => Promise<HookState>) => Promise<HookState>): HookHandle {
   let sendEvent: ((event: 'CANCEL' | 'SUPERSEDE') => void) | null = null;
   const stop = (as: 'cancelled' | 'superseded', reason?: string) => {
@@ -208,69 +158,3 @@ function createHandle(session: Session, work: (machine: () => Promise<HookState>
     cancel: () => stop('cancelled'),
   };
 }
-
-/**
- * Runs the machine from its stored snapshot, if any. Finished actions return their stored result and do not run again.
- */
-function runMachine(
-  session: Session,
-  onReady: (send: (event: 'CANCEL' | 'SUPERSEDE') => void) => void,
-): Promise<HookState> {
-  const { chart, snapshot } = session.state;
-  const perform = fromPromise<Outcome, { readonly id: string }>(({ input }) =>
-    session.perform(input.id).catch((error: unknown) => {
-      session.break(error);
-      throw error;
-    }),
-  );
-  const restore = fromPromise(async () => restoreServices(session, false));
-  const actors: Record<string, AnyActorLogic> = { restore };
-  for (const kind of ACTION_KINDS) actors[kind] = perform;
-  const machine = createMachine(chart as unknown as Parameters<typeof createMachine>[0]).provide({
-    actors: actors as never,
-    guards: {
-      outcome: ({ event }, params) => getOutput(event).result === getExpected(params),
-      branch: ({ event }, params) => getOutput(event).branch === getExpected(params),
-      restoreFailed: ({ event }) => (event as unknown as { readonly output: boolean }).output === false,
-      stopped: ({ context }, params) => (context as Context).stop === (params as unknown as { as: string }).as,
-      ending: ({ context }, params) => (context as Context).ending === getExpected(params),
-    },
-    actions: {
-      setStop: assign((_, params) => ({ stop: (params as unknown as { as: string }).as })),
-      setEnding: assign((_, params) => {
-        const ending = (params as unknown as { as: Ending }).as;
-        session.update({ ending });
-        return { ending };
-      }),
-    },
-  });
-  const actor = createActor(machine, snapshot === null ? {} : { snapshot: snapshot as never });
-  return new Promise((resolve, reject) => {
-    const finish = (name: string): void => {
-      try {
-        const outcome = OUTCOMES.find((candidate) => candidate === name);
-        if (!outcome) throw new Error(`state machine ${chart.id} ended in unexpected state ${name}`);
-        resolve(session.end(outcome));
-      } catch (error) {
-        reject(error);
-      }
-    };
-    actor.subscribe({
-      complete: () => finish(String(actor.getSnapshot().value)),
-      error: reject,
-    });
-    session.watch(() => actor.getPersistedSnapshot());
-    const send = (type: 'CANCEL' | 'SUPERSEDE') => actor.send({ type });
-    actor.start();
-    if (session.state.stop !== '') send(session.state.stop === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
-    onReady(send);
-  });
-}
-
-interface Context {
-  readonly stop: string;
-  readonly ending: string;
-}
-
-const getOutput = (event: unknown): Outcome => (event as { readonly output: Outcome }).output;
-const getExpected = (params: unknown): string => (params as { readonly is: string }).is;

@@ -1,15 +1,24 @@
 // Executes and journals the individual actions of one hook run. The state machine decides their order.
 
 import { Fault } from '../core/fault.ts';
-import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
-import { flattened } from '../core/hook/action.ts';
+import { flattened, type HookAction, type ScaleTarget } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
-import type { ActionRecord, ActionResult, Captured, ChangedCount, HookState } from '../core/hook/run-state.ts';
-import { actionKey, describeChanged, jobContainerName, runKey } from '../core/hook/run-state.ts';
+import {
+  type ActionRecord,
+  type ActionResult,
+  actionKey,
+  type Captured,
+  type ChangedCount,
+  describeChanged,
+  type HookState,
+  jobContainerName,
+  runKey,
+} from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookJournal, HookPorts } from '../ports/hooks.ts';
 import type { RefContext, Refs } from '../refs/registry.ts';
-import { NotEnded, Outages, outlast, pauseMs, withDeadline } from './deadline.ts';
+import { NotEnded, withDeadline } from './deadline.ts';
+import { Outages, outlast, pauseMs } from './engine-outage.ts';
 import { ActionLog } from './log.ts';
 import { type ActionContext, cancelled, failed, halted, type Outcome, skipped } from './outcome.ts';
 import { leftoverOf, runAction } from './registry.ts';

@@ -10,8 +10,8 @@ import type { UpInput } from '../ports/runtime.ts';
 import { throughRest, wake } from './archive/quiesce.ts';
 import { unfinishedRestores } from './archive/restore.ts';
 import { isOnRecord } from './gone.ts';
+import { takeUpHooks } from './hooks/resume-interrupted.ts';
 import { holdLeases } from './leases.ts';
-import { takeUpHooks } from './steps/run-hook.ts';
 import { withCounts } from './with-counts.ts';
 import type { Workbench } from './workbench.ts';
 

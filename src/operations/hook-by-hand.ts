@@ -9,10 +9,12 @@ import { unfinishedRestores } from './archive/restore.ts';
 import type { FleetAt } from './fleet-at.ts';
 import { isOnRecord } from './gone.ts';
 import { deployedOrLost, type HookSubject } from './hook-subject.ts';
-import { hooksDigestOf } from './hooks-of.ts';
+import { hooksDigestOf } from './hooks/hooks-digest.ts';
+import { takeUpHooks } from './hooks/resume-interrupted.ts';
+import { forget, recordOf } from './hooks/run-history.ts';
+import { type PhaseOptions, runPhase } from './hooks/run-phase.ts';
 import { holdLeases } from './leases.ts';
 import { InvalidStack } from './resolve.ts';
-import { forget, type PhaseOptions, recordOf, runPhase, takeUpHooks } from './steps/run-hook.ts';
 import type { Workbench } from './workbench.ts';
 
 /**

@@ -1,12 +1,9 @@
 // Works out which hook phases a deploy still has to run, and previews their actions.
-import { createHash } from 'node:crypto';
 import { describe, type HookAction } from '../core/hook/action.ts';
 import type { HookPhase } from '../core/hook/phase.ts';
 import { type DuePhases, deployOperation, deployPhases } from '../core/hook/situation.ts';
 import type { SecretRef } from '../core/render/context.ts';
 import { renderHooks } from '../core/render/hooks.ts';
-import { backupOf as readBackup } from '../core/render/render.ts';
-import type { Backup } from '../core/spec/backup.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Attempt } from '../core/state/applied.ts';
 import type { FleetAt } from './fleet-at.ts';
@@ -44,30 +41,6 @@ export function actionsOf(
   const { diagnostics, ...rendered } = renderHooks(stack, snapshot.fleet.stacks, phase);
   if (diagnostics.length > 0) throw new InvalidStack(diagnostics);
   return rendered;
-}
-
-const digests = new WeakMap<LoadedStack, string>();
-
-/** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has no hooks and no backup.yaml. */
-export function hooksDigestOf(stack: LoadedStack): string {
-  const cached = digests.get(stack);
-  if (cached !== undefined) return cached;
-  const backup = stack.layout.kind === 'app' ? stack.layout.app.texts['backup.yaml'] : undefined;
-  const isEmpty = Object.keys(stack.hooks).length === 0 && backup === undefined;
-  const digest = isEmpty
-    ? ''
-    : createHash('sha256')
-        .update(JSON.stringify([stack.hooks, stack.jobs, ...(backup === undefined ? [] : [backup])]))
-        .digest('hex');
-  digests.set(stack, digest);
-  return digest;
-}
-
-/** Returns the app's backup.yaml, or null if there is none. Throws InvalidStack if the file is invalid. */
-export function backupOf(stack: LoadedStack): Backup | null {
-  const parsed = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
-  if (parsed?.value === null) throw new InvalidStack(parsed.diagnostics);
-  return parsed?.value ?? null;
 }
 
 export interface HookPreview {

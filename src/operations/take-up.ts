@@ -2,8 +2,9 @@
 // else is done to it. Decides nothing about what comes after that.
 
 import { stacksAtRest, wake } from './archive/quiesce.ts';
+import { type TakenUp, takeUpHooks } from './hooks/resume-interrupted.ts';
+import { stacksWithHooksLeft } from './hooks/unfinished-work.ts';
 import { holdLeases } from './leases.ts';
-import { stacksWithHooksLeft, type TakenUp, takeUpHooks } from './steps/run-hook.ts';
 import type { Workbench } from './workbench.ts';
 
 /** Also those that somebody who lives is working on. */

@@ -8,11 +8,13 @@ import type { HookRecord, RunRecord } from '../core/status/event.ts';
 import type { Written } from '../ports/files.ts';
 import { forgetInstalling } from './gone.ts';
 import { deployedOrLost } from './hook-subject.ts';
+import { uninstallPhases } from './hooks/completed-phases.ts';
+import { cutOf, takeUpHooks } from './hooks/resume-interrupted.ts';
+import { withHooks } from './hooks/run-phase.ts';
 import type { House } from './house.ts';
 import { holdLeases } from './leases.ts';
 import { removeTrackedFiles } from './mounted-files/tracked-files.ts';
 import { removePlaintext } from './sops/plaintext.ts';
-import { cutOf, takeUpHooks, uninstallPhases, withHooks } from './steps/run-hook.ts';
 import type { Workbench } from './workbench.ts';
 
 export interface Orphan {

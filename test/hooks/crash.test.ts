@@ -1,6 +1,6 @@
 // The keycloak sequence, killed before and after every call and every journal write.
 import { describe, expect, it } from 'vitest';
-import type { HookResult } from '../../src/hooks/run.ts';
+import type { HookResult } from '../../src/hooks/result.ts';
 import { FakeWorld } from './fake-world.ts';
 
 const SEQUENCE = [

@@ -5,7 +5,7 @@ import { flattened, type HookAction } from '../../src/core/hook/action.ts';
 import type { HookState } from '../../src/core/hook/run-state.ts';
 import type { Action } from '../../src/core/spec/hooks.ts';
 import type { Job } from '../../src/core/spec/job.ts';
-import type { HookResult } from '../../src/hooks/run.ts';
+import type { HookResult } from '../../src/hooks/result.ts';
 import { FakeWorld, type JobScript, RUN } from '../hooks/fake-world.ts';
 
 const RUNS = 1_000;

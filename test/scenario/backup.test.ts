@@ -11,9 +11,9 @@ import { archiveMaker, backup, lastBackupKey } from '../../src/operations/archiv
 import { backupGroup } from '../../src/operations/archive/backup-group.ts';
 import { putGeneration } from '../../src/operations/archive/generations.ts';
 import { stacksAtRest, wake } from '../../src/operations/archive/quiesce.ts';
+import { takeUpHooks } from '../../src/operations/hooks/resume-interrupted.ts';
 import { holdLeases } from '../../src/operations/leases.ts';
 import { treeDirOf } from '../../src/operations/resolve.ts';
-import { takeUpHooks } from '../../src/operations/steps/run-hook.ts';
 import { restoreOptions } from '../../src/operations/trust/request-work.ts';
 import { Surface } from '../../src/surface.ts';
 import { windlass } from '../cli/fake-terminal.ts';

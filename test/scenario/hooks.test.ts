@@ -7,10 +7,10 @@ import { Fault } from '../../src/core/fault.ts';
 import type { RunRecord } from '../../src/core/status/event.ts';
 import { byHand } from '../../src/operations/by-hand.ts';
 import { runByHand } from '../../src/operations/hook-by-hand.ts';
+import { takeUpHooks } from '../../src/operations/hooks/resume-interrupted.ts';
 import { isHeld } from '../../src/operations/leases.ts';
 import { manualRollback } from '../../src/operations/rollback.ts';
 import { scaleStack } from '../../src/operations/scale-stack.ts';
-import { takeUpHooks } from '../../src/operations/steps/run-hook.ts';
 import { orphans, uninstall } from '../../src/operations/uninstall.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 

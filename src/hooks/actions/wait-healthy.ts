@@ -1,6 +1,6 @@
 // The `wait-healthy` action polls until the services are healthy or the action times out.
 import type { ActionOf } from '../../core/hook/action.ts';
-import { outlast } from '../deadline.ts';
+import { outlast } from '../engine-outage.ts';
 import { type ActionContext, done, type Outcome } from '../outcome.ts';
 
 const POLL_MS = 1_000;

@@ -8,7 +8,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { ArchiveStore, Listed, Verification } from '../../ports/archive.ts';
 import type { ArchiveHouse } from '../../ports/archive-house.ts';
 import type { FleetAt } from '../fleet-at.ts';
-import { backupOf } from '../hooks-of.ts';
+import { backupOf } from '../hooks/backup-spec.ts';
 import type { House } from '../house.ts';
 import type { RequestWork } from '../trust/request-work.ts';
 import type { MadeCommit } from './archive-source.ts';

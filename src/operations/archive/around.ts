@@ -1,8 +1,9 @@
 // Runs the hooks of a recovery, clone or move: the pre phases on the source stack and the post phases on the target.
 import { operationPhases } from '../../core/hook/situation.ts';
 import { deployedSubject } from '../hook-subject.ts';
+import { takeUpHooks } from '../hooks/resume-interrupted.ts';
+import { withHooks } from '../hooks/run-phase.ts';
 import { holdLeases } from '../leases.ts';
-import { takeUpHooks, withHooks } from '../steps/run-hook.ts';
 import type { Workbench } from '../workbench.ts';
 
 /** Persists the completed phases, so that they do not run again after a crash. */

@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import { captures, effectiveSettings, isForRestic } from '../../core/spec/backup.ts';
 import type { Disk } from '../../ports/payloads.ts';
 import { stackAt } from '../hook-subject.ts';
-import { backupOf } from '../hooks-of.ts';
+import { backupOf } from '../hooks/backup-spec.ts';
 import { InvalidStack, treeDirOf } from '../resolve.ts';
 import type { Workbench } from '../workbench.ts';
 

@@ -5,7 +5,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { Step } from '../../engine/step.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
 import { forgetInstalling } from '../gone.ts';
-import { hooksDigestOf } from '../hooks-of.ts';
+import { hooksDigestOf } from '../hooks/hooks-digest.ts';
 import { recordWritableFiles } from '../mounted-files/ownership.ts';
 import type { Judged } from '../survey.ts';
 import { isRecorded } from '../workbench.ts';

@@ -1,0 +1,49 @@
+// Converts the stored state of a finished hook run to a result and, if it failed, a Fault.
+import { Fault } from '../core/fault.ts';
+import type { HookOutcome } from '../core/hook/chart.ts';
+import { type HookState, runKey } from '../core/hook/run-state.ts';
+
+export interface HookResult {
+  readonly outcome: HookOutcome;
+  /** True if the phase succeeded or halted, so that the operation can continue. */
+  readonly isGood: boolean;
+  readonly state: HookState;
+  /** The error to throw if the phase was not successful. */
+  readonly fault: Fault | null;
+}
+
+export function resultOf(state: HookState): HookResult {
+  if (!state.ended) throw new Error(`hook run ${runKey(state.run)} has not finished`);
+  const { outcome } = state.ended;
+  return { outcome, isGood: outcome === 'succeeded' || outcome === 'halted', state, fault: toFault(state) };
+}
+
+/** How many log lines of the failed action the error includes. The stored log has the rest. */
+const ERROR_LOG_LINES = 10;
+
+function toFault({ ended, run, unrestored, records }: HookState): Fault | null {
+  if (!ended) return null;
+  const { outcome, message } = ended;
+  const data = { stack: run.stack, phase: run.phase, outcome };
+  const label = `${run.phase} of ${run.stack}`;
+  switch (outcome) {
+    case 'succeeded':
+    case 'halted':
+      return null;
+    case 'failed': {
+      const last = records.at(-1);
+      const log = last?.result === 'failed' ? last.tail.slice(-ERROR_LOG_LINES) : [];
+      const read = last ? { read: `windlass hooks log ${run.stack} ${run.phase} ${last.id}` } : {};
+      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, { data: { ...data, ...read, log } });
+    }
+    case 'cancelled':
+    case 'superseded':
+      return new Fault('CANCELLED', `${label} was ${outcome}`, {
+        data: message === '' ? data : { ...data, why: message },
+      });
+    case 'restoreFailed':
+      return new Fault('RESTORE_FAILED', `${label}: ${message}`, {
+        data: { ...data, services: unrestored.map((failure) => `${failure.service}=${failure.captured}`) },
+      });
+  }
+}

@@ -1,0 +1,22 @@
+// Tracks which hook phases an operation has completed, so that a retry skips them.
+import type { Attempt } from '../../core/state/applied.ts';
+import type { Store } from '../../ports/store.ts';
+
+/** The phases that an earlier attempt at the same operation completed. */
+export interface CompletedPhases {
+  has(phase: string): boolean;
+  add(phase: string): void;
+}
+
+export const getAttemptOperation = (attempt: Attempt): string => attempt.operation ?? 'deploy';
+
+/** Tracks the completed phases of an uninstall, so that a retry after a crash does not repeat them. */
+export function uninstallPhases(store: Store, stack: string): CompletedPhases & { clear(): void } {
+  const key = `uninstalling/${stack}`;
+  const readCompleted = () => (store.value(key) ?? []) as readonly string[];
+  return {
+    has: (phase) => readCompleted().includes(phase),
+    add: (phase) => store.putValue(key, [...new Set([...readCompleted(), phase])]),
+    clear: () => store.deleteValue(key),
+  };
+}

@@ -1,0 +1,148 @@
+// Resumes the hook runs that a crash interrupted and records their results.
+import { asFault, Fault } from '../../core/fault.ts';
+import { isPre } from '../../core/hook/phase.ts';
+import { type HookState, runKey } from '../../core/hook/run-state.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { HookRecord } from '../../core/status/event.ts';
+import { storeJournal } from '../../hooks/journal.ts';
+import type { HookResult } from '../../hooks/result.ts';
+import { resumeHooks, type Verdict } from '../../hooks/run.ts';
+import type { FleetAt } from '../fleet-at.ts';
+import { stackAt } from '../hook-subject.ts';
+import { actionsOf } from '../hooks-of.ts';
+import { acceptedKey } from '../lineage.ts';
+import { InvalidStack } from '../resolve.ts';
+import type { Workbench } from '../workbench.ts';
+import { getAttemptOperation, uninstallPhases } from './completed-phases.ts';
+import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';
+import { appendToLatestRun, emitCountChanges, forget, isInHistory, recordOf } from './run-history.ts';
+import type { PhaseOptions } from './run-phase.ts';
+import { canBeSuperseded, isSuperseded, isSuspended, NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
+
+/** The result of a hook run that was resumed after a crash. */
+export interface TakenUp extends HookResult {
+  /**
+   * True if the run failed and this has not been reported yet. The caller must fail instead of restarting the phase.
+   */
+  readonly isCut: boolean;
+}
+
+/** Returns the run's unreported failure if it belongs to the given digest and operation, and otherwise null. */
+export const cutOf = (
+  { isCut: isUnreportedFailure, fault, state: { run } }: TakenUp,
+  digest: string,
+  operation: string,
+): Fault | null => (isUnreportedFailure && run.digest === digest && run.operation === operation ? fault : null);
+
+/**
+ * Resumes and finishes the interrupted hook runs of `stacks`, or of all stacks if null. Call it with the leases held,
+ * before any other change. Throws RESTORE_FAILED if replica counts cannot be restored; that stack must then not be
+ * changed.
+ */
+export async function takeUpHooks(
+  ctx: Workbench,
+  stacks: readonly string[] | null,
+  options: PhaseOptions & {
+    readonly ended?: (stack: string, hook: HookRecord) => void;
+    /** Returns the current fleet after replica counts are restored. It defaults to the last accepted commit. */
+    readonly newest?: () => FleetAt | null | Promise<FleetAt | null>;
+  },
+): Promise<readonly TakenUp[]> {
+  const { house: deps } = ctx;
+  const journal = storeJournal(deps.store);
+  const unfinished = journal.all().filter((state) => stacks === null || stacks.includes(state.run.stack));
+  if (unfinished.length === 0) return [];
+  /** The runs whose commit cannot be loaded, so that only their replica counts can be restored. */
+  const lost = new Map<string, Verdict>();
+  const declared = new Map<string, LoadedStack>();
+  const newest = options.newest ?? (() => readAcceptedFleet(ctx));
+  const decide = async (state: HookState): Promise<Verdict | null> => {
+    const stack = declared.get(runKey(state.run));
+    if (!stack || !canBeSuperseded(state.run)) return lost.get(runKey(state.run)) ?? null;
+    if (isSuspended(ctx, stack)) return { ending: 'superseded', why: SUSPENDED_MESSAGE };
+    return (await isSuperseded(ctx, stack, await newest()))
+      ? { ending: 'superseded', why: NEWER_REVISION_MESSAGE }
+      : null;
+  };
+  const results = await resumeHooks(
+    { ...journal, all: () => unfinished },
+    async (state) => {
+      try {
+        const { at: snapshot, stack } = await stackAt(ctx, state.revision, state.run.stack);
+        const resolved = await ctx.resolver.resolve(stack, snapshot, options.signal);
+        const runs = isPre(state.run.phase) ? 'deployed' : 'this';
+        const { secrets } = actionsOf(stack, snapshot, state.run.phase);
+        declared.set(runKey(state.run), stack);
+        return createHookDeps(ctx, { stack, at: snapshot, resolved, runs }, secrets, options.note);
+      } catch (error) {
+        if (options.signal.aborted || isTransient(error)) throw error;
+        const reason = `replica counts were restored, but the hook cannot continue: ${deps.redact(asFault(error, 'NOT_FOUND').message)}`;
+        lost.set(runKey(state.run), { ending: 'failed', why: reason });
+        return createRestoreOnlyDeps(ctx, state, options.note);
+      }
+    },
+    { signal: options.signal, decide },
+  );
+  // A run that is only retrying its restore has already reported its failure.
+  const alreadyReported = new Set(
+    unfinished.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)),
+  );
+  const resumed = results.map((result): TakenUp => {
+    const isUnreportedFailure = result.outcome === 'failed' && !alreadyReported.has(runKey(result.state.run));
+    return { ...result, isCut: isUnreportedFailure };
+  });
+  for (const result of resumed) {
+    recordResumedRun(ctx, result);
+    const { stack } = result.state.run;
+    if (!isInHistory(ctx, result.state)) {
+      emitCountChanges(ctx, result.state);
+      (options.ended ?? appendToLatestRun(ctx))(stack, recordOf(result.state));
+    }
+    forget(ctx, result);
+  }
+  const failedRestore = results.find((result) => result.outcome === 'restoreFailed');
+  if (failedRestore?.fault) throw failedRestore.fault;
+  return resumed;
+}
+
+/** Returns null if no commit has been accepted or the commit cannot be read. */
+async function readAcceptedFleet({ house: deps, reader }: Workbench): Promise<FleetAt | null> {
+  const commit = deps.store.value(acceptedKey(deps.source.spec.name));
+  return typeof commit === 'string' ? reader.read(commit).catch(() => null) : null;
+}
+
+/**
+ * After these errors, a later attempt can continue the sequence. Any other error may be permanent and must not leave
+ * the stack scaled down.
+ */
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
+  'CANCELLED',
+  'ENGINE_UNREACHABLE',
+  'ENGINE_TIMEOUT',
+  'COMPOSE_FAILED',
+  'FILES_FAILED',
+]);
+const isTransient = (error: unknown): boolean =>
+  error instanceof Fault ? TRANSIENT_CODES.has(error.code) : !(error instanceof InvalidStack);
+
+/** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
+function recordResumedRun(ctx: Workbench, result: HookResult): void {
+  const { store, clock } = ctx.house;
+  const { run, revision } = result.state;
+  const attempt = store.attempt(run.stack);
+  if (run.operation === 'uninstall' && !result.fault) uninstallPhases(store, run.stack).add(run.phase);
+  if (attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation)
+    store.putAttempt(
+      result.fault
+        ? { ...attempt, lastFault: { code: result.fault.code, message: result.fault.message } }
+        : { ...attempt, completedPhases: [...new Set([...attempt.completedPhases, run.phase])] },
+    );
+  store.appendEvent({
+    atMs: clock.nowMs(),
+    stack: run.stack,
+    level: result.outcome === 'restoreFailed' ? 'error' : result.fault ? 'warning' : 'info',
+    reason: 'HookResumed',
+    message: `${run.phase}: resumed, ${result.outcome}${result.fault ? `: ${result.fault.message}` : ''}`,
+    revision,
+  });
+}

@@ -1,0 +1,78 @@
+// Turns finished hook runs into history records and events, and reads their stored logs.
+import { flattened } from '../../core/hook/action.ts';
+import type { HookPhase } from '../../core/hook/phase.ts';
+import { describeChanged, type HookState, runKey } from '../../core/hook/run-state.ts';
+import type { HookRecord } from '../../core/status/event.ts';
+import { storeJournal } from '../../hooks/journal.ts';
+import type { HookResult } from '../../hooks/result.ts';
+import type { KeptLog } from '../../ports/hooks.ts';
+import type { Workbench } from '../workbench.ts';
+
+/** Summarizes a run, listing only the actions that started. */
+export function summarizeRun({ run, ended, records, actions }: HookState): string {
+  const started = records.filter((record) => record.tries > 0).map((record) => record.name);
+  const total = flattened(actions).length;
+  return [
+    `${run.phase} ${ended?.outcome}`,
+    ...(ended?.message ? [` (${ended.message})`] : []),
+    started.length === total ? '' : `, ${started.length} of ${total} actions ran`,
+    started.length === 0 ? '' : `: ${started.join(', ')}`,
+  ].join('');
+}
+
+/** Deletes a run from the journal, unless its restore failed: the next restore needs the stored replica counts. */
+export function forget(ctx: Workbench, { outcome, state }: HookResult): void {
+  if (outcome !== 'restoreFailed') storeJournal(ctx.house.store).clear(runKey(state.run));
+}
+
+/** Detects a crash that happened after the result was added to the history but before the journal was cleared. */
+export const isInHistory = ({ house: { store } }: Workbench, { run, startedAtMs, ended }: HookState): boolean =>
+  store
+    .runs({ stack: run.stack, limit: 5 })
+    .flatMap(({ hooks }) => hooks ?? [])
+    .some(
+      (record) => record.phase === run.phase && record.startedAtMs === startedAtMs && record.endedAtMs === ended?.atMs,
+    );
+
+/** Emits external replica changes as events, so that they remain visible after the progress output is gone. */
+export function emitCountChanges({ house: { store, clock } }: Workbench, { run, revision, changed }: HookState): void {
+  for (const change of changed)
+    store.appendEvent({
+      atMs: clock.nowMs(),
+      stack: run.stack,
+      level: 'warning',
+      reason: 'CountChanged',
+      message: `${run.phase}: ${describeChanged(change)}`,
+      revision,
+    });
+}
+
+export const appendToLatestRun =
+  ({ house: { store } }: Workbench) =>
+  (stack: string, hook: HookRecord): void => {
+    const [newest] = store.runs({ stack, limit: 1 });
+    if (newest) store.putRun({ ...newest, hooks: [...(newest.hooks ?? []), hook] });
+  };
+
+export function recordOf(state: HookState): HookRecord {
+  return {
+    phase: state.run.phase,
+    outcome: state.ended?.outcome ?? 'running',
+    message: state.ended?.message ?? '',
+    startedAtMs: state.startedAtMs,
+    endedAtMs: state.ended?.atMs ?? 0,
+    ...(state.changed.length === 0 ? {} : { changed: state.changed.map(describeChanged) }),
+    resumes: state.resumes,
+    actions: state.records.map((record) => ({
+      name: record.name,
+      result: record.result,
+      message: record.message,
+      tries: record.tries,
+      durationMs: record.endedAtMs - record.startedAtMs,
+      tail: record.tail,
+    })),
+  };
+}
+
+export const hookLogs = ({ house: deps }: Workbench, stack: string, phase: HookPhase): readonly KeptLog[] =>
+  storeJournal(deps.store).logs(stack, phase);

@@ -1,0 +1,96 @@
+// Runs one hook phase, or the pre and post phases around an operation.
+import type { HookPhase } from '../../core/hook/phase.ts';
+import type { HookRun } from '../../core/hook/run-state.ts';
+import { type OtherOperation, operationPhases } from '../../core/hook/situation.ts';
+import type { HookRecord } from '../../core/status/event.ts';
+import type { HookResult } from '../../hooks/result.ts';
+import { startHook } from '../../hooks/run.ts';
+import type { HookSubject } from '../hook-subject.ts';
+import { actionsOf } from '../hooks-of.ts';
+import { homeOf } from '../resolve.ts';
+import type { Workbench } from '../workbench.ts';
+import type { CompletedPhases } from './completed-phases.ts';
+import { createHookDeps } from './hook-dependencies.ts';
+import { emitCountChanges, forget, recordOf } from './run-history.ts';
+import { NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
+
+export interface PhaseOptions {
+  readonly signal: AbortSignal;
+  /** Aborts when a newer revision supersedes this one. A pre phase then stops after its current action. */
+  readonly superseded?: AbortSignal;
+  /** Checked after each action. A pre phase stops if the stack has been suspended. */
+  readonly isSuspended?: () => boolean;
+  readonly note?: (line: string) => void;
+}
+
+/** Returns null if the phase has no actions. The caller records the outcome and then calls `clearHookRun`. */
+export async function runPhase(
+  ctx: Workbench,
+  subject: HookSubject,
+  identity: Pick<HookRun, 'operation' | 'phase' | 'attempt'>,
+  options: PhaseOptions,
+): Promise<HookResult | null> {
+  const { stack, at: snapshot, resolved } = subject;
+  const { actions, secrets } = actionsOf(stack, snapshot, identity.phase);
+  if (actions.length === 0) return null;
+  const stopIfSuspended = (): void => {
+    if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);
+  };
+  const hookDeps = { ...createHookDeps(ctx, subject, secrets, options.note), afterAction: stopIfSuspended };
+  const handle = startHook(hookDeps, {
+    run: {
+      stack: stack.name,
+      project: resolved.desired.project,
+      home: homeOf(ctx.house.settings.stateDir),
+      digest: resolved.desired.digest,
+      ...identity,
+    },
+    revision: snapshot.revision.commit,
+    actions,
+    signal: options.signal,
+  });
+  stopIfSuspended();
+  const supersede = (): void => void handle.supersede(NEWER_REVISION_MESSAGE);
+  options.superseded?.addEventListener('abort', supersede, { once: true });
+  if (options.superseded?.aborted) supersede();
+  try {
+    const result = await handle.result;
+    emitCountChanges(ctx, result.state);
+    return result;
+  } finally {
+    options.superseded?.removeEventListener('abort', supersede);
+  }
+}
+
+/**
+ * Runs an operation's hook phases before and after `work`. An unsuccessful phase throws its Fault and skips the rest.
+ */
+export async function withHooks<T>(
+  ctx: Workbench,
+  subject: HookSubject,
+  operation: OtherOperation,
+  options: PhaseOptions & {
+    readonly attempt: number;
+    readonly ended?: (hook: HookRecord) => void;
+    readonly completed?: CompletedPhases;
+  },
+  work: () => Promise<T>,
+): Promise<T> {
+  const { before, after } = operationPhases(operation);
+  const run = async (phases: readonly HookPhase[], runs: HookSubject['runs']): Promise<void> => {
+    for (const phase of phases) {
+      if (options.completed?.has(phase)) continue;
+      const identity = { operation, phase, attempt: options.attempt };
+      const result = await runPhase(ctx, { ...subject, runs }, identity, options);
+      if (!result) continue;
+      options.ended?.(recordOf(result.state));
+      if (!result.fault) options.completed?.add(phase);
+      forget(ctx, result);
+      if (result.fault) throw result.fault;
+    }
+  };
+  await run(before, 'deployed');
+  const workResult = await work();
+  await run(after, subject.runs);
+  return workResult;
+}
