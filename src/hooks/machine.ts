@@ -3,6 +3,7 @@ import { type AnyActorLogic, assign, createActor, createMachine, fromPromise } f
 import { ACTION_KINDS } from '../core/hook/action.ts';
 import { type Ending, OUTCOMES } from '../core/hook/chart.ts';
 import type { HookState } from '../core/hook/run-state.ts';
+import type { ActionRunner } from './action-runner.ts';
 import type { Outcome } from './outcome.ts';
 import { restoreServices } from './restore.ts';
 import type { Session } from './session.ts';
@@ -12,11 +13,12 @@ import type { Session } from './session.ts';
  */
 export function runMachine(
   session: Session,
+  runner: ActionRunner,
   onReady: (send: (event: 'CANCEL' | 'SUPERSEDE') => void) => void,
 ): Promise<HookState> {
   const { chart, snapshot } = session.state;
   const perform = fromPromise<Outcome, { readonly id: string }>(({ input }) =>
-    session.perform(input.id).catch((error: unknown) => {
+    runner.perform(input.id).catch((error: unknown) => {
       session.break(error);
       throw error;
     }),

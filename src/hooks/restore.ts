@@ -3,7 +3,9 @@ import { Fault } from '../core/fault.ts';
 import type { Unrestored } from '../core/hook/run-state.ts';
 import { withDeadline } from './deadline.ts';
 import { isOutage, pauseMs } from './engine-outage.ts';
-import { isWithin, messageOf, type Session } from './session.ts';
+import { stopLeftovers } from './leftovers.ts';
+import { isWithin, reportExternalChange, setCaptured } from './replica-counts.ts';
+import { messageOf, type Session } from './session.ts';
 
 /**
  * Returns false if a service could not be restored or a job could not be stopped. The session state has the details.
@@ -14,7 +16,7 @@ export async function restoreServices(session: Session, afterCrash: boolean): Pr
   session.update({ unrestored: [] });
   session.trySave();
   // Stop leftover jobs first, because they may rely on a service being down.
-  const areJobsStopped = await session.endLeftovers();
+  const areJobsStopped = await stopLeftovers(session);
   const results = await Promise.all(names.map((service) => restoreService(session, service, afterCrash)));
   const unrestored = results.filter((result): result is Unrestored => result !== null);
   session.update({ unrestored });
@@ -62,20 +64,20 @@ async function restoreService(session: Session, service: string, afterCrash: boo
     const before = session.state.captured[service] ?? captured;
     if (found === count) {
       if (before.kept) await removeAddedContainers(session, service, before.kept, signal);
-      session.capture(service, { ...before, ours: [count, count] });
+      setCaptured(session, service, { ...before, ours: [count, count] });
       return true;
     }
     if (!isWithin(found, before.ours)) {
       // After a crash, missing replicas most likely mean that the host went down. Restore them so that the stack does
       // not stay scaled down.
       const isOverwritten = afterCrash && found < before.ours[0];
-      session.report(service, found, isOverwritten);
+      reportExternalChange(session, service, found, isOverwritten);
       if (!isOverwritten) {
-        session.capture(service, { ...before, isReleased: true });
+        setCaptured(session, service, { ...before, isReleased: true });
         return true;
       }
     }
-    session.capture(service, { ...before, ours: [Math.min(found, count), Math.max(found, count)] });
+    setCaptured(session, service, { ...before, ours: [Math.min(found, count), Math.max(found, count)] });
     session.trySave();
     session.note(`restore: ${service} from ${found} to ${count}`);
     await ports.scale(service, count, signal);

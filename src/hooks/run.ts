@@ -4,6 +4,7 @@ import { compile } from '../core/hook/compile.ts';
 import { isPre } from '../core/hook/phase.ts';
 import { type HookRun, type HookState, runKey } from '../core/hook/run-state.ts';
 import type { HookJournal } from '../ports/hooks.ts';
+import { ActionRunner } from './action-runner.ts';
 import { runMachine } from './machine.ts';
 import { ACTORS } from './registry.ts';
 import { restoreServices } from './restore.ts';
@@ -92,10 +93,10 @@ export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOpti
   const session = new Session(deps, state, options.signal ?? new AbortController().signal);
   if (state.ended && state.ended.outcome !== 'restoreFailed')
     return { result: Promise.resolve(resultOf(state)), supersede: () => false, cancel() {} };
-  return createHandle(session, async (machine) => {
+  return createHandle(session, async (machine, runner) => {
     session.update({ resumes: state.resumes + 1, ended: null });
     session.save();
-    await session.endInterrupted();
+    await runner.stopInterrupted();
     const isRestored = await restoreServices(session, true);
     // Mark the sequence as failed so that it does not continue when a later restore succeeds.
     if (!isRestored && session.state.ending === null) session.update({ ending: 'failed' });
@@ -135,7 +136,10 @@ export async function resumeHooks(
   return results;
 }
 
-function createHandle(session: Session, work: (machine: () => Promise<HookState>) => Promise<HookState>): HookHandle {
+function createHandle(
+  session: Session,
+  work: (machine: () => Promise<HookState>, runner: ActionRunner) => Promise<HookState>,
+): HookHandle {
   let sendEvent: ((event: 'CANCEL' | 'SUPERSEDE') => void) | null = null;
   const stop = (as: 'cancelled' | 'superseded', reason?: string) => {
     if (session.state.ended || session.state.stop !== '') return;
@@ -143,10 +147,13 @@ function createHandle(session: Session, work: (machine: () => Promise<HookState>
     session.trySave();
     sendEvent?.(as === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
   };
-  const result = work(() =>
-    runMachine(session, (send) => {
-      sendEvent = send;
-    }),
+  const runner = new ActionRunner(session);
+  const result = work(
+    () =>
+      runMachine(session, runner, (send) => {
+        sendEvent = send;
+      }),
+    runner,
   );
   return {
     result: result.then(resultOf),

@@ -1,0 +1,232 @@
+// Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
+import type { HookAction } from '../core/hook/action.ts';
+import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';
+import { NotEnded, withDeadline } from './deadline.ts';
+import { outlast, pauseMs } from './engine-outage.ts';
+import { mayStillBeRunning, recordLeftover, stopLeftover } from './leftovers.ts';
+import { ActionLog } from './log.ts';
+import { type ActionContext, cancelled, failed, halted, type Outcome, skipped } from './outcome.ts';
+import { runAction } from './registry.ts';
+import { reapplyCounts, scaleService } from './replica-counts.ts';
+import { resolveRef } from './resolve-ref.ts';
+import { INTERRUPTED, messageOf, type Session } from './session.ts';
+
+export class ActionRunner {
+  readonly #session: Session;
+  /** The attempt that a crash interrupted. It can be repeated, counts as a failed attempt, or may still be running. */
+  #interrupted: {
+    readonly id: string;
+    readonly attempt: number;
+    readonly status: 'repeatable' | 'consumed' | 'maybe-running';
+    readonly message: string;
+  } | null = null;
+  /** False after a crash, until the replica counts that the sequence had set are applied again. */
+  #isReapplied = true;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Runs an action with its retries. A finished action returns its stored result and never runs again. */
+  async perform(id: string): Promise<Outcome> {
+    const action = this.#session.actions.get(id);
+    if (!action) throw new Error(`hook action ${id} not found`);
+    const stored = this.#session.state.records.find((record) => record.id === id);
+    if (stored) {
+      await this.#applyDeletePolicy(action, stored);
+      return stored;
+    }
+    if (this.#session.signal.aborted) return cancelled();
+    const startedAtMs = this.#session.deps.clock.nowMs();
+    const log = new ActionLog(this.#session.deps.redact);
+    const onceMarker =
+      action.once === 'revision'
+        ? this.#session.deps.journal.ranOnce(actionKey(this.#session.state.run, action))
+        : null;
+    if (onceMarker?.digest === this.#session.state.run.digest) {
+      const message = 'already ran for this desired state';
+      const outcome: Outcome = { ...halted(message), result: onceMarker.halted ? 'halted' : 'skipped' };
+      return this.#finish(action, outcome, log, { attempt: 0, startedAtMs, outputs: onceMarker.outputs });
+    }
+    const interrupted = this.#interrupted?.id === id ? this.#interrupted : null;
+    let attempt = interrupted?.attempt ?? 1;
+    // A stop was requested before the crash. Start nothing; the machine exits at its next transition.
+    if (this.#session.state.stop !== '')
+      return interrupted
+        ? this.#finish(action, cancelled(interrupted.message), log, { attempt, startedAtMs })
+        : skipped();
+    if (interrupted) log.note('(resuming after a controller crash)');
+    if (interrupted && interrupted.status !== 'repeatable') {
+      log.note(interrupted.message);
+      // Never retry while the previous attempt may still be running.
+      if (interrupted.status === 'maybe-running' || attempt > action.retries)
+        return this.#finish(action, failed(interrupted.message), log, { attempt, startedAtMs });
+      attempt++;
+    }
+    for (;;) {
+      this.#session.update({ current: { id, attempt, startedAtMs } });
+      this.#session.save();
+      this.#session.note(`${action.id} ${action.name}${attempt > 1 ? ` (attempt ${attempt})` : ''}`);
+      const outcome = await this.#runAttempt(action, attempt, log);
+      const isLastAttempt =
+        outcome.result !== 'failed' ||
+        attempt > action.retries ||
+        this.#session.signal.aborted ||
+        this.#session.state.stop !== '' ||
+        // Never retry while the previous attempt may still be running.
+        mayStillBeRunning(this.#session, action);
+      if (isLastAttempt) return this.#finish(action, outcome, log, { attempt, startedAtMs });
+      log.note(`(attempt ${attempt} failed: ${outcome.message})`);
+      const isCancelled = await this.#session.deps.clock.sleep(pauseMs(attempt), this.#session.signal).then(
+        () => false,
+        () => true,
+      );
+      if (isCancelled) return this.#finish(action, cancelled(), log, { attempt, startedAtMs });
+      log.forgetSignals();
+      attempt++;
+    }
+  }
+
+  /** Stops any work that the interrupted action left running. Call it before changing anything else. */
+  async stopInterrupted(): Promise<void> {
+    this.#isReapplied = false;
+    const { current } = this.#session.state;
+    const action = current ? this.#session.actions.get(current.id) : undefined;
+    if (!current || !action) return;
+    const { clock } = this.#session.deps;
+    const { killMs } = this.#session.limits;
+    const interrupted = { id: current.id, attempt: current.attempt };
+    try {
+      const isConsumed = await withDeadline({
+        clock,
+        ms: killMs,
+        graceMs: killMs,
+        signal: new AbortController().signal,
+        work: (signal) =>
+          outlast(this.#session, signal, () => stopLeftover(this.#session, action, current.attempt, signal)),
+      });
+      this.#interrupted = { ...interrupted, status: isConsumed ? 'consumed' : 'repeatable', message: INTERRUPTED };
+    } catch (error) {
+      const message = `${INTERRUPTED} and could not be stopped: ${this.#session.deps.redact(messageOf(error))}`;
+      this.#interrupted = { ...interrupted, status: 'maybe-running', message };
+      recordLeftover(this.#session, action, current.attempt);
+    }
+  }
+
+  async #runAttempt(action: HookAction, attempt: number, log: ActionLog): Promise<Outcome> {
+    const { ports, clock } = this.#session.deps;
+    try {
+      return await withDeadline({
+        clock,
+        ms: action.timeoutMs,
+        // Each stage of stopping a job has its own deadline. This longer one is a backstop for code that ignores them.
+        graceMs: 3 * this.#session.limits.killMs,
+        signal: this.#session.signal,
+        work: async (signal) => {
+          if (!this.#isReapplied && dependsOnReplicas(action)) {
+            await reapplyCounts(this.#session, action, signal);
+            this.#isReapplied = true;
+          }
+          const ctx: ActionContext = {
+            run: this.#session.state.run,
+            action,
+            attempt,
+            ports,
+            clock,
+            outages: this.#session.outages,
+            signal,
+            log,
+            killMs: this.#session.limits.killMs,
+            resolve: (text, service) => resolveRef(this.#session, text, service),
+            scale: (service, target, scaleSignal) => scaleService(this.#session, service, target, scaleSignal),
+          };
+          return runAction(ctx, action);
+        },
+      });
+    } catch (error) {
+      if (error instanceof NotEnded) recordLeftover(this.#session, action, attempt);
+      const message = this.#session.deps.redact(messageOf(error));
+      return this.#session.signal.aborted ? cancelled(message) : failed(message);
+    }
+  }
+
+  /**
+   * Stores the result before cleaning up, so that a crash in between leaves a container but never repeats the action.
+   */
+  async #finish(
+    action: HookAction,
+    outcome: Outcome,
+    log: ActionLog,
+    details: {
+      readonly attempt: number;
+      readonly startedAtMs: number;
+      readonly outputs?: Readonly<Record<string, string>>;
+    },
+  ): Promise<Outcome> {
+    const { journal, clock } = this.#session.deps;
+    const { run } = this.#session.state;
+    const outputs = isSuccessful(outcome.result) ? (details.outputs ?? log.outputs) : {};
+    const record: ActionRecord = {
+      id: action.id,
+      name: action.name,
+      kind: action.kind,
+      result: outcome.result,
+      branch: outcome.branch,
+      message: outcome.message,
+      exitCode: outcome.exitCode,
+      tries: details.attempt,
+      startedAtMs: details.startedAtMs,
+      endedAtMs: clock.nowMs(),
+      tail: log.tail(),
+    };
+    journal.saveLog(run, { id: action.id, name: action.name, text: log.text() });
+    // Store the `once` marker before the result, so that a crash between the two writes cannot repeat the action.
+    if (action.once === 'revision' && isSuccessful(outcome.result) && details.attempt > 0)
+      journal.saveRanOnce(actionKey(run, action), {
+        digest: run.digest,
+        halted: outcome.result === 'halted',
+        outputs,
+      });
+    this.#interrupted = null;
+    this.#session.update({
+      records: [...this.#session.state.records, record],
+      outputs: { ...this.#session.state.outputs, ...outputs },
+      current: null,
+    });
+    this.#session.save();
+    this.#session.note(
+      `${action.id} ${action.name}: ${outcome.result}${outcome.message === '' ? '' : ` (${outcome.message})`}`,
+    );
+    await this.#applyDeletePolicy(action, record);
+    this.#session.deps.afterAction?.();
+    // Even with `on_failure: continue`, the next action must not start while this one may still be running.
+    if (outcome.result === 'failed' && mayStillBeRunning(this.#session, action))
+      throw new NotEnded(`${action.name}: ${outcome.message}`);
+    return outcome;
+  }
+
+  /** Applies a finished job's `delete_policy` to its container. A cancelled job counts as failed. */
+  async #applyDeletePolicy(
+    action: HookAction,
+    { result, tries }: Pick<ActionRecord, 'result' | 'tries'>,
+  ): Promise<void> {
+    if (action.kind !== 'job' || action.job.context !== 'container' || tries === 0) return;
+    const { success, failure } = action.job.deleteAfter;
+    if (!(isSuccessful(result) ? success : failure) || mayStillBeRunning(this.#session, action)) return;
+    const { clock, ports } = this.#session.deps;
+    const { killMs } = this.#session.limits;
+    const name = jobContainerName(this.#session.state.run, action, tries);
+    await withDeadline({
+      clock,
+      ms: killMs,
+      graceMs: killMs,
+      signal: new AbortController().signal,
+      work: (signal) => ports.removeJob(name, signal),
+    }).catch((error: unknown) => this.#session.note(`cannot remove job container ${name}: ${messageOf(error)}`));
+  }
+}
+
+const isSuccessful = (result: ActionResult): boolean =>
+  result === 'done' || result === 'halted' || result === 'skipped';
+
+const dependsOnReplicas = ({ kind }: HookAction): boolean => kind !== 'halt' && kind !== 'sleep' && kind !== 'if';

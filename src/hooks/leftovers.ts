@@ -1,0 +1,77 @@
+// Tracks and stops jobs and commands that outlived a timeout or a controller crash.
+import type { HookAction } from '../core/hook/action.ts';
+import { jobContainerName } from '../core/hook/run-state.ts';
+import { withDeadline } from './deadline.ts';
+import { pauseMs } from './engine-outage.ts';
+import { leftoverOf } from './registry.ts';
+import { messageOf, type Session } from './session.ts';
+
+export function recordLeftover(session: Session, action: HookAction, attempt: number): void {
+  session.update({ leftovers: [...session.state.leftovers, { actionId: action.id, attempt }] });
+}
+
+export function mayStillBeRunning(session: Session, action: HookAction): boolean {
+  return session.state.leftovers.some((leftover) => leftover.actionId === action.id);
+}
+
+/** Tries again to stop work that did not stop earlier. Returns false if any may still be running. Never throws. */
+export async function stopLeftovers(session: Session): Promise<boolean> {
+  const { clock } = session.deps;
+  for (const leftover of session.state.leftovers) {
+    const action = session.actions.get(leftover.actionId);
+    if (!action) continue;
+    try {
+      await withDeadline({
+        clock,
+        ms: session.limits.restoreMs,
+        graceMs: session.limits.killMs,
+        signal: new AbortController().signal,
+        work: async (signal) => {
+          for (let tries = 0; ; tries++)
+            try {
+              return await stopLeftover(session, action, leftover.attempt, signal);
+            } catch (error) {
+              await clock.sleep(pauseMs(tries), signal).catch(() => {
+                throw error;
+              });
+            }
+        },
+      });
+      session.update({ leftovers: session.state.leftovers.filter((other) => other !== leftover) });
+      session.trySave();
+    } catch (error) {
+      session.note(`${action.id} ${action.name} could not be stopped and may still be running: ${messageOf(error)}`);
+    }
+  }
+  return session.state.leftovers.length === 0;
+}
+
+/** Returns true if the attempt counts against `retries`, or false if it can safely be repeated or resumed. */
+export async function stopLeftover(
+  session: Session,
+  action: HookAction,
+  attempt: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { ports } = session.deps;
+  const name = jobContainerName(session.state.run, action, attempt);
+  switch (leftoverOf(action)) {
+    case 'nothing':
+      return false;
+    case 'unknown':
+      return true;
+    case 'exec': {
+      const command = action.kind === 'job' ? action.job : action;
+      if (!('service' in command) || command.service === null)
+        throw new Error(`hook action ${action.id} has no service`);
+      await ports.endExec({ service: command.service, mark: name }, signal);
+      return true;
+    }
+    case 'container': {
+      const { kind } = await ports.findJob(name, signal);
+      if (kind !== 'running') return false;
+      await ports.killJob(name, signal);
+      return true;
+    }
+  }
+}
