@@ -252,7 +252,7 @@ export class RemoteStore implements ArchiveStore {
     const key = manifestKey(id);
     return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
       if ((await this.#objects.sizeOf(key)) === null) return false;
-      return await this.#asCollector(async ({ others }) => {
+      return await this.#asCollector(async ({ otherWriters }) => {
         const inUse = new Fault(
           'ARCHIVE_IN_USE',
           `cannot remove archive ${id}: a group archive that includes it is being stored`,
