@@ -1,5 +1,5 @@
-// The recipe of the hashes against Compose itself: `config --hash` of files of all kinds. Not those with an env_file, where that
-// command prints another hash than the label has (the label is what the suite of the runtime checks).
+// Compares our config hashes with `docker compose config --hash`. Files with an env_file are skipped, because that
+// command then prints a hash that differs from the label. The engine contract suite checks the label.
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -59,7 +59,7 @@ test.each([
     'a: {image: x, deploy: {replicas: 3}}\n  b: {image: x, deploy: {replicas: 2, resources: {limits: {cpus: "0.5", memory: 10M}}, restart_policy: {condition: any}}}',
   ],
   [
-    'what does not count',
+    'fields that are not hashed',
     'a: {build: {context: ., args: {A: 1}}, pull_policy: always, scale: 2, depends_on: [b]}\n  b: {image: x}',
   ],
   [

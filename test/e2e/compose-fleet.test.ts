@@ -1,5 +1,6 @@
-// An existing repository of ten plain Compose projects, unchanged: multi-file, include, extends, profiles, env_file, configs, secrets, build.
-// And the 39 public projects of awesome-compose: validate, render and plan (their images cannot be had here).
+// Deploys ten unmodified Compose projects that use several files, include, extends, profiles, env_file, configs,
+// secrets
+// and build. The 39 projects of awesome-compose are only validated, rendered and planned, because they need a registry.
 import { cpSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -26,7 +27,7 @@ describe('a repository of ten Compose projects', () => {
     cpSync(join(FIXTURES, 'compose-fleet'), fleet.clone, { recursive: true });
     fleet.push({}, 'Ten projects');
     const planned = JSON.parse((await fleet.windlass('plan', '-o', 'json')).out) as { stacks: { stack: string }[] };
-    projects = planned.stacks.map((one) => one.stack);
+    projects = planned.stacks.map((entry) => entry.stack);
     fleet.owns(...projects);
     fleet.removeLeftovers();
     expect(planned.stacks.length).toBeGreaterThanOrEqual(10);
@@ -42,7 +43,7 @@ describe('a repository of ten Compose projects', () => {
     const plan = await fleet.windlass('plan', '--detailed-exitcode');
     expect(plan.code, plan.out).toBe(0);
     expect(await ownMutations(() => fleet.windlass('apply', '--yes'))).toEqual([]);
-    // The same look does see a mutation when there is one.
+    // Make sure that the check above can detect a mutation.
     const [name = ''] = Object.keys(containers());
     const seen = await ownMutations(
       async () => docker('rename', name, `${name}-x`) + docker('rename', `${name}-x`, name),
@@ -50,7 +51,7 @@ describe('a repository of ten Compose projects', () => {
     expect(seen).not.toEqual([]);
   });
 
-  it('gets exactly one container made anew when one mounted file changes, and the preview says why', async () => {
+  it('recreates exactly one container when a mounted file changes, and the plan shows why', async () => {
     const before = containers();
     const mount = 'included/cache/cache.conf';
     fleet.push({ [mount]: `${readFileSync(join(fleet.clone, mount), 'utf8')}\n` }, 'Edit one mounted file');
@@ -96,14 +97,14 @@ describe('the 39 projects of awesome-compose', () => {
     expect(validated.code).toBe(0);
   });
 
-  it('render and plan, and ports that several want are named', async () => {
+  it('render and plan, and port conflicts are reported', async () => {
     const plan = JSON.parse((await fleet.windlass('plan', '-o', 'json')).out) as {
       stacks: { state: string; code?: string }[];
     };
     expect(plan.stacks).toHaveLength(39);
-    expect(plan.stacks.filter((one) => one.state === 'install').length).toBeGreaterThan(10);
-    for (const one of plan.stacks) expect(['install', 'refused'].includes(one.state)).toBe(true);
-    for (const one of plan.stacks) if (one.state === 'refused') expect(one.code).toBe('PORT_TAKEN');
+    expect(plan.stacks.filter((entry) => entry.state === 'install').length).toBeGreaterThan(10);
+    for (const entry of plan.stacks) expect(['install', 'refused'].includes(entry.state)).toBe(true);
+    for (const entry of plan.stacks) if (entry.state === 'refused') expect(entry.code).toBe('PORT_TAKEN');
     expect((await fleet.windlass('render', 'wordpress-mysql')).out).toMatch(/MYSQL_PASSWORD: \(secret\)/);
   });
 });

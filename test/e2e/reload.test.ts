@@ -1,4 +1,4 @@
-// A changed mounted file that is to restart or signal its service, on the real engine.
+// `onFileChange: restart` and `signal` on the real engine.
 import { expect, it, onTestFinished } from 'vitest';
 import { containersOf, docker, Fleet } from './fleet.ts';
 

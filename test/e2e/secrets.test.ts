@@ -1,4 +1,4 @@
-// Secrets on the real engine, through the CLI as a user types it: made by the deploy and by nothing else, in the container and nowhere else.
+// Secrets on the real engine, through the CLI. Only a deploy generates them, and only containers see their values.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -8,8 +8,8 @@ import { containersOf, docker, Fleet, inspect } from './fleet.ts';
 const STACK = 'wlt-secrets';
 const FROM_ENV = 'from-the-environment-4711';
 const FROM_SOPS = 'from-the-repository-4712';
-// All that Compose spells in a way of its own.
-const BY_A_PERSON = 'set-by-a-person &<>\u2028\u2029$x"\'\\ é';
+// Contains every character that Compose escapes.
+const MANUAL_VALUE = 'set-by-a-person &<>\u2028\u2029$x"\'\\ é';
 
 describe('a stack with secrets', () => {
   let fleet: Fleet;
@@ -21,9 +21,9 @@ describe('a stack with secrets', () => {
     const { Env } = inspect(id)['Config'] as { Env: readonly string[] };
     return Object.fromEntries(Env.map((line) => line.split(/=(.*)/s).slice(0, 2) as [string, string]));
   };
-  const inFile = (): string => docker('exec', `${STACK}-reader-1`, 'cat', '/run/secrets/password');
-  /** Files below the state directory that hold `value` in clear. */
-  const holding = (value: string): readonly string[] =>
+  const readSecretFile = (): string => docker('exec', `${STACK}-reader-1`, 'cat', '/run/secrets/password');
+  /** Lists the files in the state directory that contain `value` as plaintext. */
+  const findOnDisk = (value: string): readonly string[] =>
     readdirSync(fleet.state, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => join(entry.parentPath, entry.name))
@@ -72,7 +72,7 @@ secrets: { password: { environment: PASSWORD } }
     expect(vaultFiles()).toEqual([]);
   });
 
-  it('is deployed from the plan that was saved before its secrets were made, and its second plan is empty', async () => {
+  it('is deployed from a plan saved before its secrets were generated, and the next plan is empty', async () => {
     const applied = await fleet.windlass('apply', plan(), '--yes');
     expect(applied.code, applied.err).toBe(0);
     expect(vaultFiles()).toEqual(['vault.db', 'age.key']);
@@ -80,15 +80,15 @@ secrets: { password: { environment: PASSWORD } }
     const password = shown.out.trimEnd();
     expect(password).toMatch(/^[A-Za-z0-9]{40}$/);
     expect(environment()).toMatchObject({ PASSWORD: password, TOKEN: FROM_ENV });
-    expect(inFile()).toBe(password);
+    expect(readSecretFile()).toBe(password);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
     expect(applied.out + applied.err).not.toMatch(new RegExp(`${password}|${FROM_ENV}`));
-    expect([...holding(password), ...holding(FROM_ENV)]).toEqual([]);
+    expect([...findOnDisk(password), ...findOnDisk(FROM_ENV)]).toEqual([]);
   });
 
-  it('is deployed again when a person sets another value, and keeps the value out of sight', async () => {
+  it('is redeployed when the operator sets a new value, which is never printed or stored as plaintext', async () => {
     const file = join(fleet.dir, 'value');
-    writeFileSync(file, `${BY_A_PERSON}\n`);
+    writeFileSync(file, `${MANUAL_VALUE}\n`);
     const set = await fleet.windlass('vault', 'set', 'PASSWORD', '--scope', `stack/${STACK}`, '--from-file', file);
     expect(set.code, set.err).toBe(0);
     const planned = await fleet.windlass('plan', '--detailed-exitcode');
@@ -98,10 +98,10 @@ secrets: { password: { environment: PASSWORD } }
     ]);
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    expect([environment()['PASSWORD'], inFile()]).toEqual([BY_A_PERSON, BY_A_PERSON]);
+    expect([environment()['PASSWORD'], readSecretFile()]).toEqual([MANUAL_VALUE, MANUAL_VALUE]);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
     expect(set.out + set.err + planned.out + applied.out + applied.err).not.toContain('set-by-a-person');
-    for (const one of [BY_A_PERSON, 'set-by-a-person']) expect(holding(one)).toEqual([]);
+    for (const value of [MANUAL_VALUE, 'set-by-a-person']) expect(findOnDisk(value)).toEqual([]);
   });
 
   it('takes a value from a SOPS file of the commit that is deployed', async () => {
@@ -115,9 +115,9 @@ vars: { PASSWORD: "@secret(40,alnum)!", TOKEN: "ref+sops://secrets/app.enc.yaml#
     });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    expect(environment()).toMatchObject({ PASSWORD: BY_A_PERSON, TOKEN: FROM_SOPS });
+    expect(environment()).toMatchObject({ PASSWORD: MANUAL_VALUE, TOKEN: FROM_SOPS });
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
-    expect(holding(FROM_SOPS)).toEqual([]);
+    expect(findOnDisk(FROM_SOPS)).toEqual([]);
     expect(docker('ps', '-aq', '--filter', `label=com.docker.compose.project=${STACK}`).split('\n')).toHaveLength(2);
   });
 });

@@ -1,4 +1,4 @@
-// Secrets from plan to deploy on a simulated engine with the real vault: who only looks makes nothing, who deploys makes them once.
+// Secrets with the simulated engine and the real vault. Read-only commands generate none; a deploy generates each once.
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -20,33 +20,33 @@ import { SimHouse } from '../sim/sim-house.ts';
 
 const FLEET = resolve(import.meta.dirname, '../../fixtures/app-fleet');
 
-const houses: { sim: SimHouse; vault: EmbeddedVault }[] = [];
+const fixtures: { sim: SimHouse; vault: EmbeddedVault }[] = [];
 afterEach(() => {
-  for (const { sim, vault } of houses.splice(0)) {
+  for (const { sim, vault } of fixtures.splice(0)) {
     vault.close();
     sim.dispose();
   }
 });
 
-interface Desk {
+interface Fixture {
   readonly sim: SimHouse;
   readonly vault: EmbeddedVault;
-  /** What Compose was given to bring up. */
+  /** The models that were passed to `compose up`. */
   readonly models: readonly string[];
   run(line: string): ReturnType<typeof windlass>;
-  made(): readonly string[];
+  vaultFiles(): readonly string[];
 }
 
-function desk(
+function setUp(
   files: Readonly<Record<string, string>> | null = null,
-  around: (vault: Vault) => Vault = (one) => one,
-): Desk {
+  wrapVault: (vault: Vault) => Vault = (vault) => vault,
+): Fixture {
   const sim = new SimHouse();
   const added: string[] = [];
   const redactor = { add: (value: string) => void added.push(value) };
   const identity = identityFile({ directory: sim.dir, redactor });
   const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
-  houses.push({ sim, vault });
+  fixtures.push({ sim, vault });
   const { house } = sim;
   for (const image of ['redis:7', 'postgres:15']) sim.world.addImage(`windlass-test/${image}`);
   const models: string[] = [];
@@ -57,28 +57,28 @@ function desk(
       return house.runtime.up(input);
     },
   };
-  sim.house = { ...house, runtime, vault: around(vault), settings: { ...house.settings, bundled: bundledApps() } };
+  sim.house = { ...house, runtime, vault: wrapVault(vault), settings: { ...house.settings, bundled: bundledApps() } };
   sim.bench = new Workbench(sim.house);
-  sim.source.push(files ?? filesOf(FLEET));
+  sim.source.push(files ?? readFolder(FLEET));
   return {
     sim,
     vault,
     models,
     run: (line) =>
       windlass(sim, line.split(' '), {
-        redact: (text) => added.reduce((out, one) => out.replaceAll(one, '[redacted]'), text),
+        redact: (text) => added.reduce((out, secret) => out.replaceAll(secret, '[redacted]'), text),
       }),
-    made: () => readdirSync(sim.dir).filter((name) => /^vault\.db|^age\.key/.test(name)),
+    vaultFiles: () => readdirSync(sim.dir).filter((name) => /^vault\.db|^age\.key/.test(name)),
   };
 }
 
-function filesOf(folder: string): Record<string, string> {
+function readFolder(folder: string): Record<string, string> {
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => /\.[a-z]+$/.test(path));
   return Object.fromEntries(paths.map((path) => [path, readFileSync(join(folder, path), 'utf8')]));
 }
 
 const containers = (sim: SimHouse): Record<string, string> =>
-  Object.fromEntries([...sim.world.engine.containers.values()].map((one) => [one.spec.name, one.id]));
+  Object.fromEntries([...sim.world.engine.containers.values()].map((container) => [container.spec.name, container.id]));
 
 const MINTING = `apiVersion: windlass/v1
 kind: Stack
@@ -90,35 +90,35 @@ const SHOP = {
     'services:\n  web:\n    image: windlass-test/busybox:1\n    environment: { PASSWORD: $PASSWORD }\n',
 };
 
-describe('who only looks', () => {
+describe('a read-only command', () => {
   it.each(['plan', 'plan --steps', 'validate', 'diff pg', 'render pg', 'get'])(
-    '%s makes no key, no vault and no secret',
+    '%s creates no key, vault or secret',
     async (line) => {
-      const { sim, run, made, vault } = desk();
+      const { sim, run, vaultFiles, vault } = setUp();
       const { code, err } = await run(line);
       expect([code, err]).toEqual([line.startsWith('diff') ? 2 : 0, expect.any(String)]);
-      expect(made()).toEqual([]);
+      expect(vaultFiles()).toEqual([]);
       expect(await vault.list()).toEqual([]);
-      expect(made()).toEqual([]);
+      expect(vaultFiles()).toEqual([]);
       expect(sim.house.store.resolved('pg')).toBeNull();
       expect(sim.world.mutatingCalls()).toEqual([]);
     },
   );
 
-  it('is told which secrets a deploy would make', async () => {
-    const { run } = desk();
+  it('lists the secrets that a deploy would generate', async () => {
+    const { run } = setUp();
     expect((await run('plan --steps')).out).toMatch(/mint password of stack\/pg/);
   });
 
-  it('shows no closed reference as if it were a value', async () => {
-    const { run } = desk(SHOP);
+  it('never prints a secret token', async () => {
+    const { run } = setUp(SHOP);
     const { out } = await run('render shop');
     expect(out).toMatch(/PASSWORD: \(secret\)/);
     expect(out).not.toMatch(/WLREF/);
   });
 });
 
-describe('who wants to know what is declared', () => {
+describe('resolving without secrets', () => {
   const ELSEWHERE = {
     'stacks/shop/stack.yaml':
       'apiVersion: windlass/v1\nkind: Stack\nvars: { PASSWORD: "ref+vault://smtp", TOKEN: "ref+env://HOME" }\n',
@@ -131,38 +131,38 @@ configs:
 `,
   };
 
-  it('needs no vault and no secret: validate and render', async () => {
-    const { sim, run, made } = desk(ELSEWHERE);
+  it('lets validate and render work without a vault', async () => {
+    const { sim, run, vaultFiles } = setUp(ELSEWHERE);
     sim.house = { ...sim.house, vault: null };
     expect((await run('validate')).code).toBe(0);
     const { code, out } = await run('render shop');
     expect([code, out]).toEqual([0, expect.stringMatching(/PASSWORD: \(secret\)/)]);
     expect(out).not.toMatch(/WLREF/);
-    expect(made()).toEqual([]);
+    expect(vaultFiles()).toEqual([]);
   });
 
-  it('leaves nothing behind that a plan takes for an answer', async () => {
-    const { sim, vault, models } = desk(SHOP);
-    const at = await sim.bench.reader.read(await sim.source.fetch());
-    const [stack] = at.fleet.stacks.values();
+  it('caches nothing that a later deploy would use', async () => {
+    const { sim, vault, models } = setUp(SHOP);
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    const [stack] = snapshot.fleet.stacks.values();
     if (!stack) throw new Error('no stack');
-    const closed = await sim.bench.resolver.resolve(stack, at, undefined, { closed: true });
+    const closed = await sim.bench.resolver.resolve(stack, snapshot, undefined, { closed: true });
     expect(closed.unminted).toHaveLength(1);
     await expect(closed.model()).rejects.toMatchObject({ code: 'VAULT_SECRET_MISSING' });
     await vault.put('PASSWORD', 'stack/shop', 'set before the deploy');
     await sim.apply();
     expect(models.at(-1)).toContain('set before the deploy');
-    const again = await sim.bench.resolver.resolve(stack, at, undefined, { closed: true });
+    const again = await sim.bench.resolver.resolve(stack, snapshot, undefined, { closed: true });
     expect(again.unminted).toEqual([]);
   });
 });
 
-describe('who deploys', () => {
-  it('makes each secret once, for provider and consumer the same, and the second plan is empty', async () => {
-    const { run, vault, made, models } = desk();
+describe('a deploy', () => {
+  it('generates each secret once, shared by provider and consumer, and the next plan is empty', async () => {
+    const { run, vault, vaultFiles, models } = setUp();
     const { code, err } = await run('apply --yes');
     expect([code, err]).toEqual([0, expect.any(String)]);
-    expect(made()).toContain('age.key');
+    expect(vaultFiles()).toContain('age.key');
     const names = (await vault.list()).map(({ scope, key }) => `${scope} ${key}`);
     expect(names).toContain('stack/pg password');
     expect(models.length).toBeGreaterThan(3);
@@ -172,18 +172,18 @@ describe('who deploys', () => {
     expect((await vault.list()).map(({ scope, key }) => `${scope} ${key}`)).toEqual(names);
   });
 
-  it('accepts a plan that was saved before they were made', async () => {
-    const { run, sim, made } = desk();
+  it('accepts a plan that was saved before the secrets were generated', async () => {
+    const { run, sim, vaultFiles } = setUp();
     const file = join(sim.dir, 'plan.json');
     expect((await run(`plan --out ${file}`)).code).toBe(0);
-    expect(made()).toEqual([]);
+    expect(vaultFiles()).toEqual([]);
     const { code, err } = await run(`apply --yes ${file}`);
     expect([code, err]).toEqual([0, expect.any(String)]);
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('accepts it also when somebody else has made one of them meanwhile', async () => {
-    const { run, sim, vault } = desk(SHOP);
+  it('accepts a saved plan after another process generated one of its secrets', async () => {
+    const { run, sim, vault } = setUp(SHOP);
     const file = join(sim.dir, 'plan.json');
     expect((await run(`plan --out ${file}`)).code).toBe(0);
     const value = await vault.mint('PASSWORD', 'stack/shop', { length: 32, alphabet: 'alnum' });
@@ -192,23 +192,23 @@ describe('who deploys', () => {
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('a reference that stays closed never reaches the engine', async () => {
-    const { run, models, vault } = desk(SHOP);
+  it('never passes a secret token to the engine', async () => {
+    const { run, models, vault } = setUp(SHOP);
     await run('apply --yes');
     expect(models).toEqual([expect.stringContaining((await vault.find('PASSWORD', ['stack/shop'])) ?? '?')]);
     expect(models[0]).not.toContain('WLREF');
   });
 
-  it('what nobody said yes to makes nothing', async () => {
-    const { run, made } = desk(SHOP);
+  it('generates nothing unless it is confirmed', async () => {
+    const { run, vaultFiles } = setUp(SHOP);
     expect((await run('apply')).code).toBe(3);
-    expect(made()).toEqual([]);
+    expect(vaultFiles()).toEqual([]);
   });
 });
 
 describe('a value that changes', () => {
-  it('is a change of what is desired, and is deployed', async () => {
-    const { run, vault } = desk(SHOP);
+  it('changes the desired state and is deployed', async () => {
+    const { run, vault } = setUp(SHOP);
     expect((await run('apply --yes')).code).toBe(0);
     await vault.put('PASSWORD', 'stack/shop', 'chosen by a person');
     const { code, out } = await run('plan --detailed-exitcode');
@@ -218,8 +218,8 @@ describe('a value that changes', () => {
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('is seen by a process that still knows the old one', async () => {
-    const { sim, run, vault } = desk(SHOP);
+  it('is noticed by a process that cached the old value', async () => {
+    const { sim, run, vault } = setUp(SHOP);
     await run('apply --yes');
     const before = (await sim.survey())[0];
     await vault.put('PASSWORD', 'stack/shop', 'chosen by a person');
@@ -257,8 +257,8 @@ ${definition}
     ],
   ] as const;
 
-  it.each(CASES)('%s from the vault is deployed again when it changes, and never told', async (_, compose, target) => {
-    const { sim, run, vault, models } = desk({ ...BY_VALUE, ...compose });
+  it.each(CASES)('%s from the vault is redeployed when it changes, and never exposed', async (_, compose, target) => {
+    const { sim, run, vault, models } = setUp({ ...BY_VALUE, ...compose });
     await vault.put('key', 'stack/shop', 'first value');
     expect((await run('apply --yes')).code).toBe(0);
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
@@ -283,8 +283,8 @@ ${definition}
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it.each(CASES)('%s from a plain file is deployed by a commit that changes that alone', async (_, compose, target) => {
-    const { sim, run } = desk({ ...PLAIN('first'), ...compose });
+  it.each(CASES)('%s from a .env is redeployed when only that file changes', async (_, compose, target) => {
+    const { sim, run } = setUp({ ...PLAIN('first'), ...compose });
     expect((await run('apply --yes')).code).toBe(0);
     const before = containers(sim);
     sim.source.push(PLAIN('second'));
@@ -296,8 +296,8 @@ ${definition}
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('a variable of the service in the network of another is one too', async () => {
-    const { run, vault } = desk({
+  it('a secret environment variable also redeploys a service that shares the network of another', async () => {
+    const { run, vault } = setUp({
       ...BY_VALUE,
       'stacks/shop/compose.yaml': `services:
   peer: { image: "windlass-test/busybox:1" }
@@ -313,8 +313,8 @@ ${definition}
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('a stack whose value stays is left alone by a change of another one', async () => {
-    const { sim, run, vault } = desk({ ...BY_VALUE, ...CASES[0][1] });
+  it('an unrelated value redeploys nothing', async () => {
+    const { sim, run, vault } = setUp({ ...BY_VALUE, ...CASES[0][1] });
     await vault.put('key', 'stack/shop', 'first value');
     expect((await run('apply --yes')).code).toBe(0);
     const before = containers(sim);
@@ -325,10 +325,10 @@ ${definition}
   });
 });
 
-describe('a vault that does not answer', () => {
-  it('leaves what runs alone, and says so', async () => {
+describe('an unreachable vault', () => {
+  it('is reported, and running containers are not touched', async () => {
     let down = false;
-    const { sim, run } = desk(SHOP, (vault) => ({
+    const { sim, run } = setUp(SHOP, (vault) => ({
       ...vault,
       mark: async (key, scopes) => {
         if (down) throw new Fault('VAULT_UNREACHABLE', 'the vault does not answer');
@@ -346,7 +346,7 @@ describe('a vault that does not answer', () => {
   });
 });
 
-describe('secrets from elsewhere', () => {
+describe('secrets from env, file and SOPS references', () => {
   const COMPOSE = {
     'stacks/shop/compose.yaml':
       'services:\n  web:\n    image: windlass-test/busybox:1\n    environment: { PASSWORD: $PASSWORD }\n',
@@ -356,10 +356,10 @@ describe('secrets from elsewhere', () => {
     'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nvars: { PASSWORD: "${ref}" }\n`,
   });
 
-  /** The providers as they are wired, over the simulated house. */
+  /** Adds the real secret providers to the simulation. */
   function withProviders(files: Record<string, string>, env: Record<string, string> = {}) {
-    const one = desk(files);
-    const { sim } = one;
+    const fixture = setUp(files);
+    const { sim } = fixture;
     const redactor = { add: () => {} };
     const identity = identityFile({ directory: sim.dir, redactor });
     mkdirSync(join(sim.dir, 'secrets'));
@@ -369,7 +369,7 @@ describe('secrets from elsewhere', () => {
         env: envSecrets({ env, allowed: [], redactor }),
         file: fileSecrets({ directory: join(sim.dir, 'secrets'), redactor }),
         sops: sopsSecrets({
-          blob: (oid, most) => sim.source.blob(oid, most),
+          blob: (oid, maxBytes) => sim.source.blob(oid, maxBytes),
           identity: () => identity.read(),
           env: {},
           redactor,
@@ -377,7 +377,7 @@ describe('secrets from elsewhere', () => {
       },
     };
     sim.bench = new Workbench(sim.house);
-    return { ...one, identity };
+    return { ...fixture, identity };
   }
 
   it('a variable of the controller reaches the container, and its change is deployed', async () => {
@@ -391,7 +391,7 @@ describe('secrets from elsewhere', () => {
     expect(models.at(-1)).toContain('second value');
   });
 
-  it('a variable that may not be read stops its stack with the cure, and no other', async () => {
+  it('a variable that is not allowed fails only its own stack, with help', async () => {
     const { run, sim } = withProviders(
       {
         ...stackWith('ref+env://HOME'),
@@ -401,15 +401,15 @@ describe('secrets from elsewhere', () => {
     );
     const { code, out, err } = await run('apply --yes');
     expect([code, out + err]).toEqual([1, expect.stringMatching(/SECRET_REFUSED[\s\S]*WINDLASS_SECRET_HOME/)]);
-    expect([...sim.world.engine.containers.values()].map((one) => one.spec.name)).toEqual(['blog-web-1']);
+    expect([...sim.world.engine.containers.values()].map((container) => container.spec.name)).toEqual(['blog-web-1']);
   });
 
   it('a file of the controller reaches the container, and its change is deployed', async () => {
     const { run, models, sim } = withProviders(stackWith('ref+file://smtp'));
     const { out } = await run('plan');
-    expect(out).toMatch(/no value for the secret reference/);
-    // What is looked for elsewhere is not set in the vault.
-    expect(out).toMatch(/put the value where the reference names it/);
+    expect(out).toMatch(/VAULT_SECRET_MISSING[\s\S]*ref\+file:\/\/smtp/);
+    // The help must point to the reference, because a file secret cannot be set in the vault.
+    expect(out).toMatch(/help.*reference/);
     expect(out).not.toMatch(/vault set/);
     writeFileSync(join(sim.dir, 'secrets/smtp'), 'first value\n');
     expect((await run('apply --yes')).code).toBe(0);
@@ -418,7 +418,7 @@ describe('secrets from elsewhere', () => {
     expect((await run('plan --detailed-exitcode')).code).toBe(2);
   });
 
-  it('a value of a SOPS file is the one of the commit that is judged', async () => {
+  it('a SOPS value comes from the commit that is evaluated', async () => {
     const { run, models, sim, identity } = withProviders(stackWith('ref+sops://secrets/shop.yaml#smtp'));
     const recipients = [await recipientOf(await identity.readOrMake())];
     const push = async (smtp: string) =>
@@ -436,9 +436,9 @@ describe('secrets from elsewhere', () => {
 });
 
 describe('the controller', () => {
-  it('leaves a stack Unknown whose vault does not answer, touches nothing, and goes on when it does', async () => {
+  it('marks a stack Unknown while the vault is unreachable, changes nothing, and recovers', async () => {
     let down = false;
-    const { sim } = desk(SHOP, (vault) => ({
+    const { sim } = setUp(SHOP, (vault) => ({
       ...vault,
       mark: async (key, scopes) => {
         if (down) throw new Fault('VAULT_UNREACHABLE', 'the vault does not answer');
@@ -446,7 +446,7 @@ describe('the controller', () => {
       },
     }));
     const controller = new Controller({ house: sim.house, pollMs: 60_000, intervalMs: 5_000, log: () => {} });
-    const ready = () => sim.house.store.conditions('shop').find((one) => one.type === 'Ready');
+    const ready = () => sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
     const until = async (status: string) => {
       for (let step = 0; step < 400 && ready()?.status !== status; step++) await sim.run(sim.clock.sleep(500));
       return ready();
@@ -464,9 +464,9 @@ describe('the controller', () => {
     await sim.run(controller.stop());
   });
 
-  it('does not take a revision back because the vault could not make its secret', async () => {
+  it('does not roll back when the vault cannot generate a secret', async () => {
     let down = false;
-    const { sim } = desk(
+    const { sim } = setUp(
       {
         ...SHOP,
         'stacks/shop/stack.yaml':
@@ -481,10 +481,11 @@ describe('the controller', () => {
       }),
     );
     const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 5_000, log: () => {} });
-    const ready = () => sim.house.store.conditions('shop').find((one) => one.type === 'Ready');
+    const ready = () => sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
     const until = async (status: string, revision: string) => {
-      const isIt = () => ready()?.status === status && ready()?.revision === revision && ready()?.message !== 'in work';
-      for (let step = 0; step < 400 && !isIt(); step++) await sim.run(sim.clock.sleep(500));
+      const isReached = () =>
+        ready()?.status === status && ready()?.revision === revision && ready()?.reason !== 'Progressing';
+      for (let step = 0; step < 400 && !isReached(); step++) await sim.run(sim.clock.sleep(500));
       return ready();
     };
     await sim.run(controller.start());

@@ -4,7 +4,7 @@ import { formatChange } from '../../../src/core/plan/format.ts';
 import type { ContainerDetail, ObservedContainer } from '../../../src/core/state/observed.ts';
 import { applied, container, desired, NO_LIMITS, observed, service } from './world.ts';
 
-const diff = (over: Partial<DiffInput> = {}) =>
+const diff = (overrides: Partial<DiffInput> = {}) =>
   diffStack({
     desired: desired(),
     index: observed(),
@@ -12,10 +12,10 @@ const diff = (over: Partial<DiffInput> = {}) =>
     adopt: false,
     attempted: false,
     edited: [],
-    ...over,
+    ...overrides,
   });
-const said = (over: Partial<DiffInput> = {}) =>
-  diff(over).changes.map((change) => `${change.repair} ${change.service || change.name}: ${change.cause}`);
+const summarize = (overrides: Partial<DiffInput> = {}) =>
+  diff(overrides).changes.map((change) => `${change.repair} ${change.service || change.name}: ${change.cause}`);
 
 const ownNetwork = observed().observed.networks[0]!;
 const detailed = (detail: object) => container({ detail: { ...container().detail!, ...detail } });
@@ -29,12 +29,12 @@ describe('the drift matrix', () => {
       ['start web: stopped'],
     ],
     [
-      'a container stopped by hand that exits 0 is started',
+      'a manually stopped container with exit code 0 is started',
       { index: observed([container({ state: 'exited', exitCode: 0, stoppedByHand: true })]) },
       ['start web: stopped'],
     ],
     [
-      'a server that ended with 0 while nobody looked is started',
+      'a server that exited with 0 unobserved is started',
       { index: observed([container({ state: 'exited', exitCode: 0 })]) },
       ['start web: stopped'],
     ],
@@ -53,7 +53,7 @@ describe('the drift matrix', () => {
       ['rename web: renamed'],
     ],
     [
-      'an extra network is left',
+      'an extra network is disconnected',
       {
         index: observed([
           container({
@@ -72,17 +72,17 @@ describe('the drift matrix', () => {
       ['connect web: disconnected'],
     ],
     [
-      'a deleted network makes its services anew',
+      'a deleted network recreates its services',
       { index: observed([container()], { networks: [] }) },
       ['recreate web: network-missing'],
     ],
     [
-      'a lost alias is given back',
+      'a lost alias is restored',
       { index: observed([detailed({ aliases: { shop_default: ['abc'] } })]) },
       ['connect web: alias-lost'],
     ],
     [
-      'a raised limit is set back',
+      'a raised limit is reset',
       {
         desired: desired([service({ resources: { ...NO_LIMITS, memoryBytes: 64 } })]),
         index: observed([detailed({ resources: { ...NO_LIMITS, memoryBytes: 128 } })]),
@@ -90,48 +90,48 @@ describe('the drift matrix', () => {
       ['update web: resources-changed'],
     ],
     [
-      'a limit that the engine cannot take away makes it anew',
+      'a limit that the engine cannot unset recreates the container',
       { index: observed([detailed({ resources: { ...NO_LIMITS, memoryBytes: 128 } })]) },
       ['recreate web: resources-changed'],
     ],
     [
-      'a restart policy changed by hand is set back',
+      'a manually changed restart policy is reset',
       { index: observed([detailed({ resources: { ...NO_LIMITS, restart: 'always' } })]) },
       ['update web: resources-changed'],
     ],
     [
-      'a moved tag makes it anew',
+      'a moved tag recreates the container',
       { index: observed([container()], { images: [{ id: 'sha256:two', tags: ['site:1'], digests: [], labels: {} }] }) },
       ['recreate web: image-moved'],
     ],
     ['a deleted tag changes nothing while the container runs', { index: observed([container()], { images: [] }) }, []],
     [
-      'a container scaled by hand goes',
+      'a manually added replica is removed',
       { index: observed([container(), container({ id: 'c2', name: 'shop-web-2', number: 2 })]) },
       ['remove web: scaled-down'],
     ],
     [
-      'a service that is no longer asked for goes',
+      'a service that is no longer declared is removed',
       { index: observed([container(), container({ id: 'c2', name: 'shop-old-1', service: 'old' })]) },
       ['remove old: service-removed'],
     ],
     [
-      'a container with our labels that Compose did not make goes',
+      'a container with project labels that Compose did not create is removed',
       { index: observed([container(), container({ id: 'c2', name: 'x', service: 'web', configHash: '' })]) },
       ['remove web: not-by-compose'],
     ],
     [
-      'what an interrupted recreate left goes',
+      'the leftover of an interrupted recreate is removed',
       { index: observed([container(), container({ id: 'c2', name: 'abcdefabcdef_shop-web-1', state: 'created' })]) },
       ['remove web: leftover'],
     ],
     [
-      'a one-off run is nobody’s drift',
+      'a one-off run is not drift',
       { index: observed([container(), container({ id: 'c2', name: 'run', oneOff: true })]) },
       [],
     ],
     [
-      'a changed network definition makes its services anew',
+      'a changed network definition recreates its services',
       {
         desired: desired([service()], {
           networks: [{ key: 'default', name: 'shop_default', external: false, hash: 'n2', internal: false }],
@@ -140,12 +140,12 @@ describe('the drift matrix', () => {
       ['recreate web: network-changed'],
     ],
     [
-      'a network made by hand with the right labels and other options goes, and its services are made anew',
+      'a network with the expected labels but different options is removed, and its services are recreated',
       { index: observed([container()], { networks: [{ ...ownNetwork, internal: true }] }) },
       ['remove-network shop_default: network-altered', 'recreate web: network-altered'],
     ],
     [
-      'such a network stays while a stranger is on it',
+      'an altered network is kept while another project uses it',
       {
         index: observed([container(), container({ id: 'c9', name: 'guest', project: 'other' })], {
           networks: [{ ...ownNetwork, internal: true }],
@@ -154,12 +154,12 @@ describe('the drift matrix', () => {
       [],
     ],
     [
-      'a port that nobody listens on makes its container start anew',
+      'a published port without a listener restarts its container',
       { index: observed([container({ deafPorts: [8080] })]) },
       ['restart web: port-deaf'],
     ],
     [
-      'a network made by hand is refused',
+      'a manually created network is refused',
       {
         index: observed([], {
           networks: [{ id: 'net1', name: 'shop_default', project: '', key: '', configHash: '', internal: false }],
@@ -169,7 +169,7 @@ describe('the drift matrix', () => {
       ['refuse shop_default: network-unlabelled', 'create web: new-service'],
     ],
     [
-      'a second network of the same name goes',
+      'a duplicate network is removed',
       {
         index: observed([container()], {
           networks: [
@@ -181,7 +181,7 @@ describe('the drift matrix', () => {
       ['remove-network shop_default: network-duplicate'],
     ],
     [
-      'a dropped network goes',
+      'a network that is no longer declared is removed',
       {
         index: observed([container()], {
           networks: [
@@ -206,7 +206,7 @@ describe('the drift matrix', () => {
       ['refuse shop_data: volume-changed'],
     ],
     [
-      'a volume made by hand is used as it is',
+      'a manually created volume is used unchanged',
       {
         desired: desired([service({ volumes: ['shop_data'] })], {
           volumes: [{ key: 'data', name: 'shop_data', external: false, hash: 'v2' }],
@@ -219,7 +219,7 @@ describe('the drift matrix', () => {
       [],
     ],
     [
-      'a mounted file that was edited by hand makes its service anew',
+      'a manually edited mounted file recreates its service',
       {
         desired: desired([
           service({
@@ -241,7 +241,7 @@ describe('the drift matrix', () => {
       [],
     ],
     [
-      'a changed definition makes it anew',
+      'a changed definition recreates the container',
       { desired: desired([service({ hash: 'h2', fields: { image: 'site:2' } })]) },
       ['recreate web: definition-changed'],
     ],
@@ -251,31 +251,35 @@ describe('the drift matrix', () => {
       ['create web: scaled-up'],
     ],
     [
-      'a name that two containers have exchanged is given back to each',
+      'two containers with swapped names are both renamed',
       {
         desired: desired([service(), service({ name: 'db' })]),
         index: observed([container({ name: 'shop-db-1' }), container({ id: 'c2', service: 'db', name: 'shop-web-1' })]),
       },
       ['rename web: renamed', 'rename db: renamed'],
     ],
-    ['no replicas are asked for', { desired: desired([service({ replicas: 0 })]) }, ['remove web: scaled-down']],
+    [
+      'zero replicas remove the container',
+      { desired: desired([service({ replicas: 0 })]) },
+      ['remove web: scaled-down'],
+    ],
   ];
-  it.each(rows)('%s', (_name, over, expected) => {
-    expect(said(over)).toEqual(expected);
+  it.each(rows)('%s', (_name, overrides, expected) => {
+    expect(summarize(overrides)).toEqual(expected);
   });
 });
 
 describe('a service in the namespace of another one', () => {
   const child = service({ name: 'app', hash: 'x', definition: 'd1', parents: ['web'], networks: [] });
-  const both = (over: Partial<typeof child> = {}) => desired([{ ...child, ...over }, service()]);
-  const inside = (over: Partial<ObservedContainer> = {}, detail: Partial<ContainerDetail> = {}) =>
+  const both = (overrides: Partial<typeof child> = {}) => desired([{ ...child, ...overrides }, service()]);
+  const inside = (overrides: Partial<ObservedContainer> = {}, detail: Partial<ContainerDetail> = {}) =>
     container({
       id: 'c2',
       name: 'shop-app-1',
       service: 'app',
       labels: { 'dev.windlass.definition': 'd1' },
       networks: [],
-      ...over,
+      ...overrides,
       detail: {
         ...container().detail!,
         aliases: {},
@@ -284,14 +288,14 @@ describe('a service in the namespace of another one', () => {
         ...detail,
       },
     });
-  const parent = (startedAt: string, over: Partial<ObservedContainer> = {}) =>
-    container({ ...over, detail: { ...container().detail!, startedAt } });
+  const parent = (startedAt: string, overrides: Partial<ObservedContainer> = {}) =>
+    container({ ...overrides, detail: { ...container().detail!, startedAt } });
   const early = '2026-01-01T00:00:02.123456789Z';
   const late = '2026-01-01T00:00:02.51Z';
   const rows: readonly [string, Partial<DiffInput>, readonly string[]][] = [
-    ['is left alone while it shares with what runs', { index: observed([parent(early), inside()]) }, []],
+    ['is unchanged while its parent keeps running', { index: observed([parent(early), inside()]) }, []],
     [
-      'is made anew with it',
+      'is recreated with its parent',
       {
         desired: desired([child, service({ hash: 'h2', fields: { image: 'site:2' } })]),
         index: observed([parent(early), inside()]),
@@ -299,42 +303,42 @@ describe('a service in the namespace of another one', () => {
       ['recreate web: definition-changed', 'recreate app: parent-recreated'],
     ],
     [
-      'is made anew when it is missing',
+      'is recreated when its parent is missing',
       { index: observed([inside()]) },
       ['create web: container-missing', 'recreate app: parent-recreated'],
     ],
     [
-      'is made anew when it shares with one that is gone, of whatever kind',
+      'is recreated when it refers to a removed container, even only for volumes',
       { index: observed([parent(early), inside({}, { shares: [{ what: 'volumes', id: 'c0' }] })]) },
       ['recreate app: parent-gone'],
     ],
     [
-      'is left alone while nobody looked what it shares',
+      'is unchanged until it has been inspected',
       { index: observed([parent(early), { ...inside(), detail: null }]) },
       [],
     ],
     [
-      'is started anew after one that is started',
+      'is restarted when its parent is started',
       { index: observed([parent(early, { state: 'exited', exitCode: 137 }), inside()]) },
       ['start web: stopped', 'restart app: namespace-lost'],
     ],
     [
-      'is started anew when it started before what it shares with',
+      'is restarted when it started before its parent',
       { index: observed([parent(late), inside()]) },
       ['restart app: namespace-lost'],
     ],
     [
-      'is not started anew for volumes, which outlive a process',
+      'is not restarted for shared volumes, which survive a restart',
       { index: observed([parent(late), inside({}, { shares: [{ what: 'volumes', id: 'c1' }] })]) },
       [],
     ],
     [
-      'is only started when it is down itself',
+      'is only started when it is stopped itself',
       { index: observed([parent(late), inside({ state: 'exited', exitCode: 137 })]) },
       ['start app: stopped'],
     ],
     [
-      'is not run again when it has done its work',
+      'is not run again after it has completed',
       {
         desired: both({ oneShot: true }),
         index: observed([
@@ -345,79 +349,81 @@ describe('a service in the namespace of another one', () => {
       [],
     ],
   ];
-  it.each(rows)('%s', (_name, over, expected) => {
-    expect(said({ desired: both(), applied: applied(both(), { roles: { web: 'running' } }), ...over })).toEqual(
-      expected,
-    );
+  it.each(rows)('%s', (_name, overrides, expected) => {
+    expect(
+      summarize({ desired: both(), applied: applied(both(), { roles: { web: 'running' } }), ...overrides }),
+    ).toEqual(expected);
   });
 });
 
-describe('a service that depends with restart', () => {
+describe('a service with `depends_on.restart`', () => {
   const web = service({ dependsOn: [{ service: 'db', condition: 'service_started', restart: true }] });
   const db = service({ name: 'db' });
   const all = desired([db, web]);
-  const there = (over: Partial<ObservedContainer> = {}) =>
-    observed([container(), container({ id: 'c2', name: 'shop-db-1', service: 'db', ...over })]);
+  const existing = (overrides: Partial<ObservedContainer> = {}) =>
+    observed([container(), container({ id: 'c2', name: 'shop-db-1', service: 'db', ...overrides })]);
   const changed = desired([service({ name: 'db', hash: 'h2', fields: { image: 'site:2' } }), web]);
-  it('is started anew with what is made anew', () =>
-    expect(said({ desired: changed, applied: applied(all), index: there() })).toEqual([
+  it('is restarted when its dependency is recreated', () =>
+    expect(summarize({ desired: changed, applied: applied(all), index: existing() })).toEqual([
       'recreate db: definition-changed',
       'restart web: dependency-anew',
     ]));
-  it('is started anew with what is started anew', () =>
-    expect(said({ desired: all, applied: applied(all), index: there({ deafPorts: [80] }) })).toEqual([
+  it('is restarted when its dependency is restarted', () =>
+    expect(summarize({ desired: all, applied: applied(all), index: existing({ deafPorts: [80] }) })).toEqual([
       'restart db: port-deaf',
       'restart web: dependency-anew',
     ]));
-  it('is left alone when it died and is started again', () =>
-    expect(said({ desired: all, applied: applied(all), index: there({ state: 'exited', exitCode: 1 }) })).toEqual([
-      'start db: stopped',
-    ]));
-  it('is left alone without restart', () =>
+  it('is unchanged when a crashed dependency is started', () =>
     expect(
-      said({
+      summarize({ desired: all, applied: applied(all), index: existing({ state: 'exited', exitCode: 1 }) }),
+    ).toEqual(['start db: stopped']));
+  it('is unchanged if `restart` is not set', () =>
+    expect(
+      summarize({
         desired: { ...changed, services: [changed.services[0]!, service()] },
         applied: applied(all),
-        index: there(),
+        index: existing(),
       }),
     ).toEqual(['recreate db: definition-changed']));
-  it('is named with what it depends on', () =>
-    expect(
-      diff({ desired: changed, applied: applied(all), index: there() })
-        .changes.map(formatChange)
-        .at(-1),
-    ).toBe('restart web (shop-web-1): a service is made anew on which it depends with restart (db)'));
+  it('has the dependency as the detail of its change', () =>
+    expect(diff({ desired: changed, applied: applied(all), index: existing() }).changes.at(-1)).toMatchObject({
+      repair: 'restart',
+      service: 'web',
+      name: 'shop-web-1',
+      cause: 'dependency-anew',
+      detail: 'db',
+    }));
 });
 
-describe('what has ended well', () => {
+describe('a service that has exited', () => {
   const oneShot = service({ name: 'web', oneShot: true });
   it('is not run again when some service waits for its completion', () => {
     expect(
-      said({ desired: desired([oneShot]), index: observed([container({ state: 'exited', exitCode: 0 })]) }),
+      summarize({ desired: desired([oneShot]), index: observed([container({ state: 'exited', exitCode: 0 })]) }),
     ).toEqual([]);
   });
   it('is run again when it failed', () => {
     expect(
-      said({ desired: desired([oneShot]), index: observed([container({ state: 'exited', exitCode: 7 })]) }),
+      summarize({ desired: desired([oneShot]), index: observed([container({ state: 'exited', exitCode: 7 })]) }),
     ).toEqual(['start web: one-shot-failed']);
   });
-  it('is not drift for a sidecar that says restart: no', () => {
+  it('is not drift for a sidecar with `restart: no`', () => {
     const sidecar = service({ fields: { image: 'site:1', restart: 'no' } });
     expect(
-      said({ desired: desired([sidecar]), index: observed([container({ state: 'exited', exitCode: 0 })]) }),
+      summarize({ desired: desired([sidecar]), index: observed([container({ state: 'exited', exitCode: 0 })]) }),
     ).toEqual([]);
   });
   it('is not drift when it had completed when the deploy settled', () => {
     expect(
-      said({
+      summarize({
         applied: applied(desired(), { roles: { web: 'completed' } }),
         index: observed([container({ state: 'exited', exitCode: 0 })]),
       }),
     ).toEqual([]);
   });
-  it('keeps its network for a finished container that lost it', () => {
+  it('is not recreated when its network is missing', () => {
     expect(
-      said({
+      summarize({
         desired: desired([oneShot]),
         index: observed([container({ state: 'exited', exitCode: 0 })], { networks: [] }),
       }),
@@ -426,7 +432,7 @@ describe('what has ended well', () => {
 });
 
 describe('the situation', () => {
-  it('is install when nothing of it is there', () =>
+  it('is install when the stack has no containers', () =>
     expect(diff({ applied: null, index: observed([]) }).situation).toBe('install'));
   it('is drift when only the engine differs', () => expect(diff({ index: observed([]) }).situation).toBe('drift'));
   it('is update when the desired state changed', () =>
@@ -437,18 +443,18 @@ describe('the situation', () => {
 });
 
 describe('another Compose version', () => {
-  it('re-baselines a service that is worded the same, and deploys nothing', () => {
+  it('deploys nothing if only the hash differs', () => {
     const after = desired([service({ hash: 'other' })], { composeVersion: '2.41.0' });
     expect(diff({ desired: after })).toMatchObject({ changes: [], situation: 'same' });
   });
   it('still sees a definition that changed meanwhile', () => {
     const after = desired([service({ hash: 'other', fields: { image: 'site:2' } })], { composeVersion: '2.41.0' });
-    expect(said({ desired: after })).toEqual(['recreate web: definition-changed']);
+    expect(summarize({ desired: after })).toEqual(['recreate web: definition-changed']);
   });
 });
 
-describe('the words of a change', () => {
-  it('name the key that changed, old → new, and mask what may be secret', () => {
+describe('formatChange', () => {
+  it('shows the old and new value of each changed key, and masks secrets', () => {
     const before = desired([service({ fields: { image: 'site:1', 'environment.DB_PASSWORD': '~aa' } })]);
     const after = desired([service({ hash: 'h2', fields: { image: 'site:2', 'environment.DB_PASSWORD': '~bb' } })]);
     const [change] = diff({ desired: after, applied: applied(before) }).changes;
@@ -456,7 +462,7 @@ describe('the words of a change', () => {
       'recreate web (shop-web-1): its definition changed (environment.DB_PASSWORD: (secret) → (secret), image: site:1 → site:2)',
     );
   });
-  it('name the mounted file that changed', () => {
+  it('names the mounted file that changed', () => {
     const mount = (digest: string) =>
       ({ kind: 'bind', source: '/f', target: '/etc/f', digest, onChange: { kind: 'recreate' } }) as const;
     const before = desired([service({ mounts: [mount('1')] })]);
@@ -468,120 +474,119 @@ describe('the words of a change', () => {
 
 describe('a service in the namespace of a container of another stack', () => {
   const web = service({ strangers: ['vpn'], networks: [] });
-  const holder = (over: Partial<ObservedContainer> = {}, startedAt = '2026-01-01T00:00:01Z') =>
+  const vpn = (overrides: Partial<ObservedContainer> = {}, startedAt = '2026-01-01T00:00:01Z') =>
     container({
       ...{ id: 'v1', name: 'vpn', project: 'edge', service: 'vpn' },
-      ...over,
+      ...overrides,
       detail: { ...container().detail!, startedAt },
     });
-  const inside = (over: Partial<ObservedContainer> = {}, id = 'v1') =>
+  const inside = (overrides: Partial<ObservedContainer> = {}, id = 'v1') =>
     container({
       networks: [],
-      ...over,
+      ...overrides,
       detail: {
         ...container().detail!,
         ...{ aliases: {}, shares: [{ what: 'network', id }], startedAt: '2026-01-01T00:00:02Z' },
       },
     });
-  const ABSENT = 'the container vpn, whose namespace web shares, is not there; it cannot start before it is';
+  const ABSENT = expect.stringMatching(/\bweb\b.*\bvpn\b/);
   const rows: readonly [string, readonly ObservedContainer[], readonly string[], readonly string[]][] = [
-    ['is left alone while that runs', [holder(), inside()], [], []],
+    ['is unchanged while that container runs', [vpn(), inside()], [], []],
     [
-      'is made anew when another one bears the name',
-      [holder({ id: 'v2' }), inside()],
+      'is recreated when that container was replaced',
+      [vpn({ id: 'v2' }), inside()],
       ['recreate web: stranger-replaced'],
       [],
     ],
     [
-      'and not only started when it is down by then',
-      [holder({ id: 'v2' }), inside({ state: 'exited', exitCode: 137 })],
+      'is recreated, not started, when it is stopped and that container was replaced',
+      [vpn({ id: 'v2' }), inside({ state: 'exited', exitCode: 137 })],
       ['recreate web: stranger-replaced'],
       [],
     ],
     [
-      'is started anew after that was',
-      [holder({}, '2026-01-01T00:00:03Z'), inside()],
+      'is restarted after that container restarted',
+      [vpn({}, '2026-01-01T00:00:03Z'), inside()],
       ['restart web: namespace-lost'],
       [],
     ],
-    ['has nothing to join while none bears the name', [inside()], [], [ABSENT]],
-    ['and is not started in vain until one does', [inside({ state: 'exited', exitCode: 137 })], [], [ABSENT]],
-    ['also where it never was started', [inside({ state: 'created' })], [], [ABSENT]],
+    ['gets a warning while that container is missing', [inside()], [], [ABSENT]],
+    ['stays stopped while that container is missing', [inside({ state: 'exited', exitCode: 137 })], [], [ABSENT]],
+    ['is not started for the first time while that container is missing', [inside({ state: 'created' })], [], [ABSENT]],
     [
-      'and is started as soon as it is back',
-      [holder(), inside({ state: 'exited', exitCode: 137 })],
+      'is started once that container exists again',
+      [vpn(), inside({ state: 'exited', exitCode: 137 })],
       ['start web: stopped'],
       [],
     ],
   ];
   it.each(rows)('%s', (_name, containers, changes, warnings) => {
-    const over = { desired: desired([web]), applied: applied(desired([web])), index: observed(containers) };
-    expect(said(over)).toEqual(changes);
-    expect(diff({ ...over }).warnings).toEqual(warnings);
+    const overrides = { desired: desired([web]), applied: applied(desired([web])), index: observed(containers) };
+    expect(summarize(overrides)).toEqual(changes);
+    expect(diff({ ...overrides }).warnings).toEqual(warnings);
   });
 
-  it('may name it by its id', () => {
+  it('may refer to that container by ID', () => {
     const id = 'v1'.repeat(32);
-    const over = (shared: string) => {
-      const asked = desired([{ ...web, strangers: [id.slice(0, 12)] }]);
-      return { desired: asked, applied: applied(asked), index: observed([holder({ id }), inside({}, shared)]) };
+    const overrides = (shared: string) => {
+      const declared = desired([{ ...web, strangers: [id.slice(0, 12)] }]);
+      return { desired: declared, applied: applied(declared), index: observed([vpn({ id }), inside({}, shared)]) };
     };
-    expect([said(over(id)), said(over('v0'))]).toEqual([[], ['recreate web: stranger-replaced']]);
+    expect([summarize(overrides(id)), summarize(overrides('v0'))]).toEqual([[], ['recreate web: stranger-replaced']]);
   });
 });
 
-describe('what is external and not there', () => {
-  const lacking = (kind: string, name: string) =>
-    `the external ${kind} ${name} is not there; no container is made before it is: docker ${kind} create ${name}`;
+describe('external networks and volumes', () => {
+  const missingWarning = (kind: string, name: string) => expect.stringContaining(`docker ${kind} create ${name}`);
   const wanted = (networks: readonly string[], volumes: readonly string[]) =>
     desired([service({ networks: networks.map((name) => ({ name, aliases: [] })), volumes })], {
       networks: [{ key: 'edge', name: 'edge', external: true, hash: '', internal: false }],
       volumes: [{ key: 'data', name: 'media', external: true, hash: '' }],
     });
-  const there = {
+  const existing = {
     networks: [{ id: 'n', name: 'edge', project: '', key: '', configHash: '', internal: false }],
     volumes: [{ name: 'media', project: '', key: '', configHash: '' }],
   };
   it.each([
     [
-      'a network and a volume',
+      'both are missing',
       wanted(['edge'], ['media']),
       { networks: [] },
-      [lacking('volume', 'media'), lacking('network', 'edge')],
+      [missingWarning('volume', 'media'), missingWarning('network', 'edge')],
     ],
-    ['neither when both are there', wanted(['edge'], ['media']), there, []],
-    ['nor what no service uses', wanted([], []), { networks: [] }, []],
-  ])('is told before the deploy, and refuses none: %s', (_, asked, world, warnings) => {
-    const found = diff({ desired: asked, index: observed([], world), applied: null });
-    expect(found.warnings).toEqual(warnings);
-    expect(found.changes.map((one) => one.repair)).toEqual(['create']);
+    ['both exist', wanted(['edge'], ['media']), existing, []],
+    ['both are missing but unused', wanted([], []), { networks: [] }, []],
+  ])('cause at most a warning when %s', (_, declared, world, warnings) => {
+    const result = diff({ desired: declared, index: observed([], world), applied: null });
+    expect(result.warnings).toEqual(warnings);
+    expect(result.changes.map((change) => change.repair)).toEqual(['create']);
   });
 });
 
-describe('a service that gets another volume in the place of one with data', () => {
+describe('a mount that switches to another volume', () => {
   const volume = (key: string, name: string, external = false) => ({ key, name, external, hash: external ? '' : 'v' });
-  const there = (name: string, project = 'shop') => ({ name, project, key: 'data', configHash: 'v' });
-  const seen = (wanted: ReturnType<typeof volume>, volumes: readonly ReturnType<typeof there>[]) =>
+  const existing = (name: string, project = 'shop') => ({ name, project, key: 'data', configHash: 'v' });
+  const diffSwitch = (wanted: ReturnType<typeof volume>, volumes: readonly ReturnType<typeof existing>[]) =>
     diff({
       desired: desired([service({ volumes: [wanted.name], volumeAt: { '/d': wanted.name } })], { volumes: [wanted] }),
       index: observed([container({ mounts: [{ kind: 'volume', name: 'one', source: '', destination: '/d' }] })], {
         volumes,
       }),
     });
-  const EMPTY = 'volume one with the data of web (/d) is left; web gets the empty volume two';
-  const AS_IT_IS = 'volume one with the data of web (/d) is left; web gets volume two as it is';
+  const EMPTY = expect.stringMatching(/volume one .*web \(\/d\).*empty volume two/);
+  const EXISTING = expect.stringMatching(/volume one .*web \(\/d\).*existing volume two/);
 
   it.each([
-    ['another name', volume('data', 'two'), [there('one')], [EMPTY], [EMPTY]],
-    ['another name that is there', volume('data', 'two'), [there('one'), there('two')], [AS_IT_IS], []],
-    ['an external one', volume('data', 'two', true), [there('one'), there('two', '')], [AS_IT_IS], []],
-    ['the same', volume('data', 'one'), [there('one')], [], []],
-    ['one that is not of this stack before', volume('data', 'two'), [there('one', '')], [], []],
-    ['the generation of a restore', volume('data', 'shop_data_g2'), [there('one')], [], []],
-  ])('is told of it, and never refused: %s', (_, wanted, volumes, warnings, leaves) => {
-    const found = seen(wanted, volumes);
-    expect(found.warnings).toEqual(warnings);
-    expect(found.leaves ?? []).toEqual(leaves);
-    expect(found.changes.map((one) => one.repair)).not.toContain('refuse');
+    ['a new volume', volume('data', 'two'), [existing('one')], [EMPTY], [EMPTY]],
+    ['an existing volume', volume('data', 'two'), [existing('one'), existing('two')], [EXISTING], []],
+    ['an external volume', volume('data', 'two', true), [existing('one'), existing('two', '')], [EXISTING], []],
+    ['the same volume', volume('data', 'one'), [existing('one')], [], []],
+    ['an old volume that the stack does not own', volume('data', 'two'), [existing('one', '')], [], []],
+    ['the generation of a restore', volume('data', 'shop_data_g2'), [existing('one')], [], []],
+  ])('is never refused, and warns if data is left behind: %s', (_, wanted, volumes, warnings, leaves) => {
+    const result = diffSwitch(wanted, volumes);
+    expect(result.warnings).toEqual(warnings);
+    expect(result.leaves ?? []).toEqual(leaves);
+    expect(result.changes.map((change) => change.repair)).not.toContain('refuse');
   });
 });

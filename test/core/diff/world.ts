@@ -1,4 +1,4 @@
-// Builders for diff tests: one stack `shop` with a service `web`, as desired, observed and applied; each test bends one thing.
+// Builds the desired, observed and applied state of an in-sync stack `shop` with a service `web`. Tests override parts.
 import { indexObserved } from '../../../src/core/diff/index-observed.ts';
 import type { Applied } from '../../../src/core/state/applied.ts';
 import type { Desired, DesiredService } from '../../../src/core/state/desired.ts';
@@ -14,7 +14,7 @@ export const NO_LIMITS = {
   restart: 'no',
 } as const;
 
-export const service = (over: Partial<DesiredService> = {}): DesiredService => ({
+export const service = (overrides: Partial<DesiredService> = {}): DesiredService => ({
   name: 'web',
   hash: 'h1',
   definition: null,
@@ -33,27 +33,30 @@ export const service = (over: Partial<DesiredService> = {}): DesiredService => (
   ports: [],
   dependsOn: [],
   fields: { image: 'site:1' },
-  ...over,
+  ...overrides,
 });
 
-export const desired = (services: readonly DesiredService[] = [service()], over: Partial<Desired> = {}): Desired => ({
+export const desired = (
+  services: readonly DesiredService[] = [service()],
+  overrides: Partial<Desired> = {},
+): Desired => ({
   stack: 'shop',
   project: 'shop',
   projectDir: '/state/stacks/shop/tree',
   revision: 'r1',
   inputDigest: 'i1',
-  digest: JSON.stringify(services.map((one) => [one.hash, one.replicas])),
-  digestUnscaled: JSON.stringify(services.map((one) => one.hash)),
+  digest: JSON.stringify(services.map((entry) => [entry.hash, entry.replicas])),
+  digestUnscaled: JSON.stringify(services.map((entry) => entry.hash)),
   composeVersion: '2.40.3',
   recipe: 1,
   services,
   networks: [{ key: 'default', name: 'shop_default', external: false, hash: 'n1', internal: false }],
   volumes: [],
   owners: [],
-  ...over,
+  ...overrides,
 });
 
-export const container = (over: Partial<ObservedContainer> = {}): ObservedContainer => ({
+export const container = (overrides: Partial<ObservedContainer> = {}): ObservedContainer => ({
   id: 'c1',
   name: 'shop-web-1',
   project: 'shop',
@@ -84,10 +87,10 @@ export const container = (over: Partial<ObservedContainer> = {}): ObservedContai
     oomKilled: false,
     error: '',
   },
-  ...over,
+  ...overrides,
 });
 
-export const observed = (containers: readonly ObservedContainer[] = [container()], over: Partial<Observed> = {}) =>
+export const observed = (containers: readonly ObservedContainer[] = [container()], overrides: Partial<Observed> = {}) =>
   indexObserved({
     engineId: 'e',
     atMs: 0,
@@ -97,18 +100,18 @@ export const observed = (containers: readonly ObservedContainer[] = [container()
     ],
     volumes: [],
     images: [{ id: 'sha256:one', tags: ['site:1'], digests: [], labels: {} }],
-    ...over,
+    ...overrides,
   });
 
-export const applied = (of: Desired = desired(), over: Partial<Applied> = {}): Applied => ({
+export const applied = (state: Desired = desired(), overrides: Partial<Applied> = {}): Applied => ({
   stack: 'shop',
   project: 'shop',
-  desired: of,
+  desired: state,
   source: 'main',
   revision: 'r1',
   atMs: 0,
   imageIds: {},
   roles: { web: 'running' },
   prune: true,
-  ...over,
+  ...overrides,
 });

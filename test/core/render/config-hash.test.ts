@@ -26,7 +26,7 @@ const project = `{
   "volumes": {"data": {"name": "wlt-cw_data"}, "outer": {"name": "outer", "external": true}}
 }`;
 
-const idOf = {
+const containerIds = {
   a: 'c6de318d7ae54c796ef955be53fcb8b81b7ba5f9d02d30bf27ebcf2c336eb589',
   b: '7c618c5e11b4744602b5c1737005c6e2d15f482bebe402c3ebc2e4714faae6c3',
   c: 'd8347a8e0697a691a10313e231eba38e76fd0427f9a6a57e8d3e47f8c6e9285a',
@@ -48,8 +48,8 @@ describe('hashes', () => {
     expect(hashes.services.get(name)?.hash).toBe(hash);
   });
 
-  test('ids of the parents make the label of a service that shares something with them', () => {
-    const ids = new Map(Object.entries(idOf));
+  test('the label of a service that shares a namespace includes the container IDs of its parents', () => {
+    const ids = new Map(Object.entries(containerIds));
     expect(hashes.services.get('c')).toMatchObject({ needsIds: true, parents: ['b'] });
     expect(hashWithIds(hashes.services.get('c')!, ids)).toBe(
       'bc97cde74957ef5c5b21214640272e36b27130a9d3ae4b4cb4be66c311380db2',
@@ -62,10 +62,10 @@ describe('hashes', () => {
   });
 
   test('there is no label while a parent has no container', () => {
-    expect(hashWithIds(hashes.services.get('d')!, new Map([['a', idOf.a]]))).toBeNull();
+    expect(hashWithIds(hashes.services.get('d')!, new Map([['a', containerIds.a]]))).toBeNull();
   });
 
-  test('networks and volumes have theirs, external ones have none', () => {
+  test('networks and volumes are hashed unless they are external', () => {
     expect(Object.fromEntries(hashes.networks)).toEqual({
       default: '4c5bed628f84f76a84b47e9b6ca5912c776a4d5b9d805caab455898df4c29181',
       outer: '',
@@ -82,19 +82,19 @@ describe('hashes', () => {
     ['scale', '"scale": 3, '],
     ['depends_on', '"depends_on": {"x": {}}, '],
     ['profiles', '"profiles": ["p"], '],
-  ])('%s does not count', (_field, extra) => {
-    const of = (text: string) => hashesOf(`{"services": {"s": ${text}}}`).services.get('s')?.hash;
-    expect(of(service(extra))).toBe(of(service('')));
+  ])('%s is not hashed', (_field, extra) => {
+    const hashService = (text: string) => hashesOf(`{"services": {"s": ${text}}}`).services.get('s')?.hash;
+    expect(hashService(service(extra))).toBe(hashService(service('')));
   });
 
-  test('replicas do not count, the rest of deploy does', () => {
-    const of = (deploy: string) =>
+  test('`deploy` is hashed without `replicas`', () => {
+    const hashService = (deploy: string) =>
       hashesOf(`{"services": {"s": ${service(`"deploy": ${deploy}, `)}}}`).services.get('s');
-    expect(of('{"replicas": 2, "resources": {}, "placement": {}}')?.hash).toBe(
-      of('{"replicas": 3, "resources": {}, "placement": {}}')?.hash,
+    expect(hashService('{"replicas": 2, "resources": {}, "placement": {}}')?.hash).toBe(
+      hashService('{"replicas": 3, "resources": {}, "placement": {}}')?.hash,
     );
-    expect(of('{"replicas": 2, "mode": "global"}')?.hash).not.toBe(of('{"replicas": 2}')?.hash);
-    expect(of('{"replicas": 2}')?.text).toContain('"deploy":{}');
+    expect(hashService('{"replicas": 2, "mode": "global"}')?.hash).not.toBe(hashService('{"replicas": 2}')?.hash);
+    expect(hashService('{"replicas": 2}')?.text).toContain('"deploy":{}');
   });
 
   test('a foreign container as a source of volumes loses its access mode', () => {
@@ -116,13 +116,13 @@ describe('hashes', () => {
     '{"services',
     '[]',
     '['.repeat(5000),
-  ])('what is not the JSON of a project is refused: %#', (text) => {
+  ])('input that is not project JSON is rejected: %#', (text) => {
     expect(() => hashesOf(text)).toThrow(expect.objectContaining({ code: 'COMPOSE_FAILED' }));
   });
 });
 
 describe('raw JSON', () => {
-  test('reads what JSON.parse reads and writes it back as it was spelled', () => {
+  test('parses like JSON.parse and writes back the original text', () => {
     fc.assert(
       fc.property(fc.json({ maxDepth: 6 }), (text) => {
         const raw = readRaw(text);
@@ -138,7 +138,7 @@ describe('raw JSON', () => {
     expect(Object.keys(toJs(readRaw(text)) as object)).toContain('__proto__');
   });
 
-  test('a repeated key is kept as often as it stands there', () => {
+  test('keeps duplicate keys', () => {
     expect(writeRaw(readRaw('{"a":1,"a":2}'))).toBe('{"a":1,"a":2}');
   });
 });

@@ -2,23 +2,23 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { cycleThrough, formatCycle, layersOf } from '../../../src/core/render/integrate.ts';
 
-const edgesOf = (edges: Record<string, string[]>) => new Map(Object.entries(edges));
+const toEdges = (edges: Record<string, string[]>) => new Map(Object.entries(edges));
 
 describe('layers', () => {
   it('put providers before their consumers', () => {
-    expect(layersOf(edgesOf({ web: ['db', 'cache'], db: [], cache: ['db'], alone: [] })).layers).toEqual([
+    expect(layersOf(toEdges({ web: ['db', 'cache'], db: [], cache: ['db'], alone: [] })).layers).toEqual([
       ['alone', 'db'],
       ['cache'],
       ['web'],
     ]);
   });
 
-  it('ignore providers that are not there, and a provider named twice', () => {
-    expect(layersOf(edgesOf({ a: ['gone', 'b', 'b'], b: [] })).layers).toEqual([['b'], ['a']]);
+  it('ignore unknown and duplicate providers', () => {
+    expect(layersOf(toEdges({ a: ['gone', 'b', 'b'], b: [] })).layers).toEqual([['b'], ['a']]);
   });
 
-  it('leave out the members of cycles alone', () => {
-    const { layers, cycles } = layersOf(edgesOf({ a: ['b'], b: ['a'], onTop: ['a'], below: [], self: ['self'] }));
+  it('omit only the members of cycles', () => {
+    const { layers, cycles } = layersOf(toEdges({ a: ['b'], b: ['a'], onTop: ['a'], below: [], self: ['self'] }));
     expect(layers).toEqual([['below', 'onTop']]);
     expect([...cycles]).toEqual([
       ['a', ['a', 'b']],
@@ -27,7 +27,7 @@ describe('layers', () => {
     ]);
   });
 
-  it('hold every name once, each after its providers, in every graph', () => {
+  it('contain every name once and after its providers, for any graph', () => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     fc.assert(
       fc.property(fc.array(fc.subarray(names), { minLength: names.length, maxLength: names.length }), (providers) => {
@@ -35,8 +35,8 @@ describe('layers', () => {
         const { layers, cycles } = layersOf(edges);
         expect([...layers.flat(), ...cycles.keys()].sort()).toEqual(names);
         const level = new Map(layers.flatMap((layer, index) => layer.map((name) => [name, index] as const)));
-        for (const [name, at] of level)
-          for (const provider of edges.get(name) ?? []) expect(level.get(provider) ?? -1).toBeLessThan(at);
+        for (const [name, depth] of level)
+          for (const provider of edges.get(name) ?? []) expect(level.get(provider) ?? -1).toBeLessThan(depth);
         for (const [name, cycle] of cycles) {
           expect(cycle[0]).toBe(name);
           for (const [index, member] of cycle.entries())
@@ -55,8 +55,8 @@ describe('layers', () => {
   });
 });
 
-it('a cycle is the shortest way back, and is printed with its start at both ends', () => {
-  const cycle = cycleThrough('a', edgesOf({ a: ['b', 'c'], b: ['c'], c: ['a'] }));
+it('finds the shortest cycle and prints its start at both ends', () => {
+  const cycle = cycleThrough('a', toEdges({ a: ['b', 'c'], b: ['c'], c: ['a'] }));
   expect(formatCycle(cycle ?? [])).toBe('a → c → a');
-  expect(cycleThrough('a', edgesOf({ a: ['b'], b: [] }))).toBeNull();
+  expect(cycleThrough('a', toEdges({ a: ['b'], b: [] }))).toBeNull();
 });

@@ -1,4 +1,4 @@
-// The bundled app keycloak as it is written: what Compose is given, and what the jobs of its sequence are.
+// The rendered Compose file and hook jobs of the bundled keycloak app.
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -22,7 +22,7 @@ function load(vars = '{}') {
     },
     { bundled },
   );
-  expect([...fleet.broken.values()].flat().map((one) => one.summary)).toEqual([]);
+  expect([...fleet.broken.values()].flat().map((diagnostic) => diagnostic.summary)).toEqual([]);
   const sso = fleet.stacks.get('sso') as LoadedStack;
   const shown = replaceTokens(render({ stack: sso, fleet: fleet.stacks }).text, (ref) => `<${ref}>`);
   const sequence = (phase: HookPhase) => renderHooks(sso, fleet.stacks, phase);
@@ -50,20 +50,23 @@ describe('the bundled app keycloak', () => {
     expect(keycloak.environment).not.toHaveProperty('KC_HOSTNAME_STRICT');
   });
 
-  it.each<HookPhase>(['post_install', 'post_update', 'post_restore'])('puts the administrator right in %s', (phase) => {
-    const { actions, diagnostics } = load().sequence(phase);
-    expect(diagnostics).toEqual([]);
-    expect(actions.map((action) => action.name)).toEqual([
-      'job keycloak-init',
-      'scale keycloak to 0',
-      'job keycloak-bootstrap-admin',
-      'scale keycloak to ref+hook://previous',
-      'job keycloak-recover-admin',
-    ]);
-    expect(actions.filter((action) => action.onFailure !== 'abort')).toEqual([]);
-  });
+  it.each<HookPhase>(['post_install', 'post_update', 'post_restore'])(
+    'reconciles the administrator password in %s',
+    (phase) => {
+      const { actions, diagnostics } = load().sequence(phase);
+      expect(diagnostics).toEqual([]);
+      expect(actions.map((action) => action.name)).toEqual([
+        'job keycloak-init',
+        'scale keycloak to 0',
+        'job keycloak-bootstrap-admin',
+        'scale keycloak to ref+hook://previous',
+        'job keycloak-recover-admin',
+      ]);
+      expect(actions.filter((action) => action.onFailure !== 'abort')).toEqual([]);
+    },
+  );
 
-  it('gives no password as an argument, where every user of the host could read it, and writes correct shell', () => {
+  it('has valid shell scripts that pass no password as an argument, where any host user could read it', () => {
     const jobs = load()
       .sequence('post_install')
       .actions.flatMap((action) => (action.kind === 'job' && action.job.context === 'container' ? [action.job] : []));
@@ -75,7 +78,7 @@ describe('the bundled app keycloak', () => {
     }
   });
 
-  it('lets each job reach no more than it needs', () => {
+  it('connects each job only to the network that it needs', () => {
     const networks = load()
       .sequence('post_install')
       .actions.flatMap((action) =>

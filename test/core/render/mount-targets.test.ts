@@ -2,21 +2,29 @@ import { expect, it } from 'vitest';
 import { mountMistakes } from '../../../src/core/render/mount-targets.ts';
 import { encodeToken } from '../../../src/core/render/token.ts';
 
-const said = (...volumes: readonly object[]) =>
-  mountMistakes(JSON.stringify({ services: { a: { volumes }, b: {} } })).map(({ summary, help }) => [summary, help]);
+const checkMounts = (...volumes: readonly object[]) =>
+  mountMistakes(JSON.stringify({ services: { a: { volumes }, b: {} } }));
 
 it.each([
-  // As Compose resolves `d:/d`, and `d:/d:ro`.
-  ['a volume whose key is one letter', { type: 'volume', target: 'd:/d', volume: {} }, '"d:/d"', /drive of Windows/],
-  ['the same, read only', { type: 'bind', source: 'd:/d', target: 'ro' }, '"ro"', /drive of Windows/],
-  ['a relative target', { type: 'volume', source: 'data', target: 'data' }, '"data"', /from its root on/],
-])('names %s', (_, mount, target, help) => {
-  const summary = `service "a" mounts something at ${target}, which is no absolute path`;
-  expect(said(mount)).toEqual([[summary, expect.stringMatching(help)]]);
+  // The first two rows are what Compose outputs for `d:/d` and `d:/d:ro`.
+  ['a one-letter volume name', { type: 'volume', target: 'd:/d', volume: {} }, '"d:/d"', /Windows/],
+  ['a read-only one-letter volume name', { type: 'bind', source: 'd:/d', target: 'ro' }, '"ro"', /Windows/],
+  ['a relative target', { type: 'volume', source: 'data', target: 'data' }, '"data"', /absolute/],
+])('rejects %s', (_, mount, target, help) => {
+  expect(checkMounts(mount)).toEqual([
+    {
+      code: 'COMPOSE_MOUNT_TARGET',
+      summary: expect.stringMatching(`"a".*${target}`),
+      help: expect.stringMatching(help),
+    },
+  ]);
 });
 
-it('says nothing of what is a path, or will only be known when it is opened', () => {
+it('accepts absolute targets and targets with an unresolved secret', () => {
   expect(
-    said({ type: 'volume', source: 'dd', target: '/e' }, { type: 'bind', source: '/x', target: encodeToken('r') }),
+    checkMounts(
+      { type: 'volume', source: 'dd', target: '/e' },
+      { type: 'bind', source: '/x', target: encodeToken('r') },
+    ),
   ).toEqual([]);
 });

@@ -20,17 +20,19 @@ function renderOne(
     'stacks/s.yaml': stack(`app: a\n${options.stack ?? ''}`),
     ...options.more,
   });
-  expect([...fleet.broken.values()].flat().map((one) => one.summary)).toEqual([]);
+  expect([...fleet.broken.values()].flat().map((diagnostic) => diagnostic.summary)).toEqual([]);
   const rendered = render({ stack: fleet.stacks.get('s') as LoadedStack, fleet: fleet.stacks });
   return {
     ...rendered,
     model: rendered.text === '' ? null : parse(rendered.text),
-    words: rendered.diagnostics.map((one) => `${one.place?.file}:${one.place?.line} ${one.code} ${one.summary}`),
+    messages: rendered.diagnostics.map(
+      (diagnostic) => `${diagnostic.place?.file}:${diagnostic.place?.line} ${diagnostic.code} ${diagnostic.summary}`,
+    ),
   };
 }
 
 describe('a token', () => {
-  it('hides any ref in letters and digits and gives it back', () => {
+  it('encodes any reference as letters and digits, and decodes it', () => {
     for (const ref of ['ref+vault://a', 'ref+file://ü/$x"\n', 'ref+env://FERLW']) {
       const token = encodeToken(ref);
       expect(token).toMatch(/^[A-Za-z0-9]+$/);
@@ -44,13 +46,13 @@ describe('a token', () => {
     expect(replaceTokens('WLREFzzFERLW', () => 'x')).toBe('WLREFzzFERLW');
   });
 
-  it('is replaced by exactly the value, whatever it holds', () => {
+  it('is replaced literally, even by a value with replacement patterns', () => {
     expect(replaceTokens(encodeToken('ref+vault://a'), () => "$& $1 $' \\")).toBe("$& $1 $' \\");
   });
 });
 
-describe('the render of an app', () => {
-  it('sees stack, app, vars and version', () => {
+describe('rendering an app', () => {
+  it('exposes stack, app, vars and version to the template', () => {
     const { model } = renderOne(
       'services:\n  web:\n    image: "i:{{ version }}"\n    environment: {A: "{{ stack.name }} {{ stack.node }} {{ stack.group }} {{ app.name }} {{ app.version }}", B: {{ vars.b | tojson }}}\n',
       { app: 'vars: {b: {type: list}}\n', stack: 'version: "2"\ngroup: g\nvars: {b: [x, 1]}\n' },
@@ -70,7 +72,7 @@ describe('the render of an app', () => {
     expect(model.services.db.deploy).toEqual({ mode: 'replicated', replicas: 0 });
   });
 
-  it('takes out owners, extensions and the project name', () => {
+  it('strips owners, extensions and the project name', () => {
     const { model, owners, extensions } = renderOne(
       'name: other\nservices:\n  web:\n    image: i\n    volumes: ["d:/d:rw:0700:26:26", "d:/e"]\n    x-windlass: {onFileChange: "signal:HUP"}\nvolumes: {d: {}}\n',
     );
@@ -79,7 +81,7 @@ describe('the render of an app', () => {
     expect(extensions).toEqual({ web: { onFileChange: { kind: 'signal', signal: 'HUP' } } });
   });
 
-  it('keeps secrets closed, wherever they stand, and leaves runtime refs alone', () => {
+  it('tokenizes secrets in any position and keeps runtime refs', () => {
     const { text, secrets, model } = renderOne(
       'services:\n  web:\n    image: i\n    environment: {A: "{{ vars.p }}", B: "x{{ vars.q }}y", C: "ref+env://HOME", D: "ref+hook://previous", E: "{{ vars.r }}"}\n    command: ["KEY=ref+sops://f#k", "plain"]\n',
       {
@@ -105,7 +107,7 @@ describe('the render of an app', () => {
     expect(model.services.web.command).toEqual(['x$$y', '$$HOME']);
   });
 
-  it('writes strings in quotes, so that no reader takes them for something else', () => {
+  it('quotes strings, so that no parser reads them as another type', () => {
     const { text } = renderOne(
       'services: {web: {image: "i", environment: {A: "no", B: "1_000", C: "2001-01-01", D: "0777"}}}\n',
     );
@@ -114,18 +116,18 @@ describe('the render of an app', () => {
 
   it.each([
     [
-      'a mistake in the template',
+      'a template error',
       'services:\n  web:\n    image: {{ vars.nope }}\n',
       {},
       /^apps\/a\/compose.yaml:3 TEMPLATE_FAILED .*undefined/,
     ],
     [
-      'a result that is no YAML',
+      'a result that is not YAML',
       'services:\n  web: "{{ vars.a }}"\n',
       { app: 'vars: {a: {default: "x\\" y"}}\n' },
       /^apps\/a\/compose.yaml:0 TEMPLATE_RESULT_INVALID/,
     ],
-    ['a result without services', 'volumes: {}\n', {}, /TEMPLATE_RESULT_INVALID the template gives no Compose file/],
+    ['a result without services', 'volumes: {}\n', {}, /TEMPLATE_RESULT_INVALID .*Compose file/],
     [
       'ports of an unknown service',
       'services: {web: {image: i}}\n',
@@ -150,10 +152,10 @@ describe('the render of an app', () => {
     ],
     ['a wrong owner', 'services: {web: {image: i, volumes: ["d:/d:rw:0700"]}}\n', {}, /OWNER_INVALID/],
     ['a wrong extension', 'services: {web: {image: i, x-windlass: {a: 1}}}\n', {}, /SPEC_INVALID unknown key `a`/],
-  ] as [string, string, object, RegExp][])('tells %s', (_, template, options, expected) => {
-    const { words, text, diagnostics } = renderOne(template, options);
-    expect(words[0]).toMatch(expected);
-    expect(diagnostics.every((one) => one.stack === 's')).toBe(true);
+  ] as [string, string, object, RegExp][])('reports %s', (_, template, options, expected) => {
+    const { messages, text, diagnostics } = renderOne(template, options);
+    expect(messages[0]).toMatch(expected);
+    expect(diagnostics.every((diagnostic) => diagnostic.stack === 's')).toBe(true);
     expect(text).toBe('');
   });
 });
@@ -172,7 +174,7 @@ describe('integrated stacks', () => {
     more: provider,
   };
 
-  it('read what their provider provides, with its secrets closed under its own name', () => {
+  it('get the values of their provider, with secrets scoped to the provider', () => {
     const { model, secrets } = renderOne(
       'services: {web: {image: i, command: ["{{ plugs.db.host }}:{{ plugs.db.port }}", "{{ plugs.db.network }}", "{{ plugs.db.stack }}", "{{ plugs.db.password }}", "{{ plugs.db.shared }}", "{% if plugs.cache %}c{% else %}none{% endif %}"]}}\n',
       consumer,
@@ -189,35 +191,35 @@ describe('integrated stacks', () => {
     ]);
   });
 
-  it('are told of a provider that is gone by the time of the render', () => {
+  it('report a provider that is missing at render time', () => {
     const { fleet } = loadFiles({
       ...provider,
       'apps/a/app.yaml': app(consumer.app),
       'apps/a/compose.yaml': 'services: {web: {image: i}}',
       'stacks/s.yaml': stack(`app: a\n${consumer.stack}`),
     });
-    const one = fleet.stacks.get('s') as LoadedStack;
-    expect(render({ stack: one, fleet: new Map([['s', one]]) }).diagnostics.map((wrong) => wrong.code)).toEqual([
-      'PROVIDER_INVALID',
-    ]);
+    const loaded = fleet.stacks.get('s') as LoadedStack;
+    expect(
+      render({ stack: loaded, fleet: new Map([['s', loaded]]) }).diagnostics.map((diagnostic) => diagnostic.code),
+    ).toEqual(['PROVIDER_INVALID']);
   });
 });
 
 describe('a plain project with a Stack document', () => {
-  const of = (body: string) =>
+  const loadStack = (body: string) =>
     loadFiles({ 'a/compose.yaml': 'services: {web: {image: i}}', 'a/stack.yaml': stack(body) }).fleet.stacks.get(
       'a',
     ) as LoadedStack;
 
   it('gets ports and replicas by an override', () => {
-    expect(JSON.parse(overlayOf(of('ports: {web: ["1:1"]}\nreplicas: {web: 3}\n')) ?? '')).toEqual({
+    expect(JSON.parse(overlayOf(loadStack('ports: {web: ["1:1"]}\nreplicas: {web: 3}\n')) ?? '')).toEqual({
       services: { web: { ports: ['1:1'], scale: 3, deploy: { replicas: 3 } } },
     });
-    expect(overlayOf(of('drift: warn\n'))).toBeNull();
+    expect(overlayOf(loadStack('drift: warn\n'))).toBeNull();
   });
 
-  it('gets its variables with secrets closed', () => {
-    const { variables, secrets } = variablesOf(of('vars: {A: x$y, B: 1, P: "@secret!"}\n'));
+  it('gets its variables with tokens in place of secrets', () => {
+    const { variables, secrets } = variablesOf(loadStack('vars: {A: x$y, B: 1, P: "@secret!"}\n'));
     expect(variables).toEqual({ A: 'x$y', B: '1', P: encodeToken('ref+vault://stack/a/P') });
     expect(secrets.map((secret) => secret.key)).toEqual(['P']);
   });
@@ -232,25 +234,25 @@ describe('the bundled apps', () => {
       ['front', 'greeter'],
     ]);
     const rendered = new Map(
-      [...fleet.stacks].map(([name, one]) => [name, render({ stack: one, fleet: fleet.stacks })]),
+      [...fleet.stacks].map(([name, loaded]) => [name, render({ stack: loaded, fleet: fleet.stacks })]),
     );
-    expect([...rendered.values()].flatMap((one) => one.diagnostics)).toEqual([]);
+    expect([...rendered.values()].flatMap((result) => result.diagnostics)).toEqual([]);
     expect(parse(rendered.get('front')?.text ?? '').services.web.environment.CACHE_URL).toMatch(
       /^redis:\/\/:WLREF\w+FERLW@cache:6379$/,
     );
-    const mine = { mode: '0700', uid: 999, gid: 999 };
+    const owner = { mode: '0700', uid: 999, gid: 999 };
     expect(rendered.get('pg')?.owners).toEqual([
-      { volume: 'data', ...mine },
-      { volume: 'dump', ...mine },
+      { volume: 'data', ...owner },
+      { volume: 'dump', ...owner },
     ]);
   });
 
-  it.each(['files', 'whoami', 'postgres', 'redis'])('%s renders with nothing said', (name) => {
+  it.each(['files', 'whoami', 'postgres', 'redis'])('%s renders with its defaults', (name) => {
     const { fleet } = loadFiles(
       { 'stacks/one.yaml': stack(`app: ${name}\n`) },
       { bundled: filesOf(join(root, 'apps')) },
     );
-    const one = fleet.stacks.get('one') as LoadedStack;
-    expect(render({ stack: one, fleet: fleet.stacks }).diagnostics).toEqual([]);
+    const loaded = fleet.stacks.get('one') as LoadedStack;
+    expect(render({ stack: loaded, fleet: fleet.stacks }).diagnostics).toEqual([]);
   });
 });

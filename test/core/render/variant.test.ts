@@ -1,4 +1,4 @@
-// A variant of a resolved project changes what it names, and no spelling beside it.
+// A variant changes only the requested parts of a resolved project, and keeps the rest of the text intact.
 import { describe, expect, it } from 'vitest';
 import { hashesOf } from '../../../src/core/render/config-hash.ts';
 import { enclose, portsOverride, withGeneration, withoutPorts } from '../../../src/core/render/variant.ts';
@@ -28,10 +28,10 @@ describe('a generation', () => {
     '/tree',
   );
 
-  it('names other volumes and folders, exactly those', () => {
+  it('replaces exactly the listed volumes and folders', () => {
     const read = JSON.parse(moved);
     expect(read.volumes).toEqual({ data: { name: 'shop_data_g2', labels: { a: 'b' } }, cache: { name: 'shop_cache' } });
-    expect(read.services.web.volumes.map((one: { source: string }) => one.source)).toEqual([
+    expect(read.services.web.volumes.map((mount: { source: string }) => mount.source)).toEqual([
       'data',
       '/tree/.generation-2/stacks/shop/conf',
       '/tree/stacks/shop/conf/deeper',
@@ -39,20 +39,20 @@ describe('a generation', () => {
     expect(moved).toContain('"RATIO":1e3');
   });
 
-  it('leaves the hash of what it does not touch, and changes the others', () => {
+  it('changes only the hashes of the affected resources', () => {
     const [before, after] = [hashesOf(TEXT), hashesOf(moved)];
     expect(after.services.get('side')).toEqual(before.services.get('side'));
     expect(after.volumes.get('cache')).toBe(before.volumes.get('cache'));
     expect(after.volumes.get('data')).not.toBe(before.volumes.get('data'));
   });
 
-  it('that is empty is the very text', () => {
+  it('leaves the text unchanged if it is empty', () => {
     expect(withGeneration(TEXT, { volumes: {}, folders: {} }, '/tree')).toBe(TEXT);
   });
 });
 
 describe('ports of a variant', () => {
-  it('take the place of those of the service that is named', () => {
+  it('replace the ports of the listed service only', () => {
     const variant = { ports: { web: ['8080:80'] } };
     const bare = JSON.parse(withoutPorts(TEXT, variant)!);
     expect(bare.services.web.ports).toBeUndefined();
@@ -61,31 +61,31 @@ describe('ports of a variant', () => {
     expect(portsOverride(TEXT, variant)).toBe('{"services":{"web":{"ports":["8080:80"]}}}');
   });
 
-  it('are none, and no container has a name of its own, where it is isolated', () => {
+  it('are dropped with the container names if the variant is isolated', () => {
     const bare = JSON.parse(withoutPorts(TEXT, { isolated: true })!);
     expect(bare.services.web.ports ?? bare.services.side.ports ?? bare.services.web.container_name).toBeUndefined();
     expect(portsOverride(TEXT, { isolated: true })).toBeNull();
   });
 
-  it('stay where nothing is asked for', () => {
+  it('are unchanged if the variant lists none', () => {
     expect(withoutPorts(TEXT, {})).toBeNull();
     expect(portsOverride(TEXT, {})).toBeNull();
   });
 
-  it('that are a number alone are another host port for the one that is published, at its address', () => {
-    const of = (ports: readonly object[], given: readonly string[]) =>
+  it('change only the host port if they are a single number and the service has one mapping', () => {
+    const overridePorts = (ports: readonly object[], given: readonly string[]) =>
       JSON.parse(portsOverride(JSON.stringify({ services: { web: { ports } } }), { ports: { web: given } })!).services
         .web.ports;
-    const one = { mode: 'ingress', host_ip: '::1', target: 5432, published: '25432', protocol: 'tcp' };
-    expect(of([one], ['25433'])).toEqual([{ ...one, published: '25433' }]);
-    expect(of([one], ['25433:1'])).toEqual(['25433:1']);
-    expect(of([one, one], ['25433'])).toEqual(['25433']);
-    expect(of([], ['25433'])).toEqual(['25433']);
+    const port = { mode: 'ingress', host_ip: '::1', target: 5432, published: '25432', protocol: 'tcp' };
+    expect(overridePorts([port], ['25433'])).toEqual([{ ...port, published: '25433' }]);
+    expect(overridePorts([port], ['25433:1'])).toEqual(['25433:1']);
+    expect(overridePorts([port, port], ['25433'])).toEqual(['25433']);
+    expect(overridePorts([], ['25433'])).toEqual(['25433']);
   });
 });
 
-describe('an enclosed project', () => {
-  const OPEN = JSON.stringify({
+describe('a sandboxed project', () => {
+  const ORIGINAL = JSON.stringify({
     name: 'shop-drill',
     services: {
       web: {
@@ -120,25 +120,25 @@ describe('an enclosed project', () => {
       nas: { name: 'nas', driver_opts: { type: 'nfs', device: ':/export' } },
     },
   });
-  const shut = JSON.parse(enclose(OPEN, ['pg-drill'], '/scratch'));
+  const sandboxed = JSON.parse(enclose(ORIGINAL, ['pg-drill'], '/scratch'));
 
-  it('has networks of its own without a way out, but for those of the projects that it is enclosed with', () => {
-    expect(shut.networks).toEqual({
+  it('gets private internal networks, and keeps those of its sandboxed providers', () => {
+    expect(sandboxed.networks).toEqual({
       proxy: { name: 'shop-drill_proxy', internal: true },
       database: { name: 'pg-drill_default', external: true },
       default: { name: 'shop-drill_default', internal: true },
     });
-    expect(shut.services.web.networks).toEqual({ proxy: { aliases: ['web'] }, database: null });
-    expect(shut.services.metrics.network_mode).toBeUndefined();
-    expect(shut.services.side.network_mode).toBe('service:web');
+    expect(sandboxed.services.web.networks).toEqual({ proxy: { aliases: ['web'] }, database: null });
+    expect(sandboxed.services.metrics.network_mode).toBeUndefined();
+    expect(sandboxed.services.side.network_mode).toBe('service:web');
   });
 
-  it('mounts no volume of another name, and no folder outside of its files', () => {
-    expect(shut.volumes).toEqual({ data: { name: 'shop-drill_data' }, nas: { name: 'shop-drill_nas' } });
-    expect(shut.services.web.volumes.map((one: { target: string }) => one.target)).toEqual(['/data', '/conf']);
+  it('mounts only its own volumes and folders', () => {
+    expect(sandboxed.volumes).toEqual({ data: { name: 'shop-drill_data' }, nas: { name: 'shop-drill_nas' } });
+    expect(sandboxed.services.web.volumes.map((mount: { target: string }) => mount.target)).toEqual(['/data', '/conf']);
   });
 
-  it('is not found by what watches containers, and has nothing of the host', () => {
-    expect(Object.keys(shut.services.web).sort()).toEqual(['build', 'environment', 'networks', 'volumes']);
+  it('has no labels, published ports or host access', () => {
+    expect(Object.keys(sandboxed.services.web).sort()).toEqual(['build', 'environment', 'networks', 'volumes']);
   });
 });

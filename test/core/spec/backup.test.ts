@@ -23,15 +23,16 @@ const backup = (body: string): Backup => {
 };
 
 const volume = (name: string): Holder => ({ kind: 'volume', name });
-/** Of the app `shop`. */
+/** Builds a bind mount of the app `shop`. */
 const folder = (written: string): Holder => ({
   kind: 'bind',
   name: written.startsWith('../') ? `apps/${written.slice(3)}` : `apps/shop/${written}`,
   written,
 });
-const holder = (text: string): Holder => (/^\.\.?\//.test(text) ? folder(text.replace(/^\.\//, '')) : volume(text));
+const parseSource = (text: string): Holder =>
+  /^\.\.?\//.test(text) ? folder(text.replace(/^\.\//, '')) : volume(text);
 
-const WHOLE = `
+const FULL_CONFIG = `
 quiesce: { db: stop, web: pause, cache: none }
 volumes: { include: ["*data", "./uploads"], exclude: [cachedata] }
 dump: [dump-db]
@@ -42,38 +43,43 @@ drill: { schedule: "0 5 * * 0" }
 `;
 
 describe('backup.yaml', () => {
-  it('in the README of the apps is one', () => {
+  it('is valid in the example of apps/README.md', () => {
     const text = readFileSync(join(import.meta.dirname, '../../../apps/README.md'), 'utf8');
     const [, example] = /```yaml\n(apiVersion: windlass\/v1\nkind: Backup\n[^`]*)```/.exec(text) ?? [];
     expect(checkText('Backup', 'README.md', example ?? '').diagnostics).toEqual([]);
   });
 
-  it('is read whole', () => {
-    expect(backup(WHOLE)).toMatchObject({ quiesce: { web: 'pause' }, restore: ['replay-db'], keep: { monthly: 12 } });
+  it('is parsed with all its keys', () => {
+    expect(backup(FULL_CONFIG)).toMatchObject({
+      quiesce: { web: 'pause' },
+      restore: ['replay-db'],
+      keep: { monthly: 12 },
+    });
   });
 
   it.each([
     ['quiesce: { db: halt }', 'expected one of stop, pause, none'],
-    ['dump: [dump-db, dump-db]', 'an item twice'],
-    ['restore: []', 'wrong size'],
-    ['keep: {}', 'wrong size'],
+    ['dump: [dump-db, dump-db]', 'duplicate'],
+    ['restore: []', 'number of entries'],
+    ['keep: {}', 'number of entries'],
     ['keep: { last: 0 }', 'wrong value'],
     ['volumes: { includes: [a] }', 'unknown key'],
     ['x-windlass-restore: { singleBoot: maybe }', 'wrong type'],
     ['x-windlass-restore: {}', 'singleBoot'],
     ['schedule: nightly', 'cron expression'],
-    ['exclude: { data: [] }', 'wrong size'],
+    ['exclude: { data: [] }', 'number of entries'],
     ['exclude: { data: ["/etc"] }', 'wrong value'],
     ['exclude: { data: ["a/../b"] }', 'wrong value'],
-  ])('refuses %s', (body, words) => {
+  ])('refuses %s', (body, phrase) => {
     const { value, diagnostics } = read(body);
     expect(value).toBeNull();
-    expect(diagnostics.map((one) => `${one.summary} ${one.detail}`).join('\n')).toContain(words);
+    expect(diagnostics).toMatchObject([{ code: 'SPEC_INVALID', place: { line: 3 } }]);
+    expect(diagnostics.map((diagnostic) => `${diagnostic.summary} ${diagnostic.detail}`).join('\n')).toContain(phrase);
   });
 
-  it('says what is left out of which volumes and folders', () => {
+  it('excludes paths by volume and folder', () => {
     const read = backup('exclude: { data: ["cache/*", dev], "./up*": [tmp] }\n');
-    expect(['data', './uploads', 'other'].map((name) => leftOut(read, holder(name)))).toEqual([
+    expect(['data', './uploads', 'other'].map((name) => leftOut(read, parseSource(name)))).toEqual([
       ['cache/*', 'dev'],
       ['tmp'],
       [],
@@ -81,37 +87,44 @@ describe('backup.yaml', () => {
     expect(leftOut(null, volume('data'))).toEqual([]);
   });
 
-  it('refuses jobs and services that there are not, and says which were meant', () => {
-    const checked = read(WHOLE);
+  it('rejects unknown jobs and services, with suggestions', () => {
+    const checked = read(FULL_CONFIG);
     const found = backupMistakes(
       checked.value!,
       { jobs: ['dump-db', 'replay-dbs'], services: ['db', 'web'] },
       checked.place,
     );
-    expect(found.map((one) => [one.code, one.summary, one.help, one.place?.line])).toEqual([
-      ['JOB_UNKNOWN', 'unknown job `replay-db`', 'did you mean `replay-dbs`?', 7],
-      ['SERVICE_UNKNOWN', 'unknown service `cache`', undefined, 4],
+    expect(
+      found.map((diagnostic) => [diagnostic.code, diagnostic.summary, diagnostic.help, diagnostic.place?.line]),
+    ).toEqual([
+      ['JOB_UNKNOWN', expect.stringContaining('`replay-db`'), expect.stringContaining('`replay-dbs`'), 7],
+      ['SERVICE_UNKNOWN', expect.stringContaining('`cache`'), undefined, 4],
     ]);
   });
 
   it.each([
-    ['schedule: "0 0 30 2 *"', 'wrong value for `schedule`', /never comes/],
-    ['drill: { schedule: "0 25 * * *" }', 'wrong value for `drill.schedule`', /found 0 25/],
-  ])('refuses a schedule that cannot be kept: %s', (body, summary, detail) => {
+    ['schedule: "0 0 30 2 *"', '`schedule`', /never.*0 0 30 2/],
+    ['drill: { schedule: "0 25 * * *" }', '`drill.schedule`', /0 25/],
+  ])('rejects an impossible schedule: %s', (body, key, detail) => {
     const checked = read(body);
     const found = backupMistakes(checked.value!, { jobs: [], services: null }, checked.place);
     expect(found).toMatchObject([
-      { code: 'SPEC_INVALID', summary, detail: expect.stringMatching(detail), place: { line: 3 } },
+      {
+        code: 'SPEC_INVALID',
+        summary: expect.stringContaining(key),
+        detail: expect.stringMatching(detail),
+        place: { line: 3 },
+      },
     ]);
   });
 
-  it('does not judge services before they are known', () => {
+  it('is not checked for services until they are known', () => {
     const checked = read('quiesce: { db: stop }');
     expect(backupMistakes(checked.value!, { jobs: [], services: null }, checked.place)).toEqual([]);
   });
 });
 
-describe('what is captured', () => {
+describe('volume selection', () => {
   it.each([
     [null, 'anything', true],
     ['', 'anything', true],
@@ -129,20 +142,20 @@ describe('what is captured', () => {
     ['volumes: { include: ["apps/shop/uploads"] }', './uploads', true],
     ['volumes: { include: ["./apps/shop/uploads"] }', './uploads', true],
     ['volumes: { exclude: ["apps/*/uploads"] }', './uploads', false],
-    // A volume and a folder may bear one name.
+    // A volume and a folder can have the same name.
     ['volumes: { include: ["./uploads"] }', 'uploads', false],
     ['volumes: { include: [uploads] }', './uploads', false],
   ])('%s captures %s: %s', (body, name, expected) => {
-    expect(captures(body === null ? null : backup(body), holder(name))).toBe(expected);
+    expect(captures(body === null ? null : backup(body), parseSource(name))).toBe(expected);
   });
 
-  it('is told apart from what a glob means that means nothing', () => {
+  it('reports globs that match nothing', () => {
     const body = `volumes: { include: [data, dat, "./up", "./upp", "apps/shop/up", "**"], exclude: ["tmp*"] }
 exclude: { data: [a], "./gone": [b] }
 restic: ["./**", media]
 `;
-    const idle = idleGlobs(backup(body), [volume('data'), folder('up')]);
-    expect(idle).toEqual([
+    const unmatched = idleGlobs(backup(body), [volume('data'), folder('up')]);
+    expect(unmatched).toEqual([
       { glob: 'dat', path: ['volumes', 'include', 1] },
       { glob: './upp', path: ['volumes', 'include', 3] },
       { glob: 'tmp*', path: ['volumes', 'exclude', 0] },
@@ -169,7 +182,7 @@ describe('boots after a restore', () => {
   });
 });
 
-describe('what lies in restic', () => {
+describe('restic selection', () => {
   it.each([
     ['', 'data', false],
     ['restic: []', 'data', false],
@@ -180,17 +193,17 @@ describe('what lies in restic', () => {
     ['restic: [media, ./uploads]', './uploads', true],
     ['restic: [media, ./uploads]', 'uploads', false],
   ])('%s: %s %s', (body, name, expected) => {
-    expect(isForRestic(effectiveSettings(backup(body), null), holder(name))).toBe(expected);
+    expect(isForRestic(effectiveSettings(backup(body), null), parseSource(name))).toBe(expected);
   });
 
-  it('is said by the stack rather than by its app', () => {
+  it('of the stack overrides that of its app', () => {
     expect(effectiveSettings(backup('restic: ["**"]'), { restic: [] })).toEqual({ restic: [] });
   });
 });
 
 describe('settings', () => {
   it('of the stack win over those of its app, key by key', () => {
-    expect(effectiveSettings(backup(WHOLE), { keep: { last: 1 } })).toEqual({
+    expect(effectiveSettings(backup(FULL_CONFIG), { keep: { last: 1 } })).toEqual({
       keep: { last: 1 },
       quiesce: { db: 'stop', web: 'pause', cache: 'none' },
       volumes: { include: ['*data', './uploads'], exclude: ['cachedata'] },

@@ -2,14 +2,18 @@ import { describe, expect, it } from 'vitest';
 import { checkText } from '../../../src/core/spec/check.ts';
 import type { Kind } from '../../../src/core/spec/kind.ts';
 
-const told = (kind: Kind, body: string, head = `apiVersion: windlass/v1\nkind: ${kind}\n`): string[] =>
-  checkText(kind, 'x.yaml', head + body).diagnostics.map((one) =>
-    [`${one.place?.line}:${one.place?.column} ${one.summary}`, one.detail ?? '', one.help ?? ''].join(' | '),
+const diagnose = (kind: Kind, body: string, head = `apiVersion: windlass/v1\nkind: ${kind}\n`): string[] =>
+  checkText(kind, 'x.yaml', head + body).diagnostics.map((diagnostic) =>
+    [
+      `${diagnostic.place?.line}:${diagnostic.place?.column} ${diagnostic.code} ${diagnostic.summary}`,
+      diagnostic.detail ?? '',
+      diagnostic.help ?? '',
+    ].join(' | '),
   );
-const first = (kind: Kind, body: string): string => told(kind, body)[0] ?? 'nothing';
+const firstDiagnostic = (kind: Kind, body: string): string => diagnose(kind, body)[0] ?? 'nothing';
 
-describe('a Stack that is right', () => {
-  it('is the document itself', () => {
+describe('a valid Stack document', () => {
+  it('is returned without diagnostics', () => {
     const text = `apiVersion: windlass/v1
 kind: Stack
 name: sso
@@ -48,124 +52,97 @@ hooks:
   });
 });
 
-describe('a wrong document is told at its place, with what was expected and what was meant', () => {
+describe('an invalid document is reported with its position, the expected value and a suggestion', () => {
   it.each([
-    [
-      'an unknown key',
-      'replica: {web: 2}\n',
-      /^3:1 unknown key `replica` \| expected one of .*replicas.* \| did you mean `replicas`\?$/,
-    ],
-    ['the same key in another spelling', 'on_failure: hold\n', /did you mean `onFailure`\?$/],
-    [
-      'an unknown word',
-      'drift: heel\n',
-      /^3:8 wrong value for `drift` \| expected one of heal, warn, off; found the string "heel" \| did you mean `heal`\?$/,
-    ],
-    [
-      'a number for a string',
-      'version: 26.0\n',
-      /^3:10 wrong type for `version` \| expected a string .*; found 26 \| write it in quotes: "26"$/,
-    ],
-    ['a word for a boolean', 'prune: yes\n', /write `true` or `false`$/],
-    [
-      'a string for a list',
-      'ports: {web: "80:80"}\n',
-      /^3:14 wrong type for `ports.web` \| expected a list; .* \| write it as a list: \["80:80"\]$/,
-    ],
-    ['a name that is none', 'vars: {a-b: 1}\n', /^3:8 `a-b` in `vars` is no valid name \| expected an identifier/],
-    ['a wrong duration', 'timeout: 10 minutes\n', /expected a duration such as/],
-    [
-      'an unknown phase',
-      'hooks: {post_instal: []}\n',
-      /^3:9 unknown key `post_instal` in `hooks` .* did you mean `post_install`\?$/,
-    ],
+    ['an unknown key', 'replica: {web: 2}\n', /^3:1 SPEC_INVALID .*`replica` \| .*replicas.* \| .*`replicas`/],
+    ['a key in another case style', 'on_failure: hold\n', /^3:1 SPEC_INVALID .*`onFailure`/],
+    ['an unknown enum value', 'drift: heel\n', /^3:8 SPEC_INVALID .*`drift`.*heal, warn, off.*"heel" \| .*`heal`/],
+    ['a number for a string', 'version: 26.0\n', /^3:10 SPEC_INVALID .*`version`.*a string.* 26 \| .*"26"/],
+    ['a string for a boolean', 'prune: yes\n', /^3:8 SPEC_INVALID .*`true` or `false`/],
+    ['a string for a list', 'ports: {web: "80:80"}\n', /^3:14 SPEC_INVALID .*`ports.web`.*a list.* \| .*\["80:80"\]/],
+    ['an invalid name', 'vars: {a-b: 1}\n', /^3:8 SPEC_INVALID `a-b`.*`vars`.*identifier/],
+    ['an invalid duration', 'timeout: 10 minutes\n', /^3:10 SPEC_INVALID .*duration/],
+    ['an unknown phase', 'hooks: {post_instal: []}\n', /^3:9 SPEC_INVALID .*`post_instal`.*`hooks`.*`post_install`/],
     [
       'plain strings as actions',
       'hooks: {post_install: [warm-up]}\n',
-      /^3:24 a plain string is no action: "warm-up" .* a list of plain strings is not accepted; write `- job: warm-up`$/,
+      /^3:24 SPEC_INVALID .*"warm-up".*`- job: warm-up`$/,
     ],
     [
       'an action in quotes',
       'hooks: {post_install: ["job: j", "wait-healthy: true"]}\n',
-      /^3:24 a plain string is no action: "job: j" \| expected a map such as `job: j` \| .* write `- job: j`, without quotes$/m,
+      /^3:24 SPEC_INVALID .*"job: j".*`job: j`.*`- job: j`, without quotes/,
     ],
     [
       'an unknown action',
       'hooks: {post_install: [{scael: {a: 1}}]}\n',
-      /^3:25 unknown action `scael` \| expected one of job, .* \| did you mean `scale`\?$/,
+      /^3:25 SPEC_INVALID .*`scael` \| .*job, .* \| .*`scale`/,
     ],
-    ['an action without a verb', 'hooks: {post_install: [{timeout: 5m}]}\n', /^3:24 an item without an action/],
+    ['an action without a verb', 'hooks: {post_install: [{timeout: 5m}]}\n', /^3:24 SPEC_INVALID .*no action/],
     [
       'two actions in one item',
       'hooks: {post_install: [{job: a, scale: {b: 1}}]}\n',
-      /^3:33 several actions in one item: `scale` beside `job`/,
+      /^3:33 SPEC_INVALID several actions.*`scale`.*`job`/,
     ],
     [
       'an unknown key of an action',
       'hooks: {post_install: [{job: a, on_failur: abort}]}\n',
-      /^3:33 unknown key `on_failur` .* did you mean `on_failure`\?$/,
+      /^3:33 SPEC_INVALID .*`on_failur`.*`on_failure`/,
     ],
     [
-      'an unknown policy word',
+      'an unknown failure policy',
       'hooks: {post_install: [{job: a, on_failure: retry}]}\n',
-      /^3:45 wrong value for `hooks.post_install\[0\].on_failure` \| expected one of abort, continue/,
+      /^3:45 SPEC_INVALID .*`hooks.post_install\[0\].on_failure`.*abort, continue/,
     ],
+    ['a fractional weight', 'hooks: {post_install: [{job: a, weight: 1.5}]}\n', /^3:41 SPEC_INVALID .*integer/],
+    ['a negative count', 'hooks: {post_install: [{scale: {a: -1}}]}\n', /^3:36 SPEC_INVALID .* -1/],
     [
-      'a weight that is no integer',
-      'hooks: {post_install: [{job: a, weight: 1.5}]}\n',
-      /^3:41 wrong type .* expected an integer/,
-    ],
-    ['a negative count', 'hooks: {post_install: [{scale: {a: -1}}]}\n', /^3:36 wrong value .* found -1/],
-    [
-      'a scale by a secret',
+      'a secret as a replica count',
       'hooks: {post_install: [{scale: {a: "ref+vault://x"}}]}\n',
-      /^3:36 wrong value .* a replica count or a runtime ref/,
+      /^3:36 SPEC_INVALID .*runtime ref/,
     ],
     [
-      'a mistake inside `then`',
+      'an error inside `then`',
       'hooks: {post_install: [{if: {value: x, equals: 1}, then: [{jobb: a}]}]}\n',
-      /^3:60 unknown action `jobb` .* did you mean `job`\?$/,
+      /^3:60 SPEC_INVALID .*`jobb`.*`job`/,
     ],
     [
       'two conditions in one',
       'hooks: {post_install: [{if: {value: x, equals: 1, empty: true}, then: []}]}\n',
-      /^3:29 wrong size of/,
+      /^3:29 SPEC_INVALID .*number of entries/,
     ],
-    [
-      'an unknown ref scheme',
-      'vars: {a: "ref+valt://x"}\n',
-      /^3:11 unknown ref scheme `valt` .* did you mean `vault`\?$/,
-    ],
-    ['a ref without a path', 'vars: {a: "ref+vault://"}\n', /has no path/],
-    ['a secret that is too short', 'vars: {a: "@secret(3)!"}\n', /^3:11 wrong secret .* expected a length from 8/],
-    ['a secret of another alphabet', 'vars: {a: "@secret(32,emoji)!"}\n', /expected the alphabet alnum, hex, ascii/],
-  ])('%s', (_, body, expected) => expect(first('Stack', body)).toMatch(expected));
+    ['an unknown ref scheme', 'vars: {a: "ref+valt://x"}\n', /^3:11 REF_SCHEME_UNKNOWN .*`valt`.*`vault`/],
+    ['a ref without a path', 'vars: {a: "ref+vault://"}\n', /^3:11 REF_INVALID .*no path/],
+    ['a secret that is too short', 'vars: {a: "@secret(3)!"}\n', /^3:11 SECRET_INVALID .*8 to 1024/],
+    ['an unknown secret alphabet', 'vars: {a: "@secret(32,emoji)!"}\n', /^3:11 SECRET_INVALID .*alnum, hex, ascii/],
+    ['a misspelled required key', 'suspend: {reson: x}\n', /^3:10 SPEC_INVALID `reason`.* \| .*`reson`.*`reason`/],
+  ])('%s', (_, body, expected) => expect(firstDiagnostic('Stack', body)).toMatch(expected));
 
   it.each([
-    ['no apiVersion', 'kind: Stack\n', /`apiVersion` is missing/],
+    ['no apiVersion', 'kind: Stack\n', /API_VERSION_UNKNOWN .*missing/],
     [
       'another version',
       'apiVersion: windlass/v2\nkind: Stack\n',
-      /^1:13 unknown apiVersion "windlass\/v2" \| expected `apiVersion: windlass\/v1`/,
+      /^1:13 API_VERSION_UNKNOWN .*"windlass\/v2".*windlass\/v1/,
     ],
-    ['an unknown kind', 'apiVersion: windlass/v1\nkind: Stak\n', /^2:7 unknown kind "Stak" .* did you mean `Stack`\?$/],
-    ['another kind', 'apiVersion: windlass/v1\nkind: App\n', /^2:7 kind App in a place for Stack/],
-    ['a Compose file', 'services: {}\n', /this looks like a Compose file: put it into a folder of its own/],
-    ['a list', '- a\n', /^1:1 the document is not a map/],
-  ])('%s', (_, text, expected) => expect(told('Stack', text, '')[0]).toMatch(expected));
+    ['an unknown kind', 'apiVersion: windlass/v1\nkind: Stak\n', /^2:7 KIND_UNKNOWN .*"Stak".*`Stack`/],
+    ['another kind', 'apiVersion: windlass/v1\nkind: App\n', /^2:7 KIND_UNKNOWN kind App .*Stack/],
+    ['a Compose file', 'services: {}\n', /API_VERSION_UNKNOWN .*stacks\/NAME\/compose.yaml/],
+    ['a list', '- a\n', /^1:1 SPEC_INVALID .*not a map/],
+  ])('%s', (_, text, expected) => expect(diagnose('Stack', text, '')[0]).toMatch(expected));
 
-  it('collects all mistakes, in the order of their places', () => {
-    const lines = told('Stack', 'drift: no\nprune: 1\nnode: UP\nextra: 1\n');
+  it('collects all errors, sorted by position', () => {
+    const lines = diagnose('Stack', 'drift: no\nprune: 1\nnode: UP\nextra: 1\n');
     expect(lines.map((line) => line.slice(0, 3))).toEqual(['3:8', '4:8', '5:7', '6:1']);
   });
 
-  it('tells a mistake once when an alias repeats it', () => {
-    expect(told('Stack', 'hooks:\n  pre_update: &a [{jobb: x}]\n  post_update: *a\n')).toHaveLength(1);
+  it('reports an error once when an alias repeats it', () => {
+    expect(diagnose('Stack', 'hooks:\n  pre_update: &a [{jobb: x}]\n  post_update: *a\n')).toHaveLength(1);
   });
 
-  it('bounds what it tells of a document that is wrong everywhere', () => {
+  it('limits the number of reported errors', () => {
     const body = `hooks:\n  pre_update:\n${'    - x\n'.repeat(4_000)}`;
-    expect(told('Stack', body).length).toBeLessThanOrEqual(110);
+    expect(diagnose('Stack', body).length).toBeLessThanOrEqual(110);
   });
 });
 
@@ -183,11 +160,12 @@ describe('other kinds', () => {
       'state: /var/lib/windlass\nsources: [{url: "ssh://git@example.org/fleet.git", ref: main}]\nnodes: {local: {host: "unix:///var/run/docker.sock"}}\nreconcile: {interval: 5m, concurrency: 4, pruneLimit: 30, settle: 10s}\napi: {listen: "127.0.0.1:8470"}\n',
     ],
     ...['/srv/restic', './restic', 'sftp:backup@host:/srv/r', 'rest:https://host:8000/', 's3:https://host/bucket'].map(
-      (at) => ['Controller', `archives: {restic: {repository: "${at}", passwordFile: ./password}}\n`] as const,
+      (location) =>
+        ['Controller', `archives: {restic: {repository: "${location}", passwordFile: ./password}}\n`] as const,
     ),
     ['Stack', 'backup: {restic: ["**"]}\n'],
     ['Backup', 'restic: [media, ./uploads]\n'],
-  ] as const)('%s may say %j', (kind, body) => expect(told(kind, body)).toEqual([]));
+  ] as const)('%s accepts %j', (kind, body) => expect(diagnose(kind, body)).toEqual([]));
 
   it.each([
     [
@@ -196,24 +174,24 @@ describe('other kinds', () => {
       [
         /needs `service`/,
         /needs `command` or `script`/,
-        /`image` means nothing in an exec job/,
-        /`ttl` means nothing in an exec job/,
+        /^4:1 SPEC_INVALID `image`.*exec/,
+        /^5:1 SPEC_INVALID `ttl`.*exec/,
       ],
     ],
     ['Job', 'service: a\ncommand: b\nscript: c\n', [/both `command` and `script`/]],
-    ['App', 'version: 16\n', [/write it in quotes: "16"/]],
-    ['Job', 'service: a\ntimeout: 5\n', [/write it with its unit: 5s$/]],
-    ['App', 'version: "1"\nhooks: {test: [{sleep: 10}]}\n', [/write it with its unit: 10s$/]],
+    ['App', 'version: 16\n', [/quotes: "16"/]],
+    ['Job', 'service: a\ntimeout: 5\n', [/unit: 5s$/]],
+    ['App', 'version: "1"\nhooks: {test: [{sleep: 10}]}\n', [/unit: 10s$/]],
     ['Fleet', 'discover: [/abs]\n', [/expected a glob/]],
     ['Controller', 'reconcile: {pruneLimit: "30%"}\n', [/expected an integer/]],
     [
       'Controller',
       'archives: {restic: {repository: "rest:https://me:secret@host/", passwordFile: ./password}}\n',
-      [/without a password in it/],
+      [/SPEC_INVALID .*`archives.restic.repository`.*without a password/],
     ],
     ['Controller', 'archives: {restic: {repository: /srv/restic}}\n', [/passwordFile/]],
-  ] as const)('%s may not say %j', (kind, body, expected) => {
-    const lines = told(kind, body);
+  ] as const)('%s rejects %j', (kind, body, expected) => {
+    const lines = diagnose(kind, body);
     for (const [index, pattern] of expected.entries()) expect(lines[index]).toMatch(pattern);
     expect(lines).toHaveLength(expected.length);
   });

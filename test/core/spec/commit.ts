@@ -1,4 +1,4 @@
-// A commit made of texts, for the loader: the listing as git would give it, and a reader that counts what is asked for.
+// Runs the loader on an in-memory commit and records which files it reads.
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -15,7 +15,7 @@ export type Content =
 export type Files = Readonly<Record<string, Content>>;
 
 const sha = (text: string): string => createHash('sha1').update(text).digest('hex');
-const bytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
+const compareBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
 export function listingOf(files: Files): Listing {
   const entries: TreeEntry[] = Object.entries(files)
@@ -25,15 +25,15 @@ export function listingOf(files: Files): Listing {
       if ('submodule' in content) return { path, mode: '160000', oid: sha('commit') };
       return { path, mode: '100644', oid: sha(`refused ${content.refused}`) };
     })
-    .sort((a, b) => bytes(a.path, b.path));
+    .sort((a, b) => compareBytes(a.path, b.path));
   const lines = new Map<string, string[]>([['', []]]);
   for (const entry of entries)
-    for (let at = entry.path.lastIndexOf('/'); ; at = entry.path.lastIndexOf('/', at - 1)) {
-      const folder = at < 0 ? '' : entry.path.slice(0, at);
+    for (let slash = entry.path.lastIndexOf('/'); ; slash = entry.path.lastIndexOf('/', slash - 1)) {
+      const folder = slash < 0 ? '' : entry.path.slice(0, slash);
       const list = lines.get(folder) ?? [];
       list.push(`${entry.mode} ${entry.oid} ${entry.path.slice(folder.length)}`);
       lines.set(folder, list);
-      if (at <= 0) break;
+      if (slash <= 0) break;
     }
   if (entries.some((entry) => entry.path.includes('/')))
     lines.set(
@@ -49,7 +49,7 @@ export function listingOf(files: Files): Listing {
 
 export interface LoadResult {
   readonly fleet: LoadedFleet;
-  /** Every path that was asked for, in order, and in how many batches. */
+  /** The paths that the loader requested, in order. */
   readonly asked: readonly string[];
   readonly batches: number;
 }
@@ -77,7 +77,7 @@ export function loadFiles(files: Files, options: Partial<LoadInput> & { readonly
   return { fleet: step.value, asked, batches };
 }
 
-/** All files below a folder of the disk, as a commit. */
+/** Reads a folder on disk recursively, in the form that `loadFiles` takes. */
 export function filesOf(root: string): Record<string, string> {
   const files: Record<string, string> = {};
   for (const entry of readdirSync(root, { recursive: true, withFileTypes: true }))
@@ -91,5 +91,6 @@ export function filesOf(root: string): Record<string, string> {
 /** `file:line:column CODE summary`, for comparison. */
 export const words = (fleet: LoadedFleet, stack?: string): string[] =>
   (stack === undefined ? fleet.diagnostics : (fleet.broken.get(stack) ?? [])).map(
-    (one) => `${one.place?.file}:${one.place?.line}:${one.place?.column} ${one.code} ${one.summary}`,
+    (diagnostic) =>
+      `${diagnostic.place?.file}:${diagnostic.place?.line}:${diagnostic.place?.column} ${diagnostic.code} ${diagnostic.summary}`,
   );

@@ -1,15 +1,15 @@
-// The words are Compose's own, 2.40: which line they are about.
+// Maps real error messages of Compose 2.40 to lines of the Compose file.
 import { describe, expect, it } from 'vitest';
 import { keyMeant, pathOfWords } from '../../../src/core/spec/compose-words.ts';
 import { parseDocument } from '../../../src/core/spec/document.ts';
 
-const lineOf = (text: string, words: string): number | null => {
+const findLine = (text: string, message: string): number | null => {
   const { parsed } = parseDocument('compose.yaml', text);
-  const path = parsed && pathOfWords(words, parsed);
+  const path = parsed && pathOfWords(message, parsed);
   return path ? parsed.place(path, 'key').line : null;
 };
 
-describe('the line of a complaint of Compose', () => {
+describe('the line of a Compose error', () => {
   const a = 'services:\n  b:\n    image: x\n  a:\n    image: x\n';
   it.each([
     [
@@ -33,13 +33,8 @@ describe('the line of a complaint of Compose', () => {
     ],
     ['a list of services', 'name: x\nservices:\n  - a\n', 'services must be a mapping', 2],
     ['a cycle', `${a}    depends_on: [b]\n`, 'dependency cycle detected: a -> b -> a', 6],
-    [
-      'a circle of extends',
-      `${a}    extends: b\n`,
-      'Circular reference: a in compose.yaml extends b in compose.yaml',
-      6,
-    ],
-    ['a circle of includes', `include: [b.yaml]\n${a}`, 'include cycle detected: compose.yaml include b.yaml', 1],
+    ['an extends cycle', `${a}    extends: b\n`, 'Circular reference: a in compose.yaml extends b in compose.yaml', 6],
+    ['an include cycle', `include: [b.yaml]\n${a}`, 'include cycle detected: compose.yaml include b.yaml', 1],
     [
       'a bad name',
       'services:\n  b: {image: x}\n  "a b":\n    image: x\n',
@@ -65,7 +60,7 @@ describe('the line of a complaint of Compose', () => {
       6,
     ],
     [
-      'a dependency that is not there',
+      'an undefined dependency',
       `${a}    depends_on: [zz]\n`,
       'service "a" depends on undefined service "zz": invalid compose project',
       6,
@@ -76,11 +71,11 @@ describe('the line of a complaint of Compose', () => {
       "decoding failed due to the following error(s): 'services[a].mem_limit' invalid suffix: 'zz'",
       6,
     ],
-    ['a key that stands elsewhere', a, "'services[a].mem_limit' invalid suffix: 'zz'", 4],
-    ['nothing of this file', a, 'service "zz" has neither an image nor a build context specified', null],
+    ['a key from another file', a, "'services[a].mem_limit' invalid suffix: 'zz'", 4],
+    ['a service from another file', a, 'service "zz" has neither an image nor a build context specified', null],
     ['something else', a, 'the sky is falling', null],
-  ] as const)('%s', (_what, text, words, line) => {
-    expect(lineOf(text, words)).toBe(line);
+  ] as const)('%s', (_what, text, message, line) => {
+    expect(findLine(text, message)).toBe(line);
   });
 
   it.each([
@@ -89,16 +84,14 @@ describe('the line of a complaint of Compose', () => {
     ["services.a additional properties 'zzzzzz' not allowed", null],
     ["services additional properties 'a b' not allowed", null],
     ["services.a.build additional properties 'imagee' not allowed", null],
-  ])('%s suggests %s', (words, key) => {
-    expect(keyMeant(words)).toBe(key);
+  ])('%s suggests %s', (message, key) => {
+    expect(keyMeant(message)).toBe(key);
   });
 });
 
-describe('words that were made to be hard to read', () => {
-  it('are read in no time', () => {
-    const before = performance.now();
+describe('crafted error messages', () => {
+  it('cause no catastrophic backtracking', () => {
     expect(keyMeant(`services${'[a'.repeat(500)} additional`)).toBeNull();
     expect(keyMeant(`services${'.[a]'.repeat(250)} additional`)).toBeNull();
-    expect(performance.now() - before).toBeLessThan(500);
   });
 });

@@ -5,7 +5,7 @@ import { KINDS, type Kind } from '../../../src/core/spec/kind.ts';
 import { type Content, loadFiles } from './commit.ts';
 
 const kinds = Object.keys(KINDS) as Kind[];
-/** Words that mean something somewhere, mixed with others. */
+/** Keys and values that have a special meaning to the loader. */
 const word = fc.constantFrom(
   ...[
     'name',
@@ -56,32 +56,33 @@ const value = fc.letrec((tie) => ({
   ),
 })).any;
 
-it('any document ends in a value or in diagnostics with a place', () => {
+it('any document yields a value or diagnostics with positions', () => {
   fc.assert(
     fc.property(fc.constantFrom(...kinds), fc.dictionary(word, value, { maxKeys: 5 }), (kind, body) => {
       const text = JSON.stringify({ apiVersion: 'windlass/v1', kind, ...body });
       const checked = checkText(kind, 'x.yaml', text);
       expect(checked.value !== null || checked.diagnostics.length > 0).toBe(true);
-      for (const one of checked.diagnostics) expect(one.place?.line).toBeGreaterThan(0);
+      for (const diagnostic of checked.diagnostics) expect(diagnostic.place?.line).toBeGreaterThan(0);
     }),
     { numRuns: 300 },
   );
 });
 
-it('any text is read or refused, never thrown at', () => {
+it('no text makes the validator or the loader throw', () => {
   fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'ab: -\n[]{},&*!|>\'"#?%@`\t\\<'), maxLength: 80 }), (text) => {
-      checkText('Stack', 'x.yaml', text);
-      loadFiles({ 'a/compose.yaml': text, 'stacks/b.yaml': text, 'a/.env': text });
+      expect(checkText('Stack', 'x.yaml', text).diagnostics).not.toEqual([]);
+      const { fleet } = loadFiles({ 'a/compose.yaml': text, 'stacks/b.yaml': text, 'a/.env': text });
+      expect(fleet.broken.has('b')).toBe(true);
     }),
     { numRuns: 500 },
   );
 });
 
-it('any repository loads, and every project in it is there or broken', () => {
+it('every project of any repository is either loaded or reported', () => {
   const folder = fc.constantFrom('a', 'b', 'stacks/c', 'services/d', 'apps/e');
   const content = fc.oneof(
-    value.map((one): Content => JSON.stringify(one)),
+    value.map((data): Content => JSON.stringify(data)),
     fc.dictionary(word, value, { maxKeys: 3 }).map((services): Content => JSON.stringify({ services })),
     fc.constantFrom<Content>(
       { link: '../b/compose.yaml' },
@@ -97,15 +98,16 @@ it('any repository loads, and every project in it is there or broken', () => {
       fc.array(content, { minLength: 10, maxLength: 10 }),
       (folders, contents) => {
         const files: Record<string, Content> = {};
-        for (const [index, one] of folders.entries()) {
-          files[`${one}/compose.yaml`] = contents[index * 2] ?? '';
-          if (index % 2 === 0) files[`${one}/extra`] = contents[index * 2 + 1] ?? '';
+        for (const [index, directory] of folders.entries()) {
+          files[`${directory}/compose.yaml`] = contents[index * 2] ?? '';
+          if (index % 2 === 0) files[`${directory}/extra`] = contents[index * 2 + 1] ?? '';
         }
         const { fleet } = loadFiles(files);
-        const known = new Set([...fleet.stacks.values()].map((one) => one.place.file));
-        for (const one of [...fleet.broken.values()].flat().concat(fleet.diagnostics))
-          if (one.place) known.add(one.place.file);
-        for (const one of folders) expect([...known].filter((file) => file.startsWith(`${one}/`))).not.toEqual([]);
+        const known = new Set([...fleet.stacks.values()].map((stack) => stack.place.file));
+        for (const diagnostic of [...fleet.broken.values()].flat().concat(fleet.diagnostics))
+          if (diagnostic.place) known.add(diagnostic.place.file);
+        for (const directory of folders)
+          expect([...known].filter((file) => file.startsWith(`${directory}/`))).not.toEqual([]);
       },
     ),
     { numRuns: 200 },

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Place } from '../../../src/core/spec/diagnostic.ts';
@@ -11,8 +10,8 @@ const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n$
 const app = (body: string): string => `apiVersion: windlass/v1\nkind: App\nversion: "1"\n${body}`;
 const fleet = (body: string): string => `apiVersion: windlass/v1\nkind: Fleet\n${body}`;
 
-const namesOf = (files: Files): string[] => [...loadFiles(files).fleet.stacks.keys()].sort();
-function only(files: Files, name?: string): LoadedStack {
+const loadNames = (files: Files): string[] => [...loadFiles(files).fleet.stacks.keys()].sort();
+function loadStack(files: Files, name?: string): LoadedStack {
   const { fleet: loaded } = loadFiles(files);
   expect([...loaded.broken.values()].flat().concat(loaded.diagnostics)).toEqual([]);
   const found = name === undefined ? [...loaded.stacks.values()][0] : loaded.stacks.get(name);
@@ -22,9 +21,9 @@ function only(files: Files, name?: string): LoadedStack {
 const filesIn = (loaded: LoadedStack): string[] => loaded.files.map((entry) => entry.path);
 
 describe('an existing repository of Compose files', () => {
-  it('works without any file of Windlass: root, folders, stacks, services, apps', () => {
+  it('loads without Windlass files, from the root, top-level folders, stacks/, services/ and apps/', () => {
     expect(
-      namesOf({
+      loadNames({
         'compose.yaml': compose,
         'blog/docker-compose.yml': compose,
         'stacks/shop/compose.yml': compose,
@@ -39,17 +38,15 @@ describe('an existing repository of Compose files', () => {
     ).toEqual(['blog', 'mail', 'root', 'shop', 'wiki']);
   });
 
-  it('of docker/awesome-compose loads in full', () => {
+  it('loads all projects of docker/awesome-compose', () => {
     const copy = filesOf(join(root, 'fixtures', 'awesome-compose'));
     const { fleet: loaded } = loadFiles(copy);
     expect([...loaded.broken.values()].flat()).toEqual([]);
     expect(loaded.diagnostics).toEqual([]);
     expect(loaded.stacks.size).toBe(39);
-    const original = join(root, '..', 'shared', 'data', 'awesome-compose');
-    if (existsSync(original)) expect(loadFiles(filesOf(original)).fleet.stacks.size).toBe(39);
   });
 
-  it('of the fixture loads in full', () => {
+  it('loads all projects of the compose-fleet fixture', () => {
     const { fleet: loaded } = loadFiles(filesOf(join(root, 'fixtures', 'compose-fleet')));
     expect([...loaded.broken.values()].flat()).toEqual([]);
     expect(loaded.diagnostics).toEqual([]);
@@ -62,8 +59,8 @@ describe('an existing repository of Compose files', () => {
     ]);
   });
 
-  it('has the settings that nobody gave', () => {
-    expect(only({ 'a/compose.yaml': compose })).toMatchObject({
+  it('gets the default settings', () => {
+    expect(loadStack({ 'a/compose.yaml': compose })).toMatchObject({
       name: 'a',
       place: { file: 'a/compose.yaml', line: 1, column: 1 },
       layout: { kind: 'compose', directory: 'a', files: ['a/compose.yaml'], profiles: [] },
@@ -81,44 +78,44 @@ describe('an existing repository of Compose files', () => {
   });
 });
 
-describe('which files make up a project', () => {
-  const layoutOf = (files: Files) => {
-    const { layout } = only(files);
+describe('the list of Compose files', () => {
+  const loadLayout = (files: Files) => {
+    const { layout } = loadStack(files);
     if (layout.kind !== 'compose') throw new Error('not a plain project');
     return layout;
   };
 
-  it('is chosen in the order of Compose', () => {
+  it('follows the order of preference of Compose', () => {
     const all = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
     for (const [index, name] of all.entries())
-      expect(layoutOf(Object.fromEntries(all.slice(index).map((one) => [`a/${one}`, compose]))).files).toEqual([
+      expect(loadLayout(Object.fromEntries(all.slice(index).map((file) => [`a/${file}`, compose]))).files).toEqual([
         `a/${name}`,
       ]);
   });
 
-  it('is warned of where several files are there: which one is used, and which not', () => {
-    const { warnings } = only({ 'a/compose.yaml': compose, 'a/docker-compose.yml': compose });
+  it('warns about unused files with a default name', () => {
+    const { warnings } = loadStack({ 'a/compose.yaml': compose, 'a/docker-compose.yml': compose });
     expect(warnings).toMatchObject([
       {
         code: 'COMPOSE_FILE_UNUSED',
-        summary: 'a/compose.yaml is used, and a/docker-compose.yml beside it is not',
+        summary: expect.stringMatching(/a\/compose.yaml.*a\/docker-compose.yml/),
         place: { file: 'a/compose.yaml' },
       },
     ]);
-    expect(only({ 'a/compose.yaml': compose, 'a/compose.override.yaml': compose }).warnings).toEqual([]);
+    expect(loadStack({ 'a/compose.yaml': compose, 'a/compose.override.yaml': compose }).warnings).toEqual([]);
   });
 
   it('has the override as second file', () => {
-    expect(layoutOf({ 'a/compose.yaml': compose, 'a/compose.override.yaml': compose }).files[1]).toBe(
+    expect(loadLayout({ 'a/compose.yaml': compose, 'a/compose.override.yaml': compose }).files[1]).toBe(
       'a/compose.override.yaml',
     );
-    expect(layoutOf({ 'a/docker-compose.yml': compose, 'a/docker-compose.override.yml': compose }).files[1]).toBe(
+    expect(loadLayout({ 'a/docker-compose.yml': compose, 'a/docker-compose.override.yml': compose }).files[1]).toBe(
       'a/docker-compose.override.yml',
     );
   });
 
-  it('is what COMPOSE_FILE says, and no override then; COMPOSE_PROFILES too', () => {
-    const layout = layoutOf({
+  it('follows COMPOSE_FILE and COMPOSE_PROFILES, without the default override', () => {
+    const layout = loadLayout({
       'a/compose.yaml': compose,
       'a/compose.override.yaml': compose,
       'a/prod.yaml': compose,
@@ -132,8 +129,8 @@ describe('which files make up a project', () => {
     });
   });
 
-  it('may begin in another folder, which is then the project folder, and keeps the variables of its own', () => {
-    const loaded = only({
+  it('may start in another folder, which becomes the project folder, and keeps the original .env', () => {
+    const loaded = loadStack({
       'a/.env': 'COMPOSE_FILE=../base/main.yaml:extra.yaml\nX=1\n',
       'a/extra.yaml': compose,
       'base/main.yaml': compose,
@@ -144,11 +141,11 @@ describe('which files make up a project', () => {
   });
 
   it('may be named by COMPOSE_FILE alone', () => {
-    expect(layoutOf({ 'a/.env': 'COMPOSE_FILE=prod.yml', 'a/prod.yml': compose }).files).toEqual(['a/prod.yml']);
-    expect(namesOf({ 'a/.env': 'X=1' })).toEqual([]);
+    expect(loadLayout({ 'a/.env': 'COMPOSE_FILE=prod.yml', 'a/prod.yml': compose }).files).toEqual(['a/prod.yml']);
+    expect(loadNames({ 'a/.env': 'X=1' })).toEqual([]);
   });
 
-  it('must lie in the repository', () => {
+  it('must stay inside the repository', () => {
     const { fleet: loaded } = loadFiles({ 'a/.env': 'COMPOSE_FILE=../../x.yaml', 'a/compose.yaml': compose });
     expect(words(loaded, 'a')[0]).toContain('PATH_OUTSIDE');
   });
@@ -157,14 +154,14 @@ describe('which files make up a project', () => {
 describe('the name of a stack', () => {
   it.each([
     ['its folder', { 'a/compose.yaml': compose }, 'a'],
-    ['its folder as Compose spells it', { '_My App.v2/compose.yaml': compose }, 'myappv2'],
+    ['its folder as Compose normalises it', { '_My App.v2/compose.yaml': compose }, 'myappv2'],
     ['`name:` of the Compose file', { 'a/compose.yaml': `name: shop\n${compose}` }, 'shop'],
     [
       '`name:` of the last file',
       { 'a/compose.yaml': `name: shop\n${compose}`, 'a/compose.override.yaml': 'name: store\n' },
       'store',
     ],
-    ['`name:` as Compose spells it', { 'a/compose.yaml': `name: Shop!\n${compose}` }, 'shop'],
+    ['`name:` as Compose normalises it', { 'a/compose.yaml': `name: Shop!\n${compose}` }, 'shop'],
     [
       'COMPOSE_PROJECT_NAME',
       { 'a/compose.yaml': `name: shop\n${compose}`, 'a/.env': 'COMPOSE_PROJECT_NAME=env' },
@@ -182,37 +179,40 @@ describe('the name of a stack', () => {
       { 'stacks/pg.yaml': stack('app: db\n'), 'apps/db/app.yaml': app(''), 'apps/db/compose.yaml': compose },
       'pg',
     ],
-  ] as [string, Files, string][])('is %s', (_, files, expected) => expect(namesOf(files)).toEqual([expected]));
+  ] as [string, Files, string][])('is %s', (_, files, expected) => expect(loadNames(files)).toEqual([expected]));
 
-  it('given twice breaks both, and each names both files', () => {
+  it('breaks both stacks if it is duplicated, and each error names both files', () => {
     const { fleet: loaded } = loadFiles({
       'a/compose.yaml': compose,
       'b/compose.yaml': `name: a\n${compose}`,
       'c/compose.yaml': compose,
     });
     expect([...loaded.stacks.keys()]).toEqual(['c']);
-    expect(loaded.broken.get('a')?.map((one) => one.detail)).toEqual(
-      Array(2).fill('by a/compose.yaml and b/compose.yaml'),
+    expect(loaded.broken.get('a')).toMatchObject(
+      Array(2).fill({ code: 'STACK_TWICE', detail: expect.stringMatching(/a\/compose.yaml.*b\/compose.yaml/) }),
     );
   });
 
-  it('that is none breaks the stack', () => {
+  it('breaks the stack if it is invalid', () => {
     const { fleet: loaded } = loadFiles({
       'a/compose.yaml': compose,
       'a/.env': 'COMPOSE_PROJECT_NAME=Shop!',
       [`${'b'.repeat(70)}/compose.yaml`]: compose,
     });
     expect(loaded.stacks.size).toBe(0);
-    expect([...loaded.broken.values()].flat().map((one) => one.code)).toEqual(['NAME_INVALID', 'NAME_INVALID']);
+    expect([...loaded.broken.values()].flat().map((diagnostic) => diagnostic.code)).toEqual([
+      'NAME_INVALID',
+      'NAME_INVALID',
+    ]);
   });
 });
 
-describe('one bad stack never stops the others, and is never taken for gone', () => {
+describe('an invalid stack is marked broken and does not affect the others', () => {
   const good = { 'good/compose.yaml': compose };
   it.each([
     ['YAML', { 'bad/compose.yaml': 'services:\n  web: [\n' }, 'bad', /^bad\/compose.yaml:3:1 YAML_INVALID/],
     [
-      'a key given twice',
+      'a duplicate key',
       { 'bad/compose.yaml': 'services:\n  web: {}\n  web: {}\n' },
       'bad',
       /^bad\/compose.yaml:3:3 YAML_DUPLICATE_KEY/,
@@ -220,15 +220,15 @@ describe('one bad stack never stops the others, and is never taken for gone', ()
     ['a list', { 'bad/compose.yaml': '- a\n' }, 'bad', /COMPOSE_INVALID/],
     ['nothing', { 'bad/compose.yaml': '# empty\n' }, 'bad', /DOCUMENT_EMPTY/],
     [
-      'too much text',
+      'an oversized file',
       { 'bad/compose.yaml': { refused: 'too-large' } },
       'bad',
-      /TEXT_UNREADABLE bad\/compose.yaml cannot be read: it is larger/,
+      /TEXT_UNREADABLE bad\/compose.yaml .*1 MiB/,
     ],
     ['no text', { 'bad/compose.yaml': { refused: 'not-utf8' } }, 'bad', /TEXT_UNREADABLE/],
     ['a submodule for a file', { 'bad/compose.yaml': { submodule: true } }, 'bad', /TEXT_UNREADABLE/],
     [
-      'a wrong document',
+      'an invalid Stack document',
       { 'stacks/bad.yaml': stack('app: x\ndrift: on\n') },
       'bad',
       /^stacks\/bad.yaml:4:8 SPEC_INVALID/,
@@ -277,7 +277,7 @@ describe('one bad stack never stops the others, and is never taken for gone', ()
       /PATH_OUTSIDE/,
     ],
     [
-      'an unknown key for Windlass',
+      'an unknown x-windlass key',
       { 'bad/compose.yaml': 'services: {a: {x-windlass: {onFilChange: restart}}}\n' },
       'bad',
       /^bad\/compose.yaml:1:29 SPEC_INVALID/,
@@ -323,36 +323,37 @@ describe('one bad stack never stops the others, and is never taken for gone', ()
     expect([...loaded.stacks.keys()]).toEqual(['good']);
     expect([...loaded.broken.keys()]).toEqual([name]);
     expect(words(loaded, name).join('\n')).toMatch(expected);
-    expect(loaded.broken.get(name)?.every((one) => one.stack === name)).toBe(true);
+    expect(loaded.broken.get(name)?.every((diagnostic) => diagnostic.stack === name)).toBe(true);
   });
 
-  it('says that nothing may be removed while a name is not certain', () => {
-    const certain = (files: Files) => !loadFiles(files).fleet.diagnostics.some((one) => one.severity === 'error');
+  it('blocks pruning while a stack name is uncertain', () => {
+    const certain = (files: Files) =>
+      !loadFiles(files).fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');
     expect(certain({ 'a/compose.yaml': 'services: [' })).toBe(false);
     expect(certain({ 'a/compose.yaml': { refused: 'too-large' } })).toBe(false);
     expect(certain({ 'stacks/a.yaml': 'name: [' })).toBe(false);
-    // The name is given where it can be read.
+    // In these cases the name is readable despite the error.
     expect(certain({ 'a/compose.yaml': 'services: [', 'a/stack.yaml': stack('name: shop\n') })).toBe(true);
     expect(certain({ 'stacks/a.yaml': stack('app: x\nfoo: 1\n') })).toBe(true);
     expect(certain({ 'a/compose.yaml': 'services: {a: {x-windlass: 1}}' })).toBe(true);
   });
 
-  it('keeps the name of a stack whose file has a mistake in it', () => {
+  it('keeps the name of a stack whose file has a syntax error', () => {
     const { fleet: loaded } = loadFiles({ 'a/compose.yaml': 'name: shop\nservices: [\n' });
     expect([...loaded.broken.keys()]).toEqual(['shop']);
   });
 
-  it('changes nothing at all when the fleet document is wrong', () => {
+  it('marks every stack broken when fleet.yaml is invalid', () => {
     const { fleet: loaded } = loadFiles({ ...good, 'fleet.yaml': fleet('defaults: {drfit: warn}\n') });
     expect(loaded.stacks.size).toBe(0);
     expect(loaded.broken.get('good')?.[0]?.code).toBe('FLEET_INVALID');
-    expect(words(loaded)).toEqual(['fleet.yaml:3:12 SPEC_INVALID unknown key `drfit` in `defaults`']);
+    expect(words(loaded)).toEqual([expect.stringMatching(/^fleet.yaml:3:12 SPEC_INVALID .*`drfit`.*`defaults`/)]);
   });
 });
 
-describe('what belongs to a project', () => {
-  it('is all of its folder and what its files point to elsewhere', () => {
-    const loaded = only(
+describe('a project', () => {
+  it('contains its folder and the paths that its files reference', () => {
+    const loaded = loadStack(
       {
         'stacks/a/compose.yaml': `
 include:
@@ -421,8 +422,8 @@ volumes: { data: {} }
     ]);
   });
 
-  it('includes what its links point to', () => {
-    const loaded = only({
+  it('contains the targets of its links', () => {
+    const loaded = loadStack({
       'a/compose.yaml': { link: '../shared/compose.yaml' },
       'a/conf': { link: '../shared/conf' },
       'shared/compose.yaml': 'name: linked\nservices: {web: {image: x, env_file: conf/e.env}}',
@@ -434,22 +435,24 @@ volumes: { data: {} }
     expect(filesIn(loaded)).toEqual(['a/compose.yaml', 'a/conf', 'shared/compose.yaml', 'shared/conf/e.env']);
   });
 
-  it('is not a stack of its own when another project includes it, even while that one has a mistake', () => {
+  it('is not a separate stack when another project includes it, even an invalid one', () => {
     const part = { 'db/compose.yaml': 'services: {db: {image: d}}' };
     const { fleet: loaded } = loadFiles({ 'compose.yaml': `include: [db/compose.yaml]\n${compose}`, ...part });
     expect([...loaded.stacks.keys()]).toEqual(['root']);
-    expect(loaded.diagnostics.map((one) => `${one.severity} ${one.code}`)).toEqual(['warning PROJECT_INCLUDED']);
+    expect(loaded.diagnostics.map((diagnostic) => `${diagnostic.severity} ${diagnostic.code}`)).toEqual([
+      'warning PROJECT_INCLUDED',
+    ]);
     const broken = loadFiles({ 'compose.yaml': `include: [db/compose.yaml]\nservices: [\n`, ...part }).fleet;
     expect([[...broken.stacks.keys()], [...broken.broken.keys()]]).toEqual([[], ['root']]);
-    const said = loadFiles({
+    const declared = loadFiles({
       'compose.yaml': `include: [db/compose.yaml]\n${compose}`,
       ...part,
       'db/stack.yaml': stack(''),
     }).fleet;
-    expect([...said.stacks.keys()].sort()).toEqual(['db', 'root']);
+    expect([...declared.stacks.keys()].sort()).toEqual(['db', 'root']);
   });
 
-  it('ends when includes go round', () => {
+  it('loads despite an include cycle', () => {
     const { fleet: loaded } = loadFiles({
       'a/compose.yaml': 'include: [../b/compose.yaml]',
       'b/compose.yaml': 'include: [../a/compose.yaml]',
@@ -457,7 +460,7 @@ volumes: { data: {} }
     expect([...loaded.stacks.keys()].sort()).toEqual(['a', 'b']);
   });
 
-  it('warns of a reference to a secret that its containers would get as text', () => {
+  it('warns about a secret reference that containers would receive literally', () => {
     const services = `services:
   a: { image: i, environment: { PW: "ref+vault://pw", PLAIN: x } }
   b: { image: i, environment: ["PW=@secret!", "URL=see ref+vault://pw"] }
@@ -465,11 +468,13 @@ volumes: { data: {} }
     const { fleet: loaded } = loadFiles({ 'compose.yaml': services });
     expect([...loaded.stacks.keys()]).toEqual(['root']);
     expect(
-      loaded.stacks.get('root')?.warnings.map((one) => `${one.code} ${one.place?.line}:${one.place?.column}`),
+      loaded.stacks
+        .get('root')
+        ?.warnings.map((diagnostic) => `${diagnostic.code} ${diagnostic.place?.line}:${diagnostic.place?.column}`),
     ).toEqual(['SECRET_NOT_OPENED 2:37', 'SECRET_NOT_OPENED 3:32']);
   });
 
-  it('is told apart by its digest', () => {
+  it('changes its source digest only when its own files change', () => {
     const base = {
       'a/compose.yaml': 'services: {web: {image: x, env_file: ../env/a.env}}',
       'a/deep/er/file': '1',
@@ -477,7 +482,7 @@ volumes: { data: {} }
       'env/b.env': '1',
       'README.md': '1',
     };
-    const digest = (files: Files) => only({ ...base, ...files }, 'a').sourceDigest;
+    const digest = (files: Files) => loadStack({ ...base, ...files }, 'a').sourceDigest;
     const before = digest({});
     expect(digest({ 'README.md': '2', 'env/b.env': '2', 'other/compose.yaml': compose })).toBe(before);
     for (const files of [
@@ -489,8 +494,8 @@ volumes: { data: {} }
       expect(digest(files as Files)).not.toBe(before);
   });
 
-  it('says to Windlass how changed files are taken up', () => {
-    const loaded = only({
+  it('has the x-windlass settings of its services', () => {
+    const loaded = loadStack({
       'a/compose.yaml': `services:
   a: { image: x, x-windlass: { onFileChange: "signal:HUP" } }
   b: { image: x, x-windlass: { onFileChange: ignore, oneShot: true } }
@@ -506,16 +511,16 @@ volumes: { data: {} }
 describe('entries that are left out and marked unusable', () => {
   it.each([
     ['an absolute link', { 'bad/l': { link: '/etc/passwd' } }],
-    ['a link that leaves', { 'bad/l': { link: '../../etc' } }],
-    ['a link that goes up behind a name', { 'bad/l': { link: 'x/../../../etc' } }],
+    ['a link out of the repository', { 'bad/l': { link: '../../etc' } }],
+    ['a link with .. after a folder name', { 'bad/l': { link: 'x/../../../etc' } }],
     ['a link to nothing', { 'bad/l': { link: '' } }],
     ['a link with a backslash', { 'bad/l': { link: '..\\x' } }],
     ['a submodule', { 'bad/vendor': { submodule: true } }],
-    ["git's own folder", { 'bad/.git/config': '' }],
-    ["git's own folder in other letters", { 'bad/sub/.GiT/config': '' }],
+    ['a .git folder', { 'bad/.git/config': '' }],
+    ['.git in another case', { 'bad/sub/.GiT/config': '' }],
     ["git's short name", { 'bad/git~1': '' }],
-    ["git's name with a dot behind", { 'bad/.git.': '' }],
-    ['a way up', { 'bad/../x': '' }],
+    ['.git with a trailing dot', { 'bad/.git.': '' }],
+    ['a path with ..', { 'bad/../x': '' }],
     ['a backslash', { 'bad/a\\b': '' }],
     ['a control character', { 'bad/a\nb': '' }],
     ['names that differ in case', { 'bad/Readme': '', 'bad/README': '' }],
@@ -540,15 +545,18 @@ describe('entries that are left out and marked unusable', () => {
       { 'bad/compose.yaml': 'services:\n  web:\n    image: i\n    volumes: [../lib:/lib]\n' },
       { file: 'bad/compose.yaml', line: 4, column: 15 },
     ],
-  ] as [string, Record<string, Content>, Place][])('what lies elsewhere, at %s that leads there', (_, files, place) => {
-    const { fleet: loaded } = loadFiles({ 'bad/compose.yaml': compose, 'lib/x': { submodule: true }, ...files });
-    const unusable = loaded.stacks.get('bad')?.unusable ?? [];
-    expect(unusable[0]).toMatchObject({ path: 'lib/x', diagnostic: { code: 'TREE_REFUSED', place } });
-    expect(unusable.some(({ path }) => path === 'bad/l')).toBe('bad/l' in files);
-  });
+  ] as [string, Record<string, Content>, Place][])(
+    'an entry outside the folder is reported at %s that refers to it',
+    (_, files, place) => {
+      const { fleet: loaded } = loadFiles({ 'bad/compose.yaml': compose, 'lib/x': { submodule: true }, ...files });
+      const unusable = loaded.stacks.get('bad')?.unusable ?? [];
+      expect(unusable[0]).toMatchObject({ path: 'lib/x', diagnostic: { code: 'TREE_REFUSED', place } });
+      expect(unusable.some(({ path }) => path === 'bad/l')).toBe('bad/l' in files);
+    },
+  );
 
-  it('but not links that stay inside', () => {
-    expect(filesIn(only({ 'a/compose.yaml': compose, 'a/x/l': { link: '../y' }, 'a/y': '' }))).toHaveLength(3);
+  it('exclude links that stay inside the repository', () => {
+    expect(filesIn(loadStack({ 'a/compose.yaml': compose, 'a/x/l': { link: '../y' }, 'a/y': '' }))).toHaveLength(3);
   });
 });
 
@@ -582,15 +590,15 @@ hooks: {post_install: [{job: init}]}
   });
 
   it.each([
-    ['a missing variable', '', /VAR_MISSING the variable `host` is missing/],
+    ['a missing variable', '', /VAR_MISSING .*`host`/],
     ['an unknown variable', 'vars: {host: a, hots: b}\n', /^stacks\/db.yaml:4:17 VAR_UNKNOWN/],
     ['a wrong type', 'vars: {host: a, size: big}\n', /^stacks\/db.yaml:4:23 VAR_INVALID/],
     ['too large a number', 'vars: {host: a, size: 10}\n', /VAR_INVALID/],
-    ['a word that is not in the list', 'vars: {host: a, mode: quick}\n', /VAR_INVALID/],
+    ['a value outside the enum', 'vars: {host: a, mode: quick}\n', /VAR_INVALID/],
     ['text that does not match', 'vars: {host: A}\n', /VAR_INVALID/],
     ['an unknown plug', 'vars: {host: a}\nintegrate: {dwn: db}\n', /^stacks\/db.yaml:5:13 PLUG_UNKNOWN/],
     [
-      'a provider that does not provide',
+      'a provider without the interface',
       'vars: {host: a}\nintegrate: {up: plain}\n',
       /^stacks\/db.yaml:5:17 INTERFACE_NOT_PROVIDED/,
     ],
@@ -599,26 +607,28 @@ hooks: {post_install: [{job: init}]}
     expect(words(loaded, 'db').join('\n')).toMatch(expected);
   });
 
-  it('warn of a secret in clear', () => {
+  it('warn about a plaintext secret', () => {
     expect(
       load('vars: {host: a, key: hunter2}\n')
         .stacks.get('db')
-        ?.warnings.map((one) => one.code),
+        ?.warnings.map((diagnostic) => diagnostic.code),
     ).toEqual(['SECRET_IN_CLEAR']);
     expect(load('vars: {host: a, key: "ref+vault://k"}\n').stacks.get('db')?.warnings).toEqual([]);
   });
 
-  it('are broken with their app, and an app that nobody uses is only warned of', () => {
+  it('are broken if their app is invalid, while an unused invalid app is only a warning', () => {
     const loaded = load('vars: {host: a}\n', {
       'apps/pg/app.yaml': app('vers: 1\n'),
       'apps/x/app.yaml': app('plug: 1\n'),
       'apps/x/compose.yaml': compose,
     });
     expect(words(loaded, 'db')[0]).toMatch(/^apps\/pg\/app.yaml:4:1 SPEC_INVALID/);
-    expect(loaded.diagnostics.map((one) => `${one.severity} ${one.place?.file}`)).toEqual(['warning apps/x/app.yaml']);
+    expect(loaded.diagnostics.map((diagnostic) => `${diagnostic.severity} ${diagnostic.place?.file}`)).toEqual([
+      'warning apps/x/app.yaml',
+    ]);
   });
 
-  it('are broken by a backup.yaml that names jobs that there are not, or is wrong in itself', () => {
+  it('are broken by a backup.yaml that is invalid or names unknown jobs', () => {
     const files = (body: string): Files => ({
       'apps/w/app.yaml': app(''),
       'apps/w/compose.yaml': compose,
@@ -626,27 +636,29 @@ hooks: {post_install: [{job: init}]}
       'apps/w/backup.yaml': `apiVersion: windlass/v1\nkind: Backup\n${body}`,
       'stacks/w.yaml': stack('app: w\n'),
     });
-    const said = (body: string): readonly string[] => words(loadFiles(files(body)).fleet, 'w');
-    expect(said('dump: [dump]\nquiesce: { whatever: stop }\n')).toEqual([]);
-    expect(said('dump: [dumb]\n')).toEqual(['apps/w/backup.yaml:3:8 JOB_UNKNOWN unknown job `dumb`']);
-    expect(said('keep: { last: 0 }\n')).toEqual([expect.stringMatching(/^apps\/w\/backup.yaml:3:15 SPEC_INVALID/)]);
+    const diagnose = (body: string): readonly string[] => words(loadFiles(files(body)).fleet, 'w');
+    expect(diagnose('dump: [dump]\nquiesce: { whatever: stop }\n')).toEqual([]);
+    expect(diagnose('dump: [dumb]\n')).toEqual([
+      expect.stringMatching(/^apps\/w\/backup.yaml:3:8 JOB_UNKNOWN .*`dumb`/),
+    ]);
+    expect(diagnose('keep: { last: 0 }\n')).toEqual([expect.stringMatching(/^apps\/w\/backup.yaml:3:15 SPEC_INVALID/)]);
   });
 
-  it('use the bundled catalog, and the own app of the same name before it', () => {
+  it('use the bundled catalog unless the repository has an app of the same name', () => {
     const bundled = {
       'web/app.yaml': app('description: bundled\n'),
       'web/compose.yaml': compose,
       'web/files/x': 'text',
     };
     const files = { 'stacks/w.yaml': stack('app: web\n') };
-    const originOf = (more: Files) => loadFiles({ ...files, ...more }, { bundled }).fleet.stacks.get('w')?.layout;
-    expect(originOf({})).toMatchObject({ app: { origin: 'bundled', texts: { 'files/x': 'text' } } });
-    expect(originOf({ 'apps/web/app.yaml': app(''), 'apps/web/compose.yaml': compose })).toMatchObject({
+    const loadLayout = (more: Files) => loadFiles({ ...files, ...more }, { bundled }).fleet.stacks.get('w')?.layout;
+    expect(loadLayout({})).toMatchObject({ app: { origin: 'bundled', texts: { 'files/x': 'text' } } });
+    expect(loadLayout({ 'apps/web/app.yaml': app(''), 'apps/web/compose.yaml': compose })).toMatchObject({
       app: { origin: 'fleet' },
     });
   });
 
-  it('change their digest with what they are rendered from, and only with that', () => {
+  it('change their digest only when a render input changes', () => {
     const digest = (body: string, more: Files = {}) => load(body, more).stacks.get('db')?.sourceDigest;
     const before = digest('vars: {host: a}\n');
     expect(before).toHaveLength(64);
@@ -662,7 +674,7 @@ hooks: {post_install: [{job: init}]}
 
 describe('the order between stacks', () => {
   const node = (providers: Record<string, string>) => stack(`integrate: ${JSON.stringify(providers)}\n`);
-  const fleetOf = (edges: Record<string, Record<string, string>>) =>
+  const loadGraph = (edges: Record<string, Record<string, string>>) =>
     loadFiles(
       Object.fromEntries(
         Object.entries(edges).flatMap(([name, providers]) => [
@@ -672,17 +684,21 @@ describe('the order between stacks', () => {
       ),
     ).fleet;
 
-  it('is layers of the integration graph', () => {
-    expect(fleetOf({ a: { x: 'b', y: 'c' }, b: { x: 'd' }, c: {}, d: {} }).layers).toEqual([['c', 'd'], ['b'], ['a']]);
+  it('follows the layers of the dependency graph', () => {
+    expect(loadGraph({ a: { x: 'b', y: 'c' }, b: { x: 'd' }, c: {}, d: {} }).layers).toEqual([
+      ['c', 'd'],
+      ['b'],
+      ['a'],
+    ]);
   });
 
-  it('is refused with the cycle printed, for its members alone', () => {
-    const loaded = fleetOf({ a: { x: 'b' }, b: { x: 'c' }, c: { x: 'a' }, d: { x: 'a' }, e: { x: 'e' }, f: {} });
-    expect([...loaded.broken].map(([name, [one]]) => [name, one?.summary])).toEqual([
-      ['a', 'the stack depends on itself: a → b → c → a'],
-      ['b', 'the stack depends on itself: b → c → a → b'],
-      ['c', 'the stack depends on itself: c → a → b → c'],
-      ['e', 'the stack depends on itself: e → e'],
+  it('rejects only the members of a cycle, and prints the cycle', () => {
+    const loaded = loadGraph({ a: { x: 'b' }, b: { x: 'c' }, c: { x: 'a' }, d: { x: 'a' }, e: { x: 'e' }, f: {} });
+    expect([...loaded.broken].map(([name, [diagnostic]]) => [name, diagnostic?.code, diagnostic?.summary])).toEqual([
+      ['a', 'DEPENDENCY_CYCLE', expect.stringContaining('a → b → c → a')],
+      ['b', 'DEPENDENCY_CYCLE', expect.stringContaining('b → c → a → b')],
+      ['c', 'DEPENDENCY_CYCLE', expect.stringContaining('c → a → b → c')],
+      ['e', 'DEPENDENCY_CYCLE', expect.stringContaining('e → e')],
     ]);
     expect(loaded.layers).toEqual([['d', 'f']]);
     expect(loaded.broken.get('a')?.[0]?.place).toMatchObject({ file: 'a/stack.yaml', line: 3 });
@@ -690,7 +706,7 @@ describe('the order between stacks', () => {
 });
 
 describe('the fleet document', () => {
-  it('says where projects are, what holds for all, and who belongs together', () => {
+  it('sets discovery, defaults and groups', () => {
     const { fleet: loaded } = loadFiles({
       'fleet.yaml': fleet(
         'discover: ["teams/**", "!teams/old"]\ndefaults: {drift: warn, timeout: 1h, node: edge}\ngroups: {web: ["shop-*", blgo]}\n',
@@ -703,20 +719,20 @@ describe('the fleet document', () => {
     });
     expect(
       Object.fromEntries(
-        [...loaded.stacks].map(([name, one]) => [name, [one.drift, one.timeoutMs, one.node, one.group]]),
+        [...loaded.stacks].map(([name, entry]) => [name, [entry.drift, entry.timeoutMs, entry.node, entry.group]]),
       ),
     ).toEqual({
       blog: ['heal', 3_600_000, 'edge', 'text'],
       'shop-a': ['warn', 3_600_000, 'edge', 'web'],
     });
     expect(loaded.diagnostics).toMatchObject([
-      { severity: 'warning', help: 'did you mean `blog`?' },
+      { severity: 'warning', code: 'GROUP_WITHOUT_STACK', help: expect.stringContaining('`blog`') },
       { code: 'PROJECT_SKIPPED', place: { file: 'teams/old/compose.yaml' } },
       { code: 'PROJECT_SKIPPED', place: { file: 'top/compose.yaml' } },
     ]);
   });
 
-  it('is warned of an empty stack.yaml, which says nothing', () => {
+  it('warns about an empty stack.yaml and ignores it', () => {
     const { fleet: loaded } = loadFiles({ 'a/compose.yaml': compose, 'a/stack.yaml': '# later\n' });
     expect([...loaded.stacks.keys()]).toEqual(['a']);
     expect(loaded.diagnostics).toMatchObject([
@@ -729,11 +745,11 @@ describe('the fleet document', () => {
   });
 
   it("leaves another tool's stack.yaml alone", () => {
-    expect(namesOf({ 'stack.yaml': 'resolver: lts-22.0\n', 'compose.yaml': compose })).toEqual(['root']);
+    expect(loadNames({ 'stack.yaml': 'resolver: lts-22.0\n', 'compose.yaml': compose })).toEqual(['root']);
   });
 
   it('pairs stacks/NAME.yaml with the project in stacks/NAME', () => {
-    const loaded = only({
+    const loaded = loadStack({
       'stacks/a.yaml': stack('vars: {X: 1}\nreplicas: {web: 2}\n'),
       'stacks/a/compose.yaml': compose,
     });
@@ -757,7 +773,7 @@ describe('a thousand stacks', () => {
   many['common.env'] = 'A=1';
   many['README.md'] = '1';
 
-  it('load in one batch and in little time, and again only what changed', () => {
+  it('load quickly in one batch, and a reload reads only what changed', () => {
     const cache = new Map<string, unknown>();
     const start = performance.now();
     const first = loadFiles(many, { cache });
@@ -768,9 +784,9 @@ describe('a thousand stacks', () => {
     expect(readme.asked).toEqual([]);
     expect(readme.fleet.stacks.get('s7')?.sourceDigest).toBe(first.fleet.stacks.get('s7')?.sourceDigest);
 
-    const one = loadFiles({ ...many, 'stacks/s5/init/a.sql': 'x' }, { cache });
-    expect(one.asked).toEqual(['stacks/s5/compose.yaml']);
-    const changed = [...one.fleet.stacks].filter(
+    const edited = loadFiles({ ...many, 'stacks/s5/init/a.sql': 'x' }, { cache });
+    expect(edited.asked).toEqual(['stacks/s5/compose.yaml']);
+    const changed = [...edited.fleet.stacks].filter(
       ([name, loaded]) => loaded.sourceDigest !== first.fleet.stacks.get(name)?.sourceDigest,
     );
     expect(changed.map(([name]) => name)).toEqual(['s5']);

@@ -9,13 +9,13 @@ import { filesOf } from './commit.ts';
 const root = join(import.meta.dirname, '..', '..', '..');
 const kinds = Object.keys(KINDS) as Kind[];
 
-it.each(kinds)('the published schema of %s is the one that the code checks with', (kind) => {
+it.each(kinds)('the published schema of %s matches the code', (kind) => {
   expect(JSON.parse(readFileSync(join(root, 'schemas', schemaFile(kind)), 'utf8'))).toEqual(
     JSON.parse(JSON.stringify(schemaOf(kind))),
   );
 });
 
-it('there is a published schema for each kind and none besides', () => {
+it('schemas/ has exactly one file for each kind', () => {
   expect(
     readdirSync(join(root, 'schemas'))
       .filter((name) => name.endsWith('.json'))
@@ -29,7 +29,7 @@ it('the published schemas are valid and can be used together', () => {
   for (const kind of kinds) expect(ajv.getSchema(schemaFile(kind))).toBeTypeOf('function');
 });
 
-it('the documents of the bundled apps and of the sample fleet are right', () => {
+it('the documents of the bundled apps and the sample fleet are valid', () => {
   const kindOf = (path: string): Kind | null => {
     if (path.endsWith('app.yaml')) return 'App';
     if (path.endsWith('.job.yaml')) return 'Job';

@@ -25,12 +25,12 @@ describe('a glob', () => {
     ['.config/*', '.config/x', true],
   ])('%j on %j: %j', (glob, path, expected) => expect(matchGlob(glob, path)).toBe(expected));
 
-  it('is taken away again by one that starts with `!`', () => {
+  it('excludes earlier matches if it starts with `!`', () => {
     expect(matchGlobs(['*/', '!old', 'old2'], 'old')).toBe(false);
     expect(matchGlobs(['*/', '!o*', 'old2'], 'old2')).toBe(true);
   });
 
-  it('takes no time for patterns that are made to take it', () => {
+  it('does not backtrack exponentially', () => {
     const path = `${'a/'.repeat(200)}b`;
     expect(matchGlob('**/a/**/a/**/a/**/a/**/a/**/a/**/a/**/a/**/c', path)).toBe(false);
     expect(matchGlob(`${'*a'.repeat(50)}c`, 'a'.repeat(200))).toBe(false);
@@ -51,7 +51,7 @@ describe('a ref', () => {
     ['@secret(16, hex)!', { length: 16, alphabet: 'hex' }],
     ['@secretary', null],
     ['secret', null],
-  ])('to be minted: %j', (text, expected) => expect(parseMint(text)).toEqual(expected));
+  ])('to a generated secret: %j', (text, expected) => expect(parseMint(text)).toEqual(expected));
 });
 
 it.each([
@@ -80,7 +80,7 @@ it.each([
   expect(nearest(word, ['replicas', 'post_install', 'timeout'])).toBe(expected),
 );
 
-it('a .env is read as far as it is literal', () => {
+it('reads the literal values of a .env', () => {
   expect(parseDotenv('# no\nexport A=1\nB="x # y" # z\nC=\'q\'\r\nD = plain # c\nE=a#b\n\nbroken\nA=2')).toEqual({
     A: '2',
     B: 'x # y',
