@@ -1,8 +1,8 @@
 // Controller: the loop. Watches only add keys; a sweep judges every stack from one look at the engine; a pass works on one stack.
 // Level-triggered: what is done depends on the state alone, never on what woke us.
 
-import { isIdOf } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
+import { isIdOf } from '../core/diff/namespaces.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { declaredDependencies } from '../core/plan/dependencies.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';

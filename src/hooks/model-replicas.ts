@@ -1,6 +1,6 @@
 // Overrides the replica count of one service in a Compose model.
 import { Fault } from '../core/fault.ts';
-import { fieldOf, type RawEntry, type RawValue, readRaw, writeRaw } from '../core/render/config-hash.ts';
+import { fieldOf, type RawEntry, type RawValue, readRaw, writeRaw } from '../core/render/raw-json.ts';
 import type { Model } from '../core/state/desired.ts';
 
 /** Edits the raw text, because Compose's config hash depends on how values are written. It excludes replica counts. */

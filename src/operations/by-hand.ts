@@ -1,6 +1,6 @@
 // By hand: start, stop and restart of a whole stack by a person. Operations without hooks; the lease keeps the controller out meanwhile.
 
-import { hasComposeHooks, projectContainers } from '../core/diff/diff.ts';
+import { hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { neverDeployed } from '../core/spec/unknown-stack.ts';
 import type { Applied } from '../core/state/applied.ts';

@@ -1,8 +1,7 @@
 // Converge: carries out the changes that the diff found, each by the smallest call that repairs it. Decides nothing about what differs.
 // Order: what is in the way goes first, then what Compose must make, then what only needs starting.
-import type { Cause, Change } from '../core/diff/change.ts';
-import { CAUSES } from '../core/diff/change.ts';
-import { anonymousMounts, containerName, hasComposeHooks, projectContainers } from '../core/diff/diff.ts';
+import { CAUSES, type Cause, type Change } from '../core/diff/change.ts';
+import { anonymousMounts, containerName, hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
 import { Fault, type FaultCode } from '../core/fault.ts';
 import type { DesiredService } from '../core/state/desired.ts';
 import type { House } from './house.ts';

@@ -2,7 +2,7 @@
 // or with another password. Reads only: moving data is for a person.
 
 import { join, relative, resolve } from 'node:path';
-import { projectContainers } from '../core/diff/diff.ts';
+import { projectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { listMountSources } from '../core/render/mount-sources.ts';
 import { generationOf } from './archive/generations.ts';

@@ -2,7 +2,7 @@
 // touched.
 // What a stack has that leaves the fleet in the same plan is free: it goes right before who takes it over comes. Of one that only rests
 // meanwhile the ports are.
-import { containerName } from '../core/diff/diff.ts';
+import { containerName } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { Fault } from '../core/fault.ts';
 import { type Dependency, requiredStacks } from '../core/plan/dependencies.ts';

@@ -1,7 +1,7 @@
 // Scale by hand: another number of containers of a suspended stack's services, as an operator needs it in an emergency. The declared
 // count comes back when the stack is resumed. It deploys nothing: a service that differs from git in more than its count is refused.
 import type { Cause } from '../core/diff/change.ts';
-import { hasComposeHooks, projectContainers } from '../core/diff/diff.ts';
+import { hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { formatChange } from '../core/plan/format.ts';
 import { neverDeployed } from '../core/spec/unknown-stack.ts';

@@ -2,8 +2,11 @@
 // all look at the world through it.
 
 import type { StackDiff } from '../core/diff/change.ts';
-import { type DiffInput, diffStack, projectContainers, type Reloaded, reloadedOf } from '../core/diff/diff.ts';
+import { projectContainers } from '../core/diff/containers.ts';
+import type { DiffInput, Reloaded } from '../core/diff/context.ts';
+import { diffStack } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
+import { reloadedOf } from '../core/diff/mounts.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import {
   type Dependency,

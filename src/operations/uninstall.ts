@@ -1,7 +1,7 @@
 // Uninstall: takes a stack's containers and networks away. Volumes stay and are listed as orphaned; files that others wrote stay too.
 // It works from what is on record. Only hooks need the commit that the stack was deployed from: where that is lost, this is said.
 
-import { projectContainers } from '../core/diff/diff.ts';
+import { projectContainers } from '../core/diff/containers.ts';
 import { asFault } from '../core/fault.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';

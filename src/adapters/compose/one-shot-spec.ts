@@ -3,7 +3,7 @@
 import { isAbsolute, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { createsHostPath, type MountOptions, mountOf, parseMountOptions } from '../../core/hook/mount.ts';
-import { readRaw, toJs } from '../../core/render/config-hash.ts';
+import { readRaw, toJs } from '../../core/render/raw-json.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { OneShotInput } from '../../ports/one-shots.ts';
 import { composeLabel } from './reading.ts';

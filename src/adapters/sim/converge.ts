@@ -1,6 +1,7 @@
 // Simulates `docker compose up` and `down` with the ordering, partial failures and quirks measured on real Compose.
 import { Fault } from '../../core/fault.ts';
-import { type Hashes, hashesOf, hashWithIds, readRaw, toJs } from '../../core/render/config-hash.ts';
+import { type Hashes, hashesOf, hashWithIds } from '../../core/render/config-hash.ts';
+import { readRaw, toJs } from '../../core/render/raw-json.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { ContainerDetail } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { readRaw, toJs } from '../../core/render/config-hash.ts';
+import { readRaw, toJs } from '../../core/render/raw-json.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { ContainerDetail, EngineEvent } from '../../core/state/observed.ts';
 import type { LogLine, Runtime } from '../../ports/runtime.ts';

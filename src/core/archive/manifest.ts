@@ -1,7 +1,7 @@
 // Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
 import { type Static, type TSchema, Type } from 'typebox';
 import { Fault } from '../fault.ts';
-import { BOOTS } from '../spec/backup.ts';
+import { BOOTS } from '../spec/restore-boot.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/scalar.ts';
 import { QUIESCE } from '../spec/stack.ts';
 import { canonicalBytes, depthOf, MAX_DEPTH, sha256Hex } from './canonical.ts';

@@ -1,22 +1,10 @@
 // Computes Compose's config-hash labels from the output of `docker compose config --format json`.
 import { createHash } from 'node:crypto';
 import { Fault } from '../fault.ts';
+import { entriesOf, fieldOf, type RawEntry, type RawValue, rawString, readRaw, writeRaw } from './raw-json.ts';
 
 /** Increase this when the same text hashes differently. The applied state is then updated without a deploy. */
 export const HASH_RECIPE = 1;
-
-export interface RawEntry {
-  readonly key: string;
-  /** The key as it is spelled in the text, with its quotes. */
-  readonly rawKey: string;
-  readonly value: RawValue;
-}
-
-/** A JSON value that keeps the key order and the source text of scalars. */
-export type RawValue =
-  | { readonly kind: 'object'; readonly entries: readonly RawEntry[] }
-  | { readonly kind: 'array'; readonly items: readonly RawValue[] }
-  | { readonly kind: 'scalar'; readonly raw: string };
 
 export interface ServiceHash {
   /** The hash without container IDs. It equals the label unless `needsIds` is set. */
@@ -36,138 +24,9 @@ export interface Hashes {
   readonly volumes: ReadonlyMap<string, string>;
 }
 
-// No real Compose file is this deep. The limit keeps malicious input from overflowing the stack.
-const MAX_DEPTH = 200;
-
 const UNHASHED_FIELDS = new Set(['build', 'pull_policy', 'scale', 'depends_on', 'profiles']);
 const NO_IDS: ReadonlyMap<string, string> = new Map();
 const NAMESPACE_FIELDS = new Set(['network_mode', 'ipc', 'pid']);
-
-/** Throws COMPOSE_FAILED when the text is not one JSON value. */
-export function readRaw(text: string): RawValue {
-  let offset = 0;
-
-  const fail = (): never => {
-    throw new Fault('COMPOSE_FAILED', `the output of docker compose config is not JSON at character ${offset}`);
-  };
-  const skipSpace = (): void => {
-    for (;;) {
-      const code = text.charCodeAt(offset);
-      if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return;
-      offset += 1;
-    }
-  };
-  const expect = (character: string): void => {
-    if (text[offset] !== character) fail();
-    offset += 1;
-  };
-  const readMatch = (pattern: RegExp): string => {
-    pattern.lastIndex = offset;
-    const found = pattern.exec(text)?.[0];
-    if (found === undefined) return fail();
-    offset += found.length;
-    return found;
-  };
-  const readString = (): string => {
-    const start = offset;
-    expect('"');
-    for (;;) {
-      const code = text.charCodeAt(offset);
-      if (Number.isNaN(code) || code < 0x20) return fail();
-      offset += code === 0x5c ? 2 : 1;
-      if (code === 0x22) return text.slice(start, offset);
-    }
-  };
-  const readValue = (level: number): RawValue => {
-    if (level > MAX_DEPTH) return fail();
-    skipSpace();
-    const first = text[offset];
-    if (first === '{') {
-      offset += 1;
-      const entries: RawEntry[] = [];
-      skipSpace();
-      if (text[offset] === '}') {
-        offset += 1;
-        return { kind: 'object', entries };
-      }
-      for (;;) {
-        skipSpace();
-        const rawKey = readString();
-        skipSpace();
-        expect(':');
-        const value = readValue(level + 1);
-        entries.push({ key: decodeKey(rawKey, fail), rawKey, value });
-        skipSpace();
-        if (text[offset] === ',') {
-          offset += 1;
-          continue;
-        }
-        expect('}');
-        return { kind: 'object', entries };
-      }
-    }
-    if (first === '[') {
-      offset += 1;
-      const items: RawValue[] = [];
-      skipSpace();
-      if (text[offset] === ']') {
-        offset += 1;
-        return { kind: 'array', items };
-      }
-      for (;;) {
-        items.push(readValue(level + 1));
-        skipSpace();
-        if (text[offset] === ',') {
-          offset += 1;
-          continue;
-        }
-        expect(']');
-        return { kind: 'array', items };
-      }
-    }
-    if (first === '"') return { kind: 'scalar', raw: readString() };
-    return { kind: 'scalar', raw: readMatch(/true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y) };
-  };
-
-  const value = readValue(0);
-  skipSpace();
-  if (offset !== text.length) fail();
-  return value;
-}
-
-/** Converts to a plain JavaScript value, which loses key order and number formatting. */
-export function toJs(value: RawValue): unknown {
-  switch (value.kind) {
-    case 'object':
-      return Object.fromEntries(value.entries.map((entry) => [entry.key, toJs(entry.value)]));
-    case 'array':
-      return value.items.map(toJs);
-    case 'scalar':
-      return JSON.parse(value.raw);
-  }
-}
-
-/** Writes compact JSON with the original text of keys and scalars. */
-export function writeRaw(value: RawValue): string {
-  switch (value.kind) {
-    case 'object':
-      return `{${value.entries.map((entry) => `${entry.rawKey}:${writeRaw(entry.value)}`).join(',')}}`;
-    case 'array':
-      return `[${value.items.map(writeRaw).join(',')}]`;
-    case 'scalar':
-      return value.raw;
-  }
-}
-
-/** Returns undefined if the key is absent or `value` is not an object. */
-export function fieldOf(value: RawValue | undefined, key: string): RawValue | undefined {
-  return entriesOf(value).find((entry) => entry.key === key)?.value;
-}
-
-/** Returns an empty list if `value` is not an object. */
-export function entriesOf(value: RawValue | undefined): readonly RawEntry[] {
-  return value?.kind === 'object' ? value.entries : [];
-}
 
 /** Throws COMPOSE_FAILED when `text` is not the JSON of a project. */
 export function hashesOf(text: string): Hashes {
@@ -293,21 +152,9 @@ function asString(value: RawValue): string | null {
   return value.kind === 'scalar' && value.raw.startsWith('"') ? JSON.parse(value.raw) : null;
 }
 
-function rawString(value: string): RawValue {
-  return { kind: 'scalar', raw: JSON.stringify(value) };
-}
-
 // `config` doubles every `$` so that its output can be parsed again, but Compose hashes the unescaped value.
 function unescapeDollars(text: string): string {
   return text.replace(/\$\$/g, () => '$');
-}
-
-function decodeKey(rawKey: string, fail: () => never): string {
-  try {
-    return JSON.parse(rawKey);
-  } catch {
-    return fail();
-  }
 }
 
 function sha256(text: string): string {

@@ -1,9 +1,18 @@
 // Points the mounts of a Compose model at decrypted files. It keeps Compose's spelling and key order, because the text is hashed.
 
 import type { ContainerJob } from '../hook/job.ts';
-import { entriesOf, fieldOf, type RawEntry, type RawValue, readRaw, toJs, writeRaw } from './config-hash.ts';
+import {
+  entriesOf,
+  fieldOf,
+  mapEntries,
+  mapField,
+  type RawEntry,
+  type RawValue,
+  readRaw,
+  toJs,
+  writeRaw,
+} from './raw-json.ts';
 import { spelledByGo } from './token.ts';
-import { mapEntries, mapField } from './variant.ts';
 
 export interface DecryptedBind {
   readonly service: string;

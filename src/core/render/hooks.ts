@@ -3,8 +3,7 @@
 import { flattened, type HookAction } from '../hook/action.ts';
 import { type HttpCall, type JobSpec, jobOf } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
-import { sorted } from '../spec/check.ts';
-import type { Diagnostic, Place } from '../spec/diagnostic.ts';
+import { type Diagnostic, type Place, sorted } from '../spec/diagnostic.ts';
 import { type Action, type HookPhase, urlMistake } from '../spec/hooks.ts';
 import type { Job } from '../spec/job.ts';
 import type { LoadedStack } from '../spec/loaded.ts';

@@ -1,5 +1,5 @@
 // Finds and rewrites the host paths that a resolved project mounts. Compose's spelling is kept, because it is hashed.
-import { fieldOf, type RawValue, readRaw, toJs, writeRaw } from './config-hash.ts';
+import { fieldOf, type RawValue, readRaw, toJs, writeRaw } from './raw-json.ts';
 import { spelledByGo } from './token.ts';
 
 export interface MountSource {

@@ -2,23 +2,14 @@
 
 import type { App } from '../spec/app.ts';
 import { backupMistakes } from '../spec/backup.ts';
-import { type Checked, checkText, hasErrors, sorted } from '../spec/check.ts';
-import type { Extension } from '../spec/compose-scan.ts';
-import { extensionOf } from '../spec/compose-scan.ts';
-import type { Diagnostic, Place } from '../spec/diagnostic.ts';
+import { type Checked, checkText } from '../spec/check.ts';
+import { type Extension, extensionOf } from '../spec/compose-scan.ts';
+import { type Diagnostic, hasErrors, type Place, sorted } from '../spec/diagnostic.ts';
 import { parseDocument, stringifyDocument } from '../spec/document.ts';
 import type { LoadedApp, LoadedStack } from '../spec/loaded.ts';
 import { didYouMean, listed } from '../spec/suggest.ts';
 import type { VolumeOwner } from '../state/desired.ts';
-import {
-  type Closing,
-  type ContextMistake,
-  closeText,
-  closeValue,
-  contextOf,
-  type Fleet,
-  type SecretRef,
-} from './context.ts';
+import { type Closing, type ContextMistake, closeText, contextOf, type Fleet, type SecretRef } from './context.ts';
 import { disown, mergeOwners } from './owner.ts';
 import { renderTemplate } from './template.ts';
 import { findTokens } from './token.ts';
@@ -223,29 +214,4 @@ function listContextNames(context: Readonly<Record<string, unknown>>): string[] 
   return Object.entries(context).flatMap(([name, value]) =>
     isMap(value) ? Object.keys(value).map((key) => `${name}.${key}`) : [name],
   );
-}
-
-/**
- * Builds a Compose override, as JSON, with the ports and replicas of a Stack document. Returns null if it sets neither.
- */
-export function overlayOf(stack: LoadedStack): string | null {
-  if (stack.layout.kind !== 'compose') return null;
-  const services: Record<string, YamlMap> = {};
-  for (const [name, ports] of Object.entries(stack.ports)) services[name] = { ports };
-  for (const [name, count] of Object.entries(stack.replicas))
-    services[name] = { ...services[name], scale: count, deploy: { replicas: count } };
-  return Object.keys(services).length === 0 ? null : JSON.stringify({ services });
-}
-
-/** Returns the variables for interpolating a plain Compose project, with tokens in place of secrets. */
-export function variablesOf(stack: LoadedStack): {
-  readonly variables: Readonly<Record<string, string>>;
-  readonly secrets: readonly SecretRef[];
-} {
-  const tokenizer: Closing = { secrets: new Map(), forCompose: false };
-  const variables: Record<string, string> = {};
-  for (const [name, value] of Object.entries(stack.vars))
-    if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean')
-      variables[name] = String(closeValue(value, name, stack, stack, tokenizer));
-  return { variables, secrets: [...tokenizer.secrets.values()] };
 }

@@ -1,8 +1,8 @@
 // Validates a stack's variables against its app's declarations. Secret references are not resolved, so they are
 // skipped.
 import type { Var } from './app.ts';
-import { shown } from './check.ts';
 import type { Path } from './document.ts';
+import { shown } from './format-value.ts';
 import { parseMint, parseRef } from './ref.ts';
 
 const TYPE_LABELS: Readonly<Record<string, string>> = {

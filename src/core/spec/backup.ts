@@ -2,7 +2,6 @@
 import { type Static, Type } from 'typebox';
 import { problemOfSchedule } from '../status/schedule.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
-import { matchGlob } from './glob.ts';
 import { head, Name, strict } from './scalar.ts';
 import { BackupSettings, type QUIESCE } from './stack.ts';
 import { didYouMean, listed } from './suggest.ts';
@@ -38,117 +37,6 @@ export type Backup = Static<typeof Backup>;
 
 /** The backup settings that both an app and a stack can set. */
 export type Settings = Static<typeof BackupSettings>;
-
-/** A volume or mounted folder that a backup glob can match. */
-export type Holder =
-  /** `name` is the volume's key in the Compose file. */
-  | { readonly kind: 'volume'; readonly name: string }
-  /**
-   * `name` is the declared path relative to the stack's tree, even if a restore has relocated the folder. `written` is
-   * relative to the Compose file's folder, without the leading `./`.
-   */
-  | { readonly kind: 'bind'; readonly name: string; readonly written: string };
-
-/** A glob that starts with `./` or `../` is relative to the Compose file, like a bind mount source. */
-const isRelativeToCompose = (glob: string): boolean => /^\.\.?(?:\/|$)/.test(glob);
-
-const matchesSource = (glob: string, source: Holder): boolean =>
-  source.kind === 'volume'
-    ? !isRelativeToCompose(glob) && matchGlob(glob, source.name)
-    : matchGlob(glob, source.name) || (isRelativeToCompose(glob) && matchGlob(glob, source.written));
-
-/** Everything is backed up unless `volumes.include` or `volumes.exclude` restricts it. */
-export function captures(backup: Settings | null, source: Holder): boolean {
-  const { include, exclude } = backup?.volumes ?? {};
-  const isNamed = (globs: readonly string[]): boolean => globs.some((glob) => matchesSource(glob, source));
-  return (include === undefined || isNamed(include)) && !(exclude !== undefined && isNamed(exclude));
-}
-
-/** Lists the globs that are excluded inside a volume or folder, relative to its root. */
-export const leftOut = (backup: Settings | null, source: Holder): readonly string[] =>
-  Object.entries(backup?.exclude ?? {}).flatMap(([glob, paths]) => (matchesSource(glob, source) ? paths : []));
-
-/** Whether the data is stored in the restic repository. */
-export const isForRestic = (settings: Pick<Settings, 'restic'>, source: Holder): boolean =>
-  (settings.restic ?? []).some((glob) => matchesSource(glob, source));
-
-export interface IdleGlob {
-  readonly glob: string;
-  readonly path: readonly (string | number)[];
-}
-
-/** Finds mistyped or outdated globs, which match no volume or folder. Catch-all globs such as `**` are not reported. */
-export function idleGlobs(
-  backup: Pick<Backup, 'volumes' | 'exclude' | 'restic'>,
-  sources: readonly Holder[],
-): readonly IdleGlob[] {
-  const withPaths = (globs: readonly string[] = [], path: readonly string[]): readonly IdleGlob[] =>
-    globs.map((glob, index) => ({ glob, path: [...path, index] }));
-  return [
-    ...withPaths(backup.volumes?.include, ['volumes', 'include']),
-    ...withPaths(backup.volumes?.exclude, ['volumes', 'exclude']),
-    ...Object.keys(backup.exclude ?? {}).map((glob) => ({ glob, path: ['exclude', glob] })),
-    ...withPaths(backup.restic, ['restic']),
-  ].filter(({ glob }) => !/^(?:\.\/)?[*/]+$/.test(glob) && !sources.some((source) => matchesSource(glob, source)));
-}
-
-/** Returns the glob that selects this volume or folder. */
-export const globOf = (source: Holder): string =>
-  source.kind === 'volume' ? source.name : isRelativeToCompose(source.written) ? source.written : `./${source.written}`;
-
-export const BOOTS = ['single', 'double'] as const;
-export type BootKind = (typeof BOOTS)[number];
-
-export interface Boot {
-  readonly kind: BootKind;
-  /** The reason that plans print. It is stored in the manifest and hashed into restore digests. */
-  readonly why: string;
-}
-
-interface BootFacts {
-  readonly backup: Backup | null;
-  /** Whether the stack has a `pre_restore` hook, which may rebuild data. */
-  readonly hasRestoreHook: boolean;
-}
-
-/** The first match wins. A database rebuilt from a dump needs a second, clean boot, so unclear cases boot twice. */
-const BOOT_RULES: readonly {
-  readonly when: (facts: BootFacts) => boolean;
-  readonly kind: BootKind;
-  readonly why: string;
-}[] = [
-  {
-    when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === true,
-    kind: 'single',
-    why: 'backup.yaml says `singleBoot: true`',
-  },
-  {
-    when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === false,
-    kind: 'double',
-    why: 'backup.yaml says `singleBoot: false`',
-  },
-  {
-    when: ({ backup }) => (backup?.restore ?? []).length > 0,
-    kind: 'double',
-    why: 'its `restore` jobs rebuild data, which needs a clean boot afterwards',
-  },
-  {
-    when: ({ hasRestoreHook }) => hasRestoreHook,
-    kind: 'double',
-    why: 'a `pre_restore` hook may rebuild data, which needs a clean boot afterwards',
-  },
-  {
-    when: ({ backup }) => (backup?.dump ?? []).length > 0,
-    kind: 'double',
-    why: 'it makes dumps without a `restore` job, so what replays them is not known',
-  },
-  { when: () => true, kind: 'single', why: 'its data is files in volumes: no job rebuilds any' },
-];
-
-export function bootOf(facts: BootFacts): Boot {
-  const { kind, why } = BOOT_RULES.find((rule) => rule.when(facts))!;
-  return { kind, why };
-}
 
 /**
  * A stack cannot override the volumes of an app with dump or restore jobs: an archive without the dump is not

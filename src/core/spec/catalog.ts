@@ -1,22 +1,12 @@
 // Reads apps from the repository and from the bundled catalog. An invalid app is returned with its diagnostics.
-import { isPre } from '../hook/phase.ts';
 import type { TreeEntry } from '../state/listing.ts';
 import type { App } from './app.ts';
 import { declarationMistakes } from './app-vars.ts';
 import { backupMistakes } from './backup.ts';
-import { type Checked, hasErrors, sorted } from './check.ts';
-import type { Diagnostic } from './diagnostic.ts';
+import type { Checked } from './check.ts';
+import { hookMistakes, JOB_SUFFIX, jobNameMistakes } from './check-hooks.ts';
+import { type Diagnostic, hasErrors, sorted } from './diagnostic.ts';
 import { matchGlobs } from './glob.ts';
-import {
-  type Action,
-  commandMistake,
-  type HookPhase,
-  hasTemplate,
-  misplaced,
-  servicesOf,
-  urlMistake,
-  verbOf,
-} from './hooks.ts';
 import { inspect } from './hygiene.ts';
 import type { Job } from './job.ts';
 import type { Kind } from './kind.ts';
@@ -24,7 +14,6 @@ import { unreadable } from './load/diagnostics.ts';
 import { composeFileOf } from './load/file-names.ts';
 import type { LoadedApp, LoadRequest, Text } from './loaded.ts';
 import { basename, join } from './repository-path.ts';
-import { didYouMean, listed, nearest } from './suggest.ts';
 import type { Reading } from './together.ts';
 import type { Tree } from './tree.ts';
 
@@ -40,8 +29,6 @@ export interface CatalogApp {
 }
 
 export type CheckDocument = <K extends Kind>(kind: K, file: string, text: string) => Checked<K>;
-
-const JOB_SUFFIX = '.job.yaml';
 
 /** Parses each `NAME.job.yaml` in `texts` and returns the jobs by name. */
 export function readJobs(
@@ -60,121 +47,6 @@ export function readJobs(
     jobs.set(name, checked.value);
   }
   return { jobs, diagnostics };
-}
-
-/** A job's name must match its file name, because hooks refer to jobs by file name. */
-export const jobNameMistakes = (
-  name: string,
-  job: Job,
-  checked: Pick<Checked<'Job'>, 'place'>,
-): readonly Diagnostic[] =>
-  job.name === undefined || job.name === name
-    ? []
-    : [
-        {
-          severity: 'error',
-          code: 'NAME_MISMATCH',
-          summary: `the job name \`${job.name}\` does not match its file ${name}${JOB_SUFFIX}`,
-          detail: `expected \`${name}\``,
-          place: checked.place(['name']),
-        },
-      ];
-
-/** Checks that hook actions name existing jobs and services, and that each action can run in its phase. */
-export function hookMistakes(
-  hooks: Readonly<Partial<Record<HookPhase, readonly Action[]>>> | undefined,
-  jobs: ReadonlySet<string>,
-  contexts: ReadonlyMap<string, Job>,
-  checked: Pick<Checked<'App'>, 'place'>,
-  /** Null if the services are unknown, because the template is not rendered yet or an unread file may add some. */
-  services: readonly string[] | null = null,
-): readonly Diagnostic[] {
-  const diagnostics: Diagnostic[] = [];
-  const visit = (phase: HookPhase, actions: readonly Action[], path: readonly (string | number)[]): void => {
-    for (const [index, action] of actions.entries()) {
-      const actionPath = [...path, index];
-      const verb = verbOf(action);
-      const job = 'job' in action ? action.job : null;
-      if (job !== null && !jobs.has(job)) {
-        const suggestion = nearest(job, jobs);
-        diagnostics.push({
-          severity: 'error',
-          code: 'JOB_UNKNOWN',
-          summary: `unknown job \`${job}\``,
-          detail:
-            jobs.size === 0
-              ? `expected a file ${job}${JOB_SUFFIX} in the same folder; no jobs are defined`
-              : `expected one of ${listed([...jobs].sort())}`,
-          help: suggestion === null ? `write ${job}${JOB_SUFFIX}` : `did you mean \`${suggestion}\`?`,
-          place: checked.place([...actionPath, 'job']),
-        });
-      }
-      const context = job === null ? null : (contexts.get(job)?.context ?? 'container');
-      const phaseError = misplaced(phase, verb, context);
-      if (phaseError !== null)
-        diagnostics.push({
-          severity: 'error',
-          code: 'HOOK_MISPLACED',
-          summary: `\`${verb}\` is not allowed in ${phase}`,
-          detail: phaseError,
-          help:
-            verb === 'exec' || context === 'exec' ? 'use a job with `context: container`' : 'move it to a later phase',
-          place: checked.place([...actionPath, verb], 'key'),
-        });
-      for (const { service, path: servicePath } of services === null ? [] : servicesOf(action))
-        if (!services?.includes(service))
-          diagnostics.push(
-            unknownService(
-              service,
-              services ?? [],
-              checked.place([...actionPath, ...servicePath], verb === 'scale' ? 'key' : 'value'),
-              // Pre hooks run against the deployed version, which may still have the service.
-              isPre(phase) ? 'warning' : 'error',
-            ),
-          );
-      const commandError = 'exec' in action ? commandMistake(action.exec.command) : null;
-      if (commandError !== null)
-        diagnostics.push({
-          severity: 'error',
-          code: 'SPEC_INVALID',
-          summary: '`exec.command` is not a valid command',
-          detail: commandError,
-          place: checked.place([...actionPath, 'exec', 'command']),
-        });
-      const urlError = 'http' in action && !hasTemplate(action.http.url) ? urlMistake(action.http.url) : null;
-      if (urlError !== null)
-        diagnostics.push({
-          severity: 'error',
-          code: 'SPEC_INVALID',
-          summary: '`http.url` is not a valid URL',
-          detail: urlError,
-          place: checked.place([...actionPath, 'http', 'url']),
-        });
-      if ('if' in action) {
-        visit(phase, action.then, [...actionPath, 'then']);
-        if (action.else) visit(phase, action.else, [...actionPath, 'else']);
-      }
-    }
-  };
-  for (const [phase, actions] of Object.entries(hooks ?? {}))
-    visit(phase as HookPhase, actions ?? [], ['hooks', phase]);
-  return diagnostics;
-}
-
-export function unknownService(
-  service: string,
-  services: readonly string[],
-  place: Diagnostic['place'],
-  severity: Diagnostic['severity'],
-): Diagnostic {
-  return {
-    severity,
-    code: 'SERVICE_UNKNOWN',
-    summary: `unknown service \`${service}\``,
-    detail: `${severity === 'warning' ? 'unless it is deployed now, ' : ''}expected one of ${listed(services)}`,
-    ...didYouMean(service, services),
-    ...(place ? { place } : {}),
-  };
 }
 
 interface Sources {

@@ -21,3 +21,29 @@ export interface Diagnostic {
   /** The affected stack. Absent if the diagnostic concerns the whole fleet. */
   readonly stack?: string;
 }
+
+const byPlace = (a: Diagnostic, b: Diagnostic): number => {
+  const [x, y] = [a.place, b.place];
+  if (!x || !y) return x ? 1 : y ? -1 : 0;
+  if (x.file !== y.file) return x.file < y.file ? -1 : 1;
+  return x.line - y.line || x.column - y.column;
+};
+
+/** Sorts diagnostics by position and removes duplicates. */
+export function sorted(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
+  const seen = new Set<string>();
+  return [...diagnostics].sort(byPlace).filter((diagnostic) => {
+    // An error in a YAML anchor is found once for each alias, always at the same position.
+    const key = JSON.stringify([
+      diagnostic.place ?? diagnostic.summary,
+      diagnostic.code,
+      diagnostic.detail ?? diagnostic.summary,
+      diagnostic.help,
+      diagnostic.stack,
+    ]);
+    return !seen.has(key) && seen.add(key);
+  });
+}
+
+export const hasErrors = (diagnostics: readonly Diagnostic[]): boolean =>
+  diagnostics.some((diagnostic) => diagnostic.severity === 'error');

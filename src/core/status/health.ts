@@ -1,6 +1,6 @@
 // Health: is what runs what "running well" means for this stack? Pure; asked again and again while a deploy settles and in every pass.
 
-import { isFinished } from '../diff/diff.ts';
+import { isFinished } from '../diff/containers.ts';
 import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';

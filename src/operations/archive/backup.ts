@@ -3,27 +3,18 @@
 import { encodeManifest, type FileRecord, type Manifest, type ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
-import { anonymousMounts } from '../../core/diff/diff.ts';
+import { anonymousMounts } from '../../core/diff/containers.ts';
 import { imageNamed } from '../../core/diff/index-observed.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { operationPhases } from '../../core/hook/situation.ts';
 import type { App } from '../../core/spec/app.ts';
 import { effectiveVar } from '../../core/spec/app-vars.ts';
-import {
-  type Backup,
-  bootOf,
-  captures,
-  effectiveSettings,
-  type Holder,
-  idleGlobs,
-  isForRestic,
-  leftOut,
-  type Quiesce,
-  type Settings,
-} from '../../core/spec/backup.ts';
+import { type Backup, effectiveSettings, type Quiesce, type Settings } from '../../core/spec/backup.ts';
+import { captures, type Holder, idleGlobs, isForRestic, leftOut } from '../../core/spec/backup-selection.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
+import { bootOf } from '../../core/spec/restore-boot.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { inStartOrder } from '../../core/state/start-order.ts';

@@ -1,6 +1,6 @@
 // Runs a clone or move: restores a stack under a new name, from the requested archive or from a fresh backup.
 
-import { anonymousMounts } from '../../core/diff/diff.ts';
+import { anonymousMounts } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { operationPhases } from '../../core/hook/situation.ts';
 import { parseDocument } from '../../core/spec/document.ts';

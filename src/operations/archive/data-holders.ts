@@ -3,15 +3,8 @@
 import { isAbsolute, join, relative } from 'node:path';
 import { declaredMounts } from '../../core/render/mount-targets.ts';
 import { backupOf as readBackup } from '../../core/render/render.ts';
-import {
-  backupMistakes,
-  effectiveSettings,
-  fixesVolumes,
-  globOf,
-  type Holder,
-  type IdleGlob,
-  idleGlobs,
-} from '../../core/spec/backup.ts';
+import { backupMistakes, effectiveSettings, fixesVolumes } from '../../core/spec/backup.ts';
+import { globOf, type Holder, type IdleGlob, idleGlobs } from '../../core/spec/backup-selection.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';

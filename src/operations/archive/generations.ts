@@ -1,7 +1,7 @@
 // Tracks which volumes and folders hold a stack's data. A restore writes a new generation and switches to it in one
 // write.
 
-import { projectContainers } from '../../core/diff/diff.ts';
+import { projectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/index-observed.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';

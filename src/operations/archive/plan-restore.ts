@@ -1,7 +1,8 @@
 // Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
 
 import { blobsOf, type Manifest, type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
-import { fieldChanges, projectContainers } from '../../core/diff/diff.ts';
+import { projectContainers } from '../../core/diff/containers.ts';
+import { fieldChanges } from '../../core/diff/fields.ts';
 import { imageNamed } from '../../core/diff/index-observed.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Generation } from '../../core/render/variant.ts';

@@ -1,6 +1,6 @@
 // Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
 // crash.
-import { projectContainers } from '../../core/diff/diff.ts';
+import { projectContainers } from '../../core/diff/containers.ts';
 import type { Quiesce } from '../../core/spec/backup.ts';
 import type { Workbench } from '../workbench.ts';
 

@@ -1,6 +1,6 @@
 // Compares a restored stack with its manifest, field by field. The report never contains a secret.
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { projectContainers } from '../../core/diff/diff.ts';
+import { projectContainers } from '../../core/diff/containers.ts';
 import { parseMint } from '../../core/spec/ref.ts';
 import type { PublishedPort, VolumeOwner } from '../../core/state/desired.ts';
 import { canonicalJson } from '../../engine/digest.ts';

@@ -1,7 +1,8 @@
 // Checks that the disks visible to this process have enough free space for a restore. It reserves nothing.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
-import { captures, effectiveSettings, isForRestic } from '../../core/spec/backup.ts';
+import { effectiveSettings } from '../../core/spec/backup.ts';
+import { captures, isForRestic } from '../../core/spec/backup-selection.ts';
 import type { Disk } from '../../ports/payloads.ts';
 import { stackAt } from '../hook-subject.ts';
 import { backupOf } from '../hooks/backup-spec.ts';

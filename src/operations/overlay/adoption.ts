@@ -1,6 +1,6 @@
 // Refuses to take over containers when their replacements would not see the same data or variables.
 import { join, relative, resolve } from 'node:path';
-import { projectContainers } from '../../core/diff/diff.ts';
+import { projectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { declaredMounts } from '../../core/render/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { OverlayContent } from '../../core/render/desired.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mount-sources.ts';
+import type { OverlayContent } from '../../core/render/project-context.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { House } from '../house.ts';
 import { projectPathOf, treeDirOf } from '../resolve/paths.ts';

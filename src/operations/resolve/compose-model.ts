@@ -2,9 +2,11 @@
 
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { overrideFor, type ProjectContext } from '../../core/render/desired.ts';
+import { overrideFor } from '../../core/render/label-override.ts';
 import { mountMistakes } from '../../core/render/mount-targets.ts';
-import { enclose, portsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
+import { enclose } from '../../core/render/sandbox.ts';
+import { portsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
 import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';

@@ -1,6 +1,8 @@
 // What a stack's declaration adds to its files before Compose runs. Secret references are still tokens.
-import type { ProjectContext } from '../../core/render/desired.ts';
-import { overlayOf, render, type SecretRef, variablesOf } from '../../core/render/render.ts';
+
+import { overlayOf, variablesOf } from '../../core/render/plain-stack.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
+import { render, type SecretRef } from '../../core/render/render.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import { InvalidStack } from './invalid-stack.ts';

@@ -2,10 +2,13 @@
 
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
-import { desiredOf, openText, type ProjectContext, takeEnvironment } from '../../core/render/desired.ts';
+import { desiredOf } from '../../core/render/desired.ts';
+import { takeEnvironment } from '../../core/render/label-override.ts';
 import { maskFields } from '../../core/render/private-values.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { SecretRef } from '../../core/render/render.ts';
 import { isSecretValue, secretValuesOf } from '../../core/render/secret-values.ts';
+import { openText } from '../../core/render/substitute-secrets.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/token.ts';
 import type { Model } from '../../core/state/desired.ts';
 import { filesInPlace } from '../archive/generations.ts';

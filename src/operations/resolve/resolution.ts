@@ -1,6 +1,6 @@
 // The state that the stages of one resolve share: its inputs, what it read from the host, and its diagnostics.
 
-import type { ProjectContext } from '../../core/render/desired.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';

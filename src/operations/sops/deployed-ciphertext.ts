@@ -1,5 +1,5 @@
 // Finds services that already run with encrypted mounts. They may decrypt for themselves, and an upgrade must not recreate them.
-import { contentDigest } from '../../core/render/desired.ts';
+import { contentDigest } from '../../core/render/content-digests.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { findEncrypted, type MountedCiphertext, needsDecryption } from './find-encrypted.ts';

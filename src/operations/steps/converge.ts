@@ -1,6 +1,6 @@
 // Step: the engine has what the stack desires. Its check is the diff itself, so that after an apply the diff is empty.
 import type { Change } from '../../core/diff/change.ts';
-import { reloadedOf } from '../../core/diff/diff.ts';
+import { reloadedOf } from '../../core/diff/mounts.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { Step } from '../../engine/step.ts';

@@ -1,6 +1,6 @@
 // Step: the stack is well and stays well for the settle window. "The command exited 0" is not success.
 
-import { projectContainers } from '../../core/diff/diff.ts';
+import { projectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { type Health, healthOf, type Problem } from '../../core/status/health.ts';
 import { planKey } from '../../engine/cache.ts';

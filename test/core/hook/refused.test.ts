@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { hookMistakes } from '../../../src/core/spec/catalog.ts';
 import { checkText } from '../../../src/core/spec/check.ts';
+import { hookMistakes } from '../../../src/core/spec/check-hooks.ts';
 
 const head = 'apiVersion: windlass/v1\nkind: Stack\nname: sso\nhooks:\n';
 

@@ -1,7 +1,8 @@
 // Golden values are labels that Compose 2.40.3 wrote on a real engine, or what its `config --hash` printed.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { hashesOf, hashWithIds, readRaw, toJs, writeRaw } from '../../../src/core/render/config-hash.ts';
+import { hashesOf, hashWithIds } from '../../../src/core/render/config-hash.ts';
+import { readRaw, toJs, writeRaw } from '../../../src/core/render/raw-json.ts';
 
 const service = (extra: string): string =>
   `{"command": null, "entrypoint": null, "image": "windlass-test/web:1", "init": true, ${extra}"stop_grace_period": "0s"}`;

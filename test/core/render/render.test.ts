@@ -1,7 +1,8 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { overlayOf, render, variablesOf } from '../../../src/core/render/render.ts';
+import { overlayOf, variablesOf } from '../../../src/core/render/plain-stack.ts';
+import { render } from '../../../src/core/render/render.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../../src/core/render/token.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
 import { type Files, filesOf, loadFiles } from '../spec/commit.ts';

@@ -1,7 +1,8 @@
 // A variant changes only the requested parts of a resolved project, and keeps the rest of the text intact.
 import { describe, expect, it } from 'vitest';
 import { hashesOf } from '../../../src/core/render/config-hash.ts';
-import { enclose, portsOverride, withGeneration, withoutPorts } from '../../../src/core/render/variant.ts';
+import { enclose } from '../../../src/core/render/sandbox.ts';
+import { portsOverride, withGeneration, withoutPorts } from '../../../src/core/render/variant.ts';
 
 const TEXT = JSON.stringify({
   name: 'shop',

@@ -1,18 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import {
-  type Backup,
-  backupMistakes,
-  bootOf,
-  captures,
-  effectiveSettings,
-  type Holder,
-  idleGlobs,
-  isForRestic,
-  leftOut,
-} from '../../../src/core/spec/backup.ts';
+import { type Backup, backupMistakes, effectiveSettings } from '../../../src/core/spec/backup.ts';
+import { captures, type Holder, idleGlobs, isForRestic, leftOut } from '../../../src/core/spec/backup-selection.ts';
 import { checkText } from '../../../src/core/spec/check.ts';
+import { bootOf } from '../../../src/core/spec/restore-boot.ts';
 
 const HEAD = 'apiVersion: windlass/v1\nkind: Backup\n';
 const read = (body: string) => checkText('Backup', 'backup.yaml', HEAD + body);

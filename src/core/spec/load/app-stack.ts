@@ -1,7 +1,7 @@
 // Validates a stack that is an instance of an app.
 import type { App } from '../app.ts';
 import { effectiveVar, isIndirect, valueMistake } from '../app-vars.ts';
-import { hookMistakes } from '../catalog.ts';
+import { hookMistakes } from '../check-hooks.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { PHASES } from '../hooks.ts';
 import type { Layout, LoadedStack } from '../loaded.ts';

@@ -1,8 +1,7 @@
 // Checks the stacks against each other (unique names, known dependencies, no cycles) and orders them.
 import { formatCycle, layersOf } from '../../render/integrate.ts';
 import type { App } from '../app.ts';
-import { hasErrors, sorted } from '../check.ts';
-import type { Diagnostic, Place } from '../diagnostic.ts';
+import { type Diagnostic, hasErrors, type Place, sorted } from '../diagnostic.ts';
 import type { Path } from '../document.ts';
 import type { LoadedFleet, LoadedStack } from '../loaded.ts';
 import { didYouMean, listed } from '../suggest.ts';

@@ -1,5 +1,5 @@
 // Validates a stack that is a plain Compose project, with or without a Stack document.
-import { hookMistakes, jobNameMistakes, unknownService } from '../catalog.ts';
+import { hookMistakes, jobNameMistakes, unknownService } from '../check-hooks.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import type { Job } from '../job.ts';
 import type { LoadedStack } from '../loaded.ts';

@@ -1,7 +1,7 @@
 // Parses a policy file and validates its schema, keys, principal names and thresholds.
 import { createHash } from 'node:crypto';
-import { checkText, hasErrors, sorted } from '../../spec/check.ts';
-import type { Diagnostic } from '../../spec/diagnostic.ts';
+import { checkText } from '../../spec/check.ts';
+import { type Diagnostic, hasErrors, sorted } from '../../spec/diagnostic.ts';
 import { MAX_TEXT_BYTES, type Path } from '../../spec/document.ts';
 import { parseDuration } from '../../spec/duration.ts';
 import type { Policy, PolicyRule } from '../../spec/policy.ts';

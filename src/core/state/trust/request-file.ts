@@ -1,6 +1,6 @@
 // Parses and validates a request file, and derives its ID and digest.
-import { checkText, hasErrors, sorted } from '../../spec/check.ts';
-import type { Diagnostic } from '../../spec/diagnostic.ts';
+import { checkText } from '../../spec/check.ts';
+import { type Diagnostic, hasErrors, sorted } from '../../spec/diagnostic.ts';
 import { MAX_TEXT_BYTES, type Path, parseDocument } from '../../spec/document.ts';
 import { parseInstant, REQUEST_KINDS, type Request, type RequestKind } from '../../spec/request.ts';
 import { didYouMean, listed } from '../../spec/suggest.ts';

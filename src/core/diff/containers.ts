@@ -1,0 +1,60 @@
+// Selects, names and classifies the containers of a project.
+import type { Desired, DesiredService } from '../state/desired.ts';
+import { LABELS } from '../state/labels.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import type { DiffInput } from './context.ts';
+import type { ObservedIndex } from './index-observed.ts';
+
+export const RUNNING = new Set(['running', 'restarting', 'paused']);
+
+/** Lists the containers of a project, except one-off runs and containers that are being removed. */
+export function projectContainers(index: ObservedIndex, project: string): readonly ObservedContainer[] {
+  return (index.containers.get(project) ?? []).filter(
+    (container) => !container.oneOff && container.state !== 'removing',
+  );
+}
+
+/** Lists the targets of anonymous volumes, which come from `- /path` in the Compose file or VOLUME in the image. */
+export const anonymousMounts = ({ mounts }: ObservedContainer): readonly string[] =>
+  mounts.filter(({ kind, name }) => kind === 'volume' && /^[0-9a-f]{64}$/.test(name)).map((mount) => mount.destination);
+
+export const identifyContainer = (container: ObservedContainer) => ({
+  service: container.service,
+  id: container.id,
+  name: container.name,
+});
+
+/** Whether the service has `post_start` or `pre_stop` hooks, which run only if Compose starts or stops it. */
+export const hasComposeHooks = (service: DesiredService): boolean =>
+  Object.keys(service.fields).some((path) => /^(post_start|pre_stop)\./.test(path));
+
+export function containerName(desired: Desired, service: DesiredService, number: number): string {
+  return service.containerName ?? `${desired.project}-${service.name}-${number}`;
+}
+
+export function hashEquals(service: DesiredService, container: ObservedContainer): boolean {
+  if (service.parents.length > 0) {
+    // Compose's hash includes the parents' container IDs, so use our definition label. The parents are checked
+    // separately.
+    const label = container.labels[LABELS.definition];
+    return service.definition === null ? true : label === service.definition;
+  }
+  return container.configHash === service.hash;
+}
+
+/** Whether a one-shot service, or a sidecar that exits by itself, has completed. The first matching rule decides. */
+export function isFinished(
+  context: Pick<DiffInput, 'applied'>,
+  service: DesiredService,
+  container: ObservedContainer,
+  before: DesiredService | undefined,
+): boolean {
+  if (container.state !== 'exited' || container.exitCode !== 0) return false;
+  if (!/^(no|on-failure)/.test(service.resources.restart)) return false;
+  if (service.oneShot !== null) return service.oneShot;
+  if (container.stoppedByHand) return false;
+  if (service.fields['restart'] === 'no') return true;
+  if (before && before.hash === service.hash && context.applied?.roles[service.name] === 'completed') return true;
+  // Without other evidence, a clean exit counts as completion unless the service was running after the last deploy.
+  return context.applied?.roles[service.name] !== 'running';
+}

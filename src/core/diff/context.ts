@@ -1,0 +1,55 @@
+// The input of a diff, and the state that its steps share.
+import type { Applied } from '../state/applied.ts';
+import type { Desired, MountedContent } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import type { Cause, Change, Repair } from './change.ts';
+import type { ObservedIndex } from './index-observed.ts';
+
+export interface DiffInput {
+  readonly desired: Desired;
+  readonly index: ObservedIndex;
+  readonly applied: Applied | null;
+  readonly adopt: boolean;
+  /**
+   * A deploy of this digest is running or has failed, so Windlass owns the containers even without an applied state.
+   */
+  readonly attempted: boolean;
+  /** Absolute paths of the mounted files that were edited after Windlass wrote them. */
+  readonly edited: readonly string[];
+  /**
+   * The content that containers last reloaded, even in an unfinished or failed deploy. Defaults to the applied state.
+   */
+  readonly reloaded?: Reloaded | undefined;
+}
+
+/**
+ * By service, the mounts whose change restarts or signals it. Labels are immutable, so they cannot track this content.
+ */
+export type Reloaded = Readonly<Record<string, readonly Pick<MountedContent, 'target' | 'digest'>[]>>;
+
+/** This is only a warning, because another stack may create the resource before this one is deployed. */
+export const formatMissingExternal = (kind: 'network' | 'volume', name: string): string =>
+  `external ${kind} ${name} does not exist; create it before deploying: docker ${kind} create ${name}`;
+
+export type AddChange = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }) => void;
+
+export interface NetworkDiff {
+  /** The networks that Compose must recreate. Attached services are recreated too, or they would lose their aliases. */
+  readonly changed: ReadonlySet<string>;
+  /** The networks that have the expected hash label but different options. Compose does not detect this. */
+  readonly altered: ReadonlySet<string>;
+  readonly idByName: ReadonlyMap<string, string>;
+}
+
+export interface ServiceContext extends DiffInput {
+  readonly containers: readonly ObservedContainer[];
+  readonly add: AddChange;
+  readonly warnings: string[];
+  readonly network: NetworkDiff;
+  /** The services that get new containers in this diff. */
+  readonly recreated: Set<string>;
+  /** The services that have a container started or restarted in this diff. */
+  readonly started: Set<string>;
+  /** The containers that remain as replicas, by service. */
+  readonly kept: Map<string, readonly ObservedContainer[]>;
+}

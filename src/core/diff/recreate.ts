@@ -1,0 +1,82 @@
+// Decides whether a container must be recreated, and why.
+import type { DesiredService, Resources } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import type { Cause, FieldChange } from './change.ts';
+import { hashEquals, isFinished } from './containers.ts';
+import type { ServiceContext } from './context.ts';
+import { fieldChanges, isOnlyRehashed } from './fields.ts';
+import { imageNamed } from './index-observed.ts';
+import { findChangedMounts, findEditedMounts } from './mounts.ts';
+import { hasLostParent, isExternalReplaced } from './namespaces.ts';
+
+export function findRecreateReason(
+  context: ServiceContext,
+  service: DesiredService,
+  container: ObservedContainer,
+  before: DesiredService | undefined,
+): { cause: Cause; detail?: string; fields?: readonly FieldChange[] } | null {
+  const { applied, desired, index, network: networkDiff, recreated, edited } = context;
+  if (!hashEquals(service, container)) {
+    const fields = before ? fieldChanges(before, service) : [];
+    // If only the hash recipe or Compose version changed, a container that matches the applied hash is still current.
+    const isRehashed =
+      applied !== null &&
+      before !== undefined &&
+      container.configHash === before.hash &&
+      isOnlyRehashed(applied.desired, desired);
+    if (!isRehashed) {
+      if (before?.build && service.build && before.build.digest !== service.build.digest)
+        return { cause: 'build-changed', detail: service.build.context, fields };
+      const files = findChangedMounts(before, service);
+      if (before && fields.length === 0 && files.length > 0)
+        return { cause: 'content-changed', detail: files.join(', ') };
+      if (before && fields.length > 0)
+        return { cause: 'definition-changed', detail: files.length > 0 ? `and ${files.join(', ')}` : '', fields };
+      return { cause: 'definition-foreign' };
+    }
+  }
+  const touched = findEditedMounts(service, edited);
+  if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
+  const image = imageNamed(index, service.image);
+  if (image && image.id !== container.imageId)
+    return { cause: 'image-moved', detail: `${shortId(container.imageId)} → ${shortId(image.id)}` };
+  if (service.parents.length > 0 && !isFinished(context, service, container, before)) {
+    const parent = service.parents.find((name) => recreated.has(name));
+    if (parent) return { cause: 'parent-recreated', detail: parent };
+    const removedParent = service.parents.find((name) => hasLostParent(context, container, name));
+    if (removedParent) return { cause: 'parent-gone', detail: removedParent };
+  }
+  const external = service.strangers?.find((name) => isExternalReplaced(index, container, name));
+  if (external && !isFinished(context, service, container, before))
+    return { cause: 'stranger-replaced', detail: external };
+  const changedNetwork = service.networks.find((network) => networkDiff.changed.has(network.name));
+  if (changedNetwork) return { cause: 'network-changed', detail: changedNetwork.name };
+  const altered = service.networks.find((network) => networkDiff.altered.has(network.name));
+  if (altered && !isFinished(context, service, container, before))
+    return { cause: 'network-altered', detail: altered.name };
+  const lost = service.networks.find((network) => !networkDiff.idByName.has(network.name));
+  if (lost && !isFinished(context, service, container, before)) return { cause: 'network-missing', detail: lost.name };
+  const mounted = new Set(container.mounts.filter((mount) => mount.kind === 'volume').map((mount) => mount.name));
+  const volume = service.volumes.find((name) => !mounted.has(name));
+  if (volume) return { cause: 'volume-missing', detail: volume };
+  const detail = container.detail;
+  if (detail) {
+    const unlimited = findUnremovableLimit(service.resources, detail.resources);
+    if (unlimited) return { cause: 'resources-changed', detail: unlimited };
+  }
+  return null;
+}
+
+const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12);
+
+/** The engine can change these limits but cannot unset them, so the container has to be recreated. */
+function findUnremovableLimit(want: Resources, have: Resources): string | null {
+  if (want.memoryBytes === 0 && have.memoryBytes !== 0) return `memory ${have.memoryBytes} → unlimited`;
+  if (want.memoryReservationBytes === 0 && have.memoryReservationBytes !== 0)
+    return `memory reservation ${have.memoryReservationBytes} → none`;
+  if (want.nanoCpus === 0 && have.nanoCpus !== 0) return `cpus ${have.nanoCpus / 1e9} → unlimited`;
+  if (want.cpuset === '' && have.cpuset !== '') return `cpuset ${have.cpuset} → all`;
+  if (want.pidsLimit === 0 && have.pidsLimit > 0) return `pids ${have.pidsLimit} → unlimited`;
+  if (want.cpuShares === 0 && have.cpuShares !== 0) return `cpu shares ${have.cpuShares} → default`;
+  return null;
+}

@@ -1,0 +1,97 @@
+// Finds the repairs that keep a container: start, restart, signal, rename, reconnect and update.
+import type { DesiredService, Resources } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import { containerName, identifyContainer, isFinished, RUNNING } from './containers.ts';
+import type { AddChange, ServiceContext } from './context.ts';
+import { triggersReload } from './mounts.ts';
+import { findExternalContainer, findLostNamespace } from './namespaces.ts';
+
+function diffResources(want: Resources, have: Resources): string[] {
+  return (Object.keys(want) as (keyof Resources)[])
+    .filter((key) => want[key] !== have[key])
+    .map((key) => `${key} ${have[key]} → ${want[key]}`);
+}
+
+export function repairContainer(
+  context: ServiceContext,
+  service: DesiredService,
+  container: ObservedContainer,
+  before: DesiredService | undefined,
+): void {
+  const { desired, network: networkDiff } = context;
+  const add: AddChange = (kind, cause, rest) => {
+    if (kind === 'start' || kind === 'restart') context.started.add(service.name);
+    context.add(kind, cause, rest);
+  };
+  const subject = identifyContainer(container);
+  const name = containerName(desired, service, container.number);
+  if (container.name !== name)
+    add('rename', 'renamed', { ...subject, detail: `${container.name} → ${name}`, argument: name });
+
+  const finished = isFinished(context, service, container, before);
+  if (container.state === 'paused') add('unpause', 'paused', subject);
+  if (!finished) {
+    for (const network of service.networks) {
+      const id = networkDiff.idByName.get(network.name);
+      if (!container.networks.some((net) => net.name === network.name && (net.id === id || net.id === '')))
+        add('connect', 'disconnected', {
+          ...subject,
+          detail: network.name,
+          argument: network.name,
+          aliases: network.aliases,
+        });
+    }
+    if (service.networks.length > 0)
+      for (const net of container.networks)
+        if (!service.networks.some((network) => network.name === net.name))
+          add('disconnect', 'connected', { ...subject, detail: net.name, argument: net.id || net.name });
+  }
+  const detail = container.detail;
+  if (detail && !finished) {
+    for (const network of service.networks) {
+      const aliases = detail.aliases[network.name];
+      if (!aliases || !container.networks.some((net) => net.name === network.name)) continue;
+      const lost = network.aliases.filter((alias) => !aliases.includes(alias));
+      if (lost.length > 0)
+        add('connect', 'alias-lost', {
+          ...subject,
+          detail: `${lost.join(', ')} on ${network.name}`,
+          argument: network.name,
+          aliases: network.aliases,
+        });
+    }
+    const differing = diffResources(service.resources, detail.resources);
+    if (differing.length > 0) add('update', 'resources-changed', { ...subject, detail: differing.join(', ') });
+  }
+  // A container that the engine is restarting rejoins the namespace by itself.
+  const lost =
+    container.state === 'running' || container.state === 'paused'
+      ? findLostNamespace(context, service, container)
+      : undefined;
+  // The engine would refuse the start while the external container is missing. `diffService` warns about it.
+  const lacksExternal =
+    service.strangers?.some((external) => findExternalContainer(context.index, external) === undefined) ?? false;
+  if (lacksExternal && !RUNNING.has(container.state)) return;
+  if ((container.state === 'exited' || container.state === 'dead') && !finished) {
+    const failedOneShot = service.oneShot === true && container.exitCode !== 0;
+    add('start', failedOneShot ? 'one-shot-failed' : 'stopped', {
+      ...subject,
+      detail: `exit code ${container.exitCode ?? '?'}`,
+    });
+  } else if (container.state === 'created') add('start', 'never-started', subject);
+  else if (container.deafPorts.length > 0)
+    add('restart', 'port-deaf', { ...subject, detail: container.deafPorts.join(', ') });
+  else if (lost !== undefined) add('restart', 'namespace-lost', { ...subject, detail: lost });
+  else if (before && before.hash === service.hash) {
+    const known = context.reloaded?.[service.name] ?? before.mounts;
+    const changed = service.mounts.filter(
+      (mount) =>
+        triggersReload(mount) &&
+        !known.some(({ target, digest }) => target === mount.target && digest === mount.digest),
+    );
+    const onChange = changed[0]?.onChange;
+    const reload = { ...subject, detail: changed.map(({ target }) => target).join(', ') };
+    if (onChange?.kind === 'restart') add('restart', 'content-changed', reload);
+    if (onChange?.kind === 'signal') add('signal', 'content-changed', { ...reload, argument: onChange.signal });
+  }
+}

@@ -1,0 +1,57 @@
+// Adds content digests as labels, so that Compose recreates a service when its files change.
+import type { MountedContent } from '../state/desired.ts';
+import { LABELS } from '../state/labels.ts';
+import { hashesOf } from './config-hash.ts';
+import { digestBuild, digestParts, listMountedContent } from './content-digests.ts';
+import type { ComposeJson, ProjectContext } from './project-context.ts';
+import { entriesOf, fieldOf, readRaw, toJs, writeRaw } from './raw-json.ts';
+
+const filterRecreating = (mounts: readonly MountedContent[]): readonly MountedContent[] =>
+  mounts.filter((mount) => mount.onChange.kind === 'recreate');
+
+/** Builds the Compose override, as JSON, that adds Windlass's labels. Returns null if no service needs one. */
+export function overrideFor(context: ProjectContext, text: string): string | null {
+  const model: ComposeJson = JSON.parse(text);
+  const services: Record<string, unknown> = {};
+  const { services: hashes } = hashesOf(text);
+  for (const name of Object.keys(model.services ?? {})) {
+    const labels: Record<string, string> = {};
+    const mounts = filterRecreating(listMountedContent(context, model, name));
+    if (mounts.length > 0)
+      labels[LABELS.content] = digestParts(...mounts.flatMap((mount) => [mount.target, mount.digest]));
+    const build = digestBuild(context, model.services[name]);
+    if (build) labels[LABELS.build] = build.digest;
+    const hash = hashes.get(name);
+    if (hash?.needsIds) labels[LABELS.definition] = digestParts(hash.hash, JSON.stringify(labels));
+    if (Object.keys(labels).length === 0) continue;
+    services[name] = build ? { labels, build: { labels: { [LABELS.build]: build.digest } } } : { labels };
+  }
+  if (Object.keys(services).length === 0) return null;
+  const variables = buildEnvironmentQuery(model);
+  return JSON.stringify({ services, ...(Object.keys(variables).length > 0 ? { [ENVIRONMENT_KEY]: variables } : {}) });
+}
+
+/** Under this top-level key, the override makes Compose interpolate the variables that configs and secrets name. */
+const ENVIRONMENT_KEY = 'x-windlass-environment';
+const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/;
+
+function buildEnvironmentQuery(model: ComposeJson): Readonly<Record<string, string>> {
+  const definitions = [
+    ...Object.values<ComposeJson>(model.configs ?? {}),
+    ...Object.values<ComposeJson>(model.secrets ?? {}),
+  ];
+  const names = definitions.map((definition) => definition?.environment).filter((name) => VARIABLE.test(name ?? ''));
+  return Object.fromEntries(names.map((name) => [name, `\${${name}-}`]));
+}
+
+/** Extracts the variables that the override had Compose interpolate, and removes their key from the project. */
+export function takeEnvironment(text: string): { text: string; environment: Readonly<Record<string, string>> } {
+  const project = readRaw(text);
+  const variables = fieldOf(project, ENVIRONMENT_KEY);
+  if (variables === undefined) return { text, environment: {} };
+  const rest = entriesOf(project).filter(({ key }) => key !== ENVIRONMENT_KEY);
+  return {
+    text: writeRaw({ kind: 'object', entries: rest }),
+    environment: toJs(variables) as Readonly<Record<string, string>>,
+  };
+}

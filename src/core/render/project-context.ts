@@ -1,0 +1,43 @@
+// The inputs, besides Compose's output, from which a desired state is built.
+import type { Desired, OnFileChange, VolumeOwner } from '../state/desired.ts';
+import type { TreeEntry } from '../state/listing.ts';
+
+/** The `x-windlass` settings of a service. */
+export interface ServiceExtension {
+  readonly onFileChange?: OnFileChange;
+  readonly oneShot?: boolean;
+  readonly decrypt?: boolean;
+}
+
+/** What identifies the content of a mount from the overlay: the files that git tracks there, or the version of an untracked file. */
+export type OverlayContent = { readonly trackedPath: string } | { readonly version: string };
+
+export interface ProjectContext {
+  readonly stack: string;
+  readonly revision: string;
+  readonly project: string;
+  /** The stack's directory on the host that corresponds to the repository root. It is the same for all revisions. */
+  readonly treeDir: string;
+  readonly projectDir: string;
+  readonly inputDigest: string;
+  readonly composeVersion: string;
+  readonly files: readonly TreeEntry[];
+  readonly decrypted?: Desired['decrypted'];
+  /** The content of overlay mounts, by absolute source path. */
+  readonly overlayContent?: ReadonlyMap<string, OverlayContent>;
+  readonly extensions: Readonly<Record<string, ServiceExtension>>;
+  /** Owners of volumes by their key in the Compose file. */
+  readonly owners: readonly VolumeOwner[];
+  /**
+   * The variables that configs and secrets name in `environment:`; Compose outputs only their names. The values contain
+   * secret tokens whenever the project text does.
+   */
+  readonly environment: Readonly<Record<string, string>>;
+  /** The resolved secret values. A field that contains one is masked. */
+  readonly opened?: readonly string[];
+  /** Salts the digests of possibly secret values, so that they cannot be guessed without the state directory. */
+  readonly salt: string;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: Compose's own output, read defensively below
+export type ComposeJson = any;

@@ -1,0 +1,56 @@
+// Decides whether a restored stack boots once or twice.
+import type { Backup } from './backup.ts';
+
+export const BOOTS = ['single', 'double'] as const;
+export type BootKind = (typeof BOOTS)[number];
+
+export interface Boot {
+  readonly kind: BootKind;
+  /** The reason that plans print. It is stored in the manifest and hashed into restore digests. */
+  readonly why: string;
+}
+
+interface BootFacts {
+  readonly backup: Backup | null;
+  /** Whether the stack has a `pre_restore` hook, which may rebuild data. */
+  readonly hasRestoreHook: boolean;
+}
+
+/** The first match wins. A database rebuilt from a dump needs a second, clean boot, so unclear cases boot twice. */
+const BOOT_RULES: readonly {
+  readonly when: (facts: BootFacts) => boolean;
+  readonly kind: BootKind;
+  readonly why: string;
+}[] = [
+  {
+    when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === true,
+    kind: 'single',
+    why: 'backup.yaml says `singleBoot: true`',
+  },
+  {
+    when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === false,
+    kind: 'double',
+    why: 'backup.yaml says `singleBoot: false`',
+  },
+  {
+    when: ({ backup }) => (backup?.restore ?? []).length > 0,
+    kind: 'double',
+    why: 'its `restore` jobs rebuild data, which needs a clean boot afterwards',
+  },
+  {
+    when: ({ hasRestoreHook }) => hasRestoreHook,
+    kind: 'double',
+    why: 'a `pre_restore` hook may rebuild data, which needs a clean boot afterwards',
+  },
+  {
+    when: ({ backup }) => (backup?.dump ?? []).length > 0,
+    kind: 'double',
+    why: 'it makes dumps without a `restore` job, so what replays them is not known',
+  },
+  { when: () => true, kind: 'single', why: 'its data is files in volumes: no job rebuilds any' },
+];
+
+export function bootOf(facts: BootFacts): Boot {
+  const { kind, why } = BOOT_RULES.find((rule) => rule.when(facts))!;
+  return { kind, why };
+}
