@@ -9,7 +9,7 @@ import type { OneShotInput } from '../../ports/one-shots.ts';
 import { composeLabel } from './reading.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: a resolved project, as JSON
-type ComposeJson = any;
+export type ComposeJson = any;
 
 export const jobLabels = { owner: 'dev.windlass.job', ttl: 'dev.windlass.job.ttl' } as const;
 

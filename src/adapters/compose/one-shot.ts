@@ -1,28 +1,18 @@
 // The JobRunner port on the Docker Engine API: creates, watches, stops and removes job containers.
 
-import { posix } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { JobState } from '../../ports/hooks.ts';
 import type { OneShotInput, OneShots } from '../../ports/one-shots.ts';
 import type { LogLine } from '../../ports/runtime.ts';
-import { type ApiClient, openApiClient } from './api-client.ts';
+import { openApiClient } from './api-client.ts';
 import { type Environment, findHost } from './host.ts';
 import { toEngineMounts } from './job-mounts.ts';
+import { buildCreateRequest, packJobFiles } from './job-request.ts';
+import { ensureNetwork, ensureVolume, getNetworkName, resolveNetworkMode } from './job-resources.ts';
 import { FrameReader } from './lines.ts';
-import {
-  isBelow,
-  jobLabels,
-  type OneShotFile,
-  type OneShotMount,
-  type OneShotSpec,
-  oneShotSpec,
-} from './one-shot-spec.ts';
+import { isBelow, jobLabels, type OneShotSpec, oneShotSpec } from './one-shot-spec.ts';
 import { type ApiContainer, composeLabel } from './reading.ts';
-import { chownVolumeRoot } from './volume-owner.ts';
-
-// biome-ignore lint/suspicious/noExplicitAny: a resolved project, as JSON
-type ComposeJson = any;
 
 export interface OneShotsOptions {
   /** The engine address. By default it is resolved as the Docker CLI does. */
@@ -228,189 +218,4 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     },
     close: () => client.close(),
   };
-}
-
-function buildCreateRequest(spec: OneShotSpec, mounts: object, networkMode: string): ComposeJson {
-  const { service } = spec;
-  return {
-    Image: spec.image,
-    ...(spec.entrypoint === null ? {} : { Entrypoint: spec.entrypoint.length === 0 ? [''] : spec.entrypoint }),
-    ...(spec.command === null ? {} : { Cmd: spec.command }),
-    User: spec.user,
-    WorkingDir: spec.workingDir,
-    Env: Object.entries(spec.environment).map(([name, value]) => `${name}=${value}`),
-    Labels: spec.labels,
-    Healthcheck: { Test: ['NONE'] },
-    Tty: false,
-    HostConfig: {
-      NetworkMode: networkMode,
-      ...mounts,
-      RestartPolicy: { Name: 'no' },
-      // An init process reaps the orphaned children of a script.
-      Init: true,
-      // Hook signals, and the outcome after a crash, are read from the log, so the service's log driver is not used.
-      LogConfig: { Type: 'json-file', Config: { 'max-size': '64m', 'max-file': '2' } },
-      Privileged: service.privileged === true,
-      ReadonlyRootfs: service.read_only === true,
-      CapAdd: service.cap_add ?? null,
-      CapDrop: service.cap_drop ?? null,
-      SecurityOpt: service.security_opt ?? null,
-      GroupAdd: (service.group_add ?? []).map(String),
-      ExtraHosts: (service.extra_hosts ?? []).map((entry: string) => entry.replace('=', ':')),
-      Dns: service.dns ?? [],
-      DnsSearch: service.dns_search ?? [],
-      DnsOptions: service.dns_opt ?? [],
-      ...(service.userns_mode ? { UsernsMode: service.userns_mode } : {}),
-      ...(service.shm_size ? { ShmSize: Number(service.shm_size) } : {}),
-      Tmpfs: Object.fromEntries(
-        [service.tmpfs ?? []].flat().map((entry: string) => {
-          const [target = '', ...rest] = entry.split(':');
-          return [target, rest.join(':')];
-        }),
-      ),
-    },
-  };
-}
-
-function getNetworkName(input: OneShotInput, spec: OneShotSpec, key: string): string {
-  return spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
-}
-
-async function resolveNetworkMode(
-  client: ApiClient,
-  input: OneShotInput,
-  spec: OneShotSpec,
-  signal: AbortSignal,
-): Promise<string> {
-  const parent = /^service:(.+)$/.exec(spec.networkMode ?? '')?.[1];
-  if (parent === undefined) return spec.networkMode ?? 'none';
-  const label = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.service}=${parent}`];
-  const [found] = await client.json<readonly ApiContainer[]>({
-    method: 'GET',
-    path: '/containers/json',
-    query: { filters: JSON.stringify({ label: [...label, `${composeLabel.oneOff}=False`] }) },
-    signal,
-  });
-  if (!found)
-    throw new Fault('ENGINE_REFUSED', `the job shares the network of service ${parent}, which is not running`);
-  return `container:${found.Id}`;
-}
-
-/** Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. */
-async function ensureNetwork(
-  client: ApiClient,
-  input: OneShotInput,
-  spec: OneShotSpec,
-  key: string,
-  signal: AbortSignal,
-): Promise<void> {
-  const name = getNetworkName(input, spec, key);
-  const existing = await client.json<readonly { readonly Name: string }[]>({
-    method: 'GET',
-    path: '/networks',
-    query: { filters: JSON.stringify({ name: [name] }) },
-    signal,
-  });
-  if (existing.some((network) => network.Name === name)) return;
-  const definition = spec.project.networks[key];
-  if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
-  const { desired } = input;
-  const hash = desired.networks.find((network) => network.key === key)?.hash ?? '';
-  const ipam = definition.ipam ?? {};
-  await client.send({
-    method: 'POST',
-    path: '/networks/create',
-    body: {
-      Name: name,
-      Driver: definition.driver ?? 'bridge',
-      Options: definition.driver_opts ?? {},
-      Internal: definition.internal === true,
-      Attachable: definition.attachable === true,
-      EnableIPv6: definition.enable_ipv6 === true,
-      IPAM: {
-        ...(ipam.driver ? { Driver: ipam.driver } : {}),
-        Config: (ipam.config ?? []).map((pool: ComposeJson) => ({
-          ...(pool.subnet ? { Subnet: pool.subnet } : {}),
-          ...(pool.ip_range ? { IPRange: pool.ip_range } : {}),
-          ...(pool.gateway ? { Gateway: pool.gateway } : {}),
-          ...(pool.aux_addresses ? { AuxiliaryAddresses: pool.aux_addresses } : {}),
-        })),
-      },
-      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.network, key, hash) },
-    },
-    signal,
-  });
-}
-
-async function ensureVolume(
-  client: ApiClient,
-  input: OneShotInput,
-  spec: OneShotSpec,
-  mount: OneShotMount,
-  signal: AbortSignal,
-): Promise<void> {
-  const key = mount.key ?? '';
-  const volumePath = `/volumes/${encodeURIComponent(mount.source)}`;
-  if ((await client.send({ method: 'GET', path: volumePath, accept: [404], signal })).status !== 404) return;
-  const definition = spec.project.volumes[key];
-  if (definition.external) throw new Fault('ENGINE_REFUSED', `the external volume ${mount.source} does not exist`);
-  const { desired } = input;
-  const hash = desired.volumes.find((volume) => volume.key === key)?.hash ?? '';
-  await client.send({
-    method: 'POST',
-    path: '/volumes/create',
-    body: {
-      Name: mount.source,
-      Driver: definition.driver ?? 'local',
-      DriverOpts: definition.driver_opts ?? {},
-      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.volume, key, hash) },
-    },
-    signal,
-  });
-  const owner = desired.owners.find((entry) => entry.volume === key || entry.volume === mount.source);
-  if (owner) await chownVolumeRoot(client, mount.source, owner, spec.image, signal);
-}
-
-function buildComposeLabels(
-  { desired }: OneShotInput,
-  label: string,
-  key: string,
-  hash: string,
-): Record<string, string> {
-  return {
-    [composeLabel.project]: desired.project,
-    [label]: key,
-    'com.docker.compose.version': desired.composeVersion,
-    ...(hash === '' ? {} : { [composeLabel.configHash]: hash }),
-  };
-}
-
-/** Packs small files into a ustar archive in memory. */
-function packJobFiles(files: readonly OneShotFile[]): Buffer {
-  const blocks: Buffer[] = [];
-  for (const { path, mode, uid, gid, content } of files) {
-    const bytes = Buffer.from(content, 'utf8');
-    const name = path.replace(/^\/+/, '');
-    const folder = Buffer.byteLength(name) <= 100 ? '' : posix.dirname(name);
-    const base = folder === '' ? name : posix.basename(name);
-    if (Buffer.byteLength(base) > 100 || Buffer.byteLength(folder) > 155)
-      throw new Fault('ENGINE_REFUSED', `cannot copy ${path} into the job container: the path is too long`);
-    const header = Buffer.alloc(512);
-    const writeOctal = (value: number, offset: number, width: number) =>
-      header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
-    header.write(base, 0, 'utf8');
-    writeOctal(mode & 0o7777, 100, 8);
-    writeOctal(uid, 108, 8);
-    writeOctal(gid, 116, 8);
-    writeOctal(bytes.length, 124, 12);
-    writeOctal(0, 136, 12);
-    header.write('        ', 148, 'latin1');
-    header.write('0', 156, 'latin1');
-    header.write('ustar\x0000', 257, 'latin1');
-    header.write(folder, 345, 'utf8');
-    const sum = header.reduce((total, byte) => total + byte, 0);
-    header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
-    blocks.push(header, bytes, Buffer.alloc((512 - (bytes.length % 512)) % 512));
-  }
-  return Buffer.concat([...blocks, Buffer.alloc(1024)]);
 }

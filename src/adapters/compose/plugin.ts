@@ -1,15 +1,23 @@
 // Runs Docker Compose with a clean environment and no interactive input.
 
-import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { ResolveInput, UpInput } from '../../ports/runtime.ts';
 import { ProcessError } from '../process/process-error.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { aborted } from './api-client.ts';
+import {
+  extractErrorLines,
+  MAX_ERROR_LINES,
+  parseProgressLine,
+  stripDirectories,
+  toBuildFault,
+  toComposeFault,
+} from './compose-output.ts';
+import { type ComposeProgram, findComposeProgram } from './find-compose.ts';
 import { clientEnvironment, dockerConfigFolder, type EngineHost, type Environment } from './host.ts';
-import { refusal } from './refusal.ts';
 import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
 
 export interface ComposeLimits {
@@ -30,27 +38,10 @@ export interface Compose {
   down(project: string, signal: AbortSignal): Promise<void>;
 }
 
-interface ComposeProgram {
-  readonly program: string;
-  readonly prefixArgs: readonly string[];
-  readonly hasBuildx: boolean;
-}
-
-const PLUGIN_DIRECTORIES = [
-  '/usr/local/lib/docker/cli-plugins',
-  '/usr/local/libexec/docker/cli-plugins',
-  '/usr/lib/docker/cli-plugins',
-  '/usr/libexec/docker/cli-plugins',
-];
-
 const ENGINE_VARIABLES = ['DOCKER_HOST', 'DOCKER_CONFIG'];
 
 /** Older versions include `depends_on` and `profiles` in the config hash that drift detection compares. */
 const MIN_COMPOSE_VERSION = '2.30.2';
-
-const MAX_ERROR_LINES = 12;
-/** Limits the message about an invalid file, because an include cycle can produce a very long one. */
-const MAX_MESSAGE_LENGTH = 1_000;
 const MAX_BUILD_OUTPUT_BYTES = 256 * 1024;
 
 export function openCompose(options: {
@@ -234,7 +225,6 @@ export function openCompose(options: {
 
     async up(input) {
       if (input.services.length === 0) return;
-      const messages: string[] = [];
       const output = await runCompose({
         ...buildModelOptions(input),
         args: [
@@ -254,8 +244,6 @@ export function openCompose(options: {
         onLine: (_stream, line) => {
           const progress = parseProgressLine(line);
           if (progress === null) return;
-          messages.push(progress.text);
-          if (messages.length > MAX_ERROR_LINES) messages.shift();
           if (!progress.isError) input.note?.(progress.text);
         },
       });
@@ -334,98 +322,4 @@ export function openCompose(options: {
       }
     },
   };
-}
-
-/** Prefers the plugin binary, because the Docker CLI would start it twice for each command. */
-async function findComposeProgram(environment: Environment): Promise<ComposeProgram> {
-  const folders = [join(dockerConfigFolder(environment), 'cli-plugins'), ...PLUGIN_DIRECTORIES];
-  const find = async (name: string, directories: readonly string[]): Promise<string | null> => {
-    for (const folder of directories) {
-      const path = join(folder, name);
-      if (await isExecutable(path)) return path;
-    }
-    return null;
-  };
-  const hasBuildx = (await find('docker-buildx', folders)) !== null;
-  const plugin = await find('docker-compose', folders);
-  if (plugin !== null) return { program: plugin, prefixArgs: [], hasBuildx };
-  const searchPath = (environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin')
-    .split(delimiter)
-    .filter((folder) => folder !== '');
-  const docker = await find('docker', searchPath);
-  if (docker !== null) return { program: docker, prefixArgs: ['compose'], hasBuildx };
-  throw new Fault('COMPOSE_MISSING', 'neither the Docker Compose plugin nor the docker client is installed', {
-    data: { folders },
-  });
-}
-
-async function isExecutable(path: string): Promise<boolean> {
-  try {
-    await access(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Parses one line of `--progress json` output. Returns null for a line without information. */
-function parseProgressLine(line: string): { readonly text: string; readonly isError: boolean } | null {
-  if (line.trim() === '') return null;
-  if (!line.startsWith('{')) return { text: line, isError: false };
-  try {
-    const event = JSON.parse(line) as Record<string, unknown>;
-    if (event['error'] === true) return { text: String(event['message'] ?? ''), isError: true };
-    if (event['level'] !== undefined) return { text: String(event['msg'] ?? ''), isError: false };
-    if (event['id'] === undefined) return null;
-    return { text: [event['id'], event['status'] ?? event['text']].filter(Boolean).join(' '), isError: false };
-  } catch {
-    return { text: line, isError: false };
-  }
-}
-
-/** Extracts the error lines from Compose's stderr, dropping progress and warnings. */
-function extractErrorLines(stderr: string, clean: (line: string) => string = (line) => line): string[] {
-  const lines: string[] = [];
-  for (const line of stderr.split('\n')) {
-    if (/^time="[^"]*" level=(?:warning|info|debug)/.test(line)) continue;
-    const progress = parseProgressLine(line);
-    if (progress === null || (!progress.isError && line.startsWith('{'))) continue;
-    lines.push(clean(progress.text.trim()));
-  }
-  return lines;
-}
-
-const truncateMessage = (text: string): string =>
-  text.length <= MAX_MESSAGE_LENGTH ? text : `${text.slice(0, MAX_MESSAGE_LENGTH - 1)}…`;
-
-function toComposeFault(output: RunOutput, fallback: FaultCode, clean?: (line: string) => string): Fault {
-  const lines = extractErrorLines(output.stderr, clean);
-  const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
-  // An error about an invalid file spans several lines. For other failures, the last line is the cause.
-  const summary =
-    fallback === 'COMPOSE_INVALID' ? truncateMessage(lines.filter((line) => line !== '').join(' ')) : lines.at(-1);
-  const last = summary || `Docker Compose exited with code ${output.exitCode}`;
-  const message = last.replace(/^Error response from daemon: /, '');
-  // An invalid file stays COMPOSE_INVALID even if the message happens to match an engine error pattern.
-  return fallback === 'COMPOSE_INVALID' ? new Fault(fallback, message, { data }) : refusal(message, fallback, data);
-}
-
-function toBuildFault(output: RunOutput): Fault {
-  const lines = `${output.stdout}\n${output.stderr}`
-    .split('\n')
-    .map((line) => line.trimEnd())
-    .filter((line) => line !== '');
-  const last =
-    lines.findLast((line) => /^(?:failed to|error|ERROR|The command)/i.test(line)) ??
-    lines.at(-1) ??
-    'the build failed';
-  const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
-  const classified = refusal(last, 'BUILD_FAILED', data);
-  return classified.code === 'ENGINE_UNREACHABLE' ? classified : new Fault('BUILD_FAILED', last, { data });
-}
-
-function stripDirectories(line: string, overrides: string, directory: string): string {
-  const withoutOverrides = line.replaceAll(`${overrides}/`, '').replaceAll(overrides, '.');
-  if (directory === '/') return withoutOverrides;
-  return withoutOverrides.replaceAll(`${directory.replace(/\/$/, '')}/`, '').replaceAll(directory, '.');
 }

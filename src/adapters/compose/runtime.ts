@@ -1,19 +1,20 @@
 // DockerEngine implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
+
 import { Fault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
-import type { ContainerDetail, EngineEvent, Observed, ObservedContainer } from '../../core/state/observed.ts';
+import type { EngineEvent } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type {
   EngineInfo,
   LogLine,
   LogOptions,
-  ObserveOptions,
   ResolveInput,
   RunResult,
   Runtime,
   UpInput,
 } from '../../ports/runtime.ts';
+import { awaitAll } from '../concurrency.ts';
 import type { Run } from '../process/run.ts';
 import { type ApiRequest, aborted, openApiClient } from './api-client.ts';
 import { readEvents } from './events.ts';
@@ -21,23 +22,11 @@ import { type ExecInput, endMarkedIn, execIn } from './exec.ts';
 import { type Environment, findHost } from './host.ts';
 import { pullImage } from './image-pull.ts';
 import { FrameReader, PlainReader } from './lines.ts';
-import { deafPorts } from './listening.ts';
 import { Memory } from './memory.ts';
 import { openCompose } from './plugin.ts';
-import {
-  type ApiContainer,
-  type ApiImage,
-  type ApiInspect,
-  type ApiNetwork,
-  type ApiVolume,
-  composeLabel,
-  containerOf,
-  detailOf,
-  imageOf,
-  networkOf,
-  volumeOf,
-} from './reading.ts';
+import { type ApiContainer, type ApiInspect, type ApiNetwork, composeLabel, detailOf, networkOf } from './reading.ts';
 import { registryAuth } from './registry-auth.ts';
+import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
 export interface RuntimeLimits {
@@ -88,7 +77,6 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     options.host === undefined
       ? findHost(environment)
       : { ...findHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
-  const isLocal = host.url.startsWith('unix://');
   const client = openApiClient(
     host,
     { deadlineMs: limits.callMs, maxBytes: limits.answerBytes, maxSockets: limits.inspectsAtOnce + 8 },
@@ -96,21 +84,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
   );
   const compose = openCompose({ run, environment, host, limits });
   const cache = new Memory(() => clock.nowMs());
-  let owners: { readonly network: ReadonlyMap<string, string>; readonly volume: ReadonlyMap<string, string> } = {
-    network: new Map(),
-    volume: new Map(),
-  };
-  let identity: { readonly id: string; readonly name: string; readonly api: string; readonly version: string } | null =
-    null;
-
-  async function identify(signal: AbortSignal | undefined) {
-    const { api, engine } = await client.version();
-    const { ID, Name } = await client.json<{ ID?: string; Name?: string }>({ method: 'GET', path: '/info', signal });
-    identity = { id: ID ?? '', name: Name ?? '', api, version: engine };
-    return identity;
-  }
-
-  const containerPath = (id: string, rest = '') => `/containers/${encodeURIComponent(id)}${rest}`;
+  const { identify, inspect, observe, findProject } = createStateReader(client, cache, clock, limits.inspectsAtOnce);
 
   /** Sends a request that changes a container, and invalidates its cached details before and after. */
   async function mutateContainer(id: string, request: ApiRequest): Promise<void> {
@@ -120,95 +94,6 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     } finally {
       cache.forget(id);
     }
-  }
-
-  async function inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null> {
-    try {
-      return await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
-    } catch (error) {
-      if (isNotFound(error)) return null;
-      throw error;
-    }
-  }
-
-  async function observe(input: ObserveOptions): Promise<Observed> {
-    const { signal } = input;
-    const atMs = clock.nowMs();
-    const list = <T>(listPath: string, query?: ApiRequest['query']) =>
-      client.json<T>({ method: 'GET', path: listPath, signal, ...(query ? { query } : {}) });
-    const [engine, containers, networks, volumes, images] = await awaitAll([
-      identity ?? identify(signal),
-      list<readonly ApiContainer[]>('/containers/json', { all: 1 }),
-      list<readonly ApiNetwork[]>('/networks'),
-      list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
-      list<readonly ApiImage[]>('/images/json'),
-    ]).catch((error: unknown) => {
-      // A different engine may be at this address after reconnecting.
-      if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
-      throw error;
-    });
-    const observedNetworks = networks.map(networkOf);
-    const observedVolumes = (volumes.Volumes ?? []).map(volumeOf);
-    owners = {
-      network: new Map(observedNetworks.map((network) => [network.id, network.project])),
-      volume: new Map(observedVolumes.map((volume) => [volume.name, volume.project])),
-    };
-    cache.saw(new Map(containers.map((container) => [container.Id, container.Labels?.[composeLabel.project] ?? ''])));
-
-    const wanted = typeof input.inspect === 'string' ? null : new Set(input.inspect);
-    const missing = containers.filter(
-      (container) =>
-        input.inspect !== 'known' &&
-        cache.detail(container.Id) === null &&
-        (wanted === null || wanted.has(container.Labels?.[composeLabel.project] ?? '')),
-    );
-    const fresh = new Map<string, ContainerDetail | null>();
-    const loadDetail = async (container: ApiContainer): Promise<void> => {
-      const version = cache.ticket(container.Id);
-      const found = await inspect(container.Id, signal).catch((error: unknown) => {
-        // The engine has just responded, so one hanging inspect only leaves that container's details unknown.
-        if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return undefined;
-        throw error;
-      });
-      if (found === undefined) return;
-      const detail = found === null ? null : detailOf(found);
-      fresh.set(container.Id, detail);
-      if (detail !== null) cache.remember(container.Id, version, detail);
-    };
-    await forEachConcurrently(missing, limits.inspectsAtOnce, loadDetail);
-    const shared = new Set(
-      containers
-        .filter((container) => wanted?.has(container.Labels?.[composeLabel.project] ?? ''))
-        .flatMap(({ Id }) => (fresh.get(Id) ?? cache.detail(Id))?.shares.map(({ id }) => id) ?? []),
-    );
-    const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.detail(Id) === null);
-    await forEachConcurrently(others, limits.inspectsAtOnce, loadDetail);
-
-    const portsWithoutListener = isLocal
-      ? await deafPorts(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'))
-      : new Map<string, readonly number[]>();
-    const observed: ObservedContainer[] = [];
-    for (const container of containers) {
-      const inspected = fresh.get(container.Id);
-      // The container was removed between the list and the inspect.
-      if (inspected === null) continue;
-      observed.push(
-        containerOf(
-          container,
-          cache.stoppedByHand(container.Id),
-          inspected ?? cache.detail(container.Id),
-          portsWithoutListener.get(container.Id),
-        ),
-      );
-    }
-    return {
-      engineId: engine.id,
-      atMs,
-      containers: observed,
-      networks: observedNetworks,
-      volumes: observedVolumes,
-      images: images.map(imageOf),
-    };
   }
 
   async function mutateProject(
@@ -392,14 +277,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       return { id: engine.id, name: engine.name, version: engine.version, apiVersion: engine.api, composeVersion };
     },
     observe,
-    events: (signal): AsyncIterable<EngineEvent> =>
-      readEvents(
-        client,
-        cache,
-        (kind, id) => owners[kind].get(id) ?? '',
-        () => clock.nowMs(),
-        signal,
-      ),
+    events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => compose.resolve(input),
     up,
     stopServices: (input) => mutateProject(input, () => compose.stop(input)),
@@ -466,38 +344,4 @@ export function openRuntime(options: RuntimeOptions): Runtime {
       client.close();
     },
   };
-}
-
-function isNotFound(error: unknown): boolean {
-  return error instanceof Fault && error.data['status'] === 404;
-}
-
-/** Works like Promise.all, but waits for every promise before it throws, so that no call outlives its caller. */
-async function awaitAll<const T extends readonly unknown[] | []>(
-  work: T,
-): Promise<{ -readonly [K in keyof T]: Awaited<T[K]> }> {
-  const results: readonly PromiseSettledResult<unknown>[] = await Promise.allSettled(work);
-  return results.map((result) => {
-    if (result.status === 'rejected') throw result.reason;
-    return result.value;
-  }) as never;
-}
-
-/** After the first failure no new work starts. That failure is thrown once the running work has finished. */
-async function forEachConcurrently<T>(
-  items: readonly T[],
-  concurrency: number,
-  work: (item: T) => Promise<void>,
-): Promise<void> {
-  let next = 0;
-  const failures: unknown[] = [];
-  const worker = async () => {
-    while (next < items.length && failures.length === 0) {
-      const item = items[next]!;
-      next += 1;
-      await work(item).catch((error: unknown) => failures.push(error));
-    }
-  };
-  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, worker));
-  if (failures.length > 0) throw failures[0];
 }

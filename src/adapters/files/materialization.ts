@@ -7,6 +7,7 @@ import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
 import { isOurs, lineOfOthers, parseLine } from '../../core/state/file-record.ts';
 import type { Files, FileToWrite, Written } from '../../ports/files.ts';
+import { forEachConcurrently } from '../concurrency.ts';
 import { factsOf, formatLine, hasContent, hasKind } from './file-facts.ts';
 import { type PlannedWrite, planFiles } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
@@ -186,7 +187,7 @@ export class Materialization {
   async #stageFolder(path: string, writes: readonly PlannedWrite[], staged: StagedWrite[]): Promise<void> {
     const folder = await this.#openOrCreate(path);
     try {
-      await eachOf(writes, async (write) => {
+      await forEachConcurrently(writes, WRITE_CONCURRENCY, async (write) => {
         await this.#skipIfBlocked([write.file], () => this.#stage(folder, write, staged));
       });
     } finally {
@@ -382,18 +383,4 @@ export class Materialization {
 function ignoreAccessDenied(error: unknown): null {
   if (isAccessDenied(error)) return null;
   throw error;
-}
-
-/** Some at a time; after a failure no new one is begun, and all that were begun have ended. */
-async function eachOf<Item>(items: readonly Item[], work: (item: Item) => Promise<void>): Promise<void> {
-  let next = 0;
-  const failures: unknown[] = [];
-  const worker = async (): Promise<void> => {
-    while (next < items.length && failures.length === 0) {
-      const item = items[next++]!;
-      await work(item).catch((error: unknown) => failures.push(error));
-    }
-  };
-  await Promise.all(Array.from({ length: Math.min(WRITE_CONCURRENCY, items.length) }, worker));
-  if (failures.length > 0) throw failures[0];
 }

@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Fault } from '../../core/fault.ts';
-import { fsyncDirectory } from '../journal/database.ts';
+import { fsyncDirectory } from './fsync-directory.ts';
 
 const MAX_BYTES = 64 * 1024;
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../ports/clock.ts';
 import { identityOf, isAlive, ownIdentity, type ProcessIdentity, parseIdentity } from '../process/identity.ts';
 import { signalGroup } from '../process/process-group.ts';
-import { replaceFile } from './ref-files.ts';
+import { readRef, replaceFile } from './ref-files.ts';
 
 /** The commit that the last successful fetch accepted. */
 export const TIP_REF = 'refs/windlass/tip';
@@ -13,6 +13,8 @@ export const PREVIOUS_REF = 'refs/windlass/previous';
 /** The value of the source's ref at the last fetch, before validation. */
 export const FETCHED_REF = 'refs/windlass/fetched';
 export const PINS = 'refs/windlass/pins';
+/** The source's `refs/tags/windlass/` is fetched under this prefix. */
+export const TAG_REFS = 'refs/windlass/tags/';
 
 /** The remote has no URL. It exists only because isomorphic-git needs a refspec for what it fetches. */
 const CONFIG = `[core]
@@ -51,6 +53,11 @@ export class Mirror {
     await this.#create();
     await this.#removeLeftovers(mtimeMs, () => true);
     if (source !== null) await this.setSource(source);
+  }
+
+  async readRef(ref: string): Promise<string | null> {
+    const oid = await readRef({ gitDir: this.dir, commonDir: this.dir }, ref);
+    return oid === 'unknown' ? null : oid;
   }
 
   readSource(): Promise<string | null> {

@@ -1,20 +1,9 @@
 // Opens, checks and migrates a SQLite file that several processes share. It never deletes or repairs a damaged file.
-import {
-  accessSync,
-  chmodSync,
-  closeSync,
-  constants,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  renameSync,
-  rmSync,
-  statfsSync,
-  statSync,
-} from 'node:fs';
-import { dirname, join } from 'node:path';
+import { chmodSync, closeSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type SQLOutputValue } from 'node:sqlite';
-import { Fault } from '../../core/fault.ts';
+import { fsyncDirectory } from '../files/fsync-directory.ts';
+import { createCorruptFault, createTooNewFault, getSqliteCode, SQLITE, withSqliteFaults } from './sqlite-fault.ts';
 
 export interface Migration {
   readonly what: string;
@@ -55,22 +44,6 @@ export interface OpenInput {
 }
 
 const BUSY_TIMEOUT_MS = 5_000;
-/** With less free space, the disk counts as full: a database page and its log entry may not fit. */
-const MIN_FREE_BYTES = 64 * 1024;
-
-/** Primary result codes of SQLite. */
-const SQLITE = {
-  perm: 3,
-  busy: 5,
-  locked: 6,
-  readonly: 8,
-  ioerr: 10,
-  corrupt: 11,
-  full: 13,
-  cantopen: 14,
-  protocol: 15,
-  notadb: 26,
-} as const;
 
 export function openDatabase(input: OpenInput): Database {
   const path = join(input.directory, input.name);
@@ -242,83 +215,4 @@ function backUpDatabase(sqlite: DatabaseSync, directory: string, name: string): 
   closeSync(file);
   renameSync(partial, target);
   fsyncDirectory(directory);
-}
-
-export function fsyncDirectory(directory: string): void {
-  const descriptor = openSync(directory, 'r');
-  try {
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-function getSqliteCode(error: unknown): number | null {
-  const code = (error as { errcode?: unknown } | null)?.errcode;
-  // Extended codes carry the primary one in their lowest byte.
-  return typeof code === 'number' ? code & 0xff : null;
-}
-
-function createTooNewFault(path: string): Fault {
-  return new Fault('STATE_TOO_NEW', `${path} was written by a newer Windlass`, { data: { path } });
-}
-
-function createCorruptFault(path: string, detail: string): Fault {
-  return new Fault('STATE_CORRUPT', `${path} is damaged: ${detail}; the file was not modified`, {
-    data: { path, detail },
-  });
-}
-
-/** Adds the actual cause, because SQLite reports both a full and a read-only disk with generic I/O errors. */
-function createIoFault(path: string, message: string, cause: unknown): Fault {
-  const folder = dirname(path);
-  let reason = message;
-  try {
-    const { bavail, bsize } = statfsSync(folder);
-    if (bavail * bsize < MIN_FREE_BYTES) reason = `the disk is full (${message})`;
-    accessSync(folder, constants.W_OK);
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    // For any other error, SQLite's message is used as it is.
-    if (code === 'EROFS') reason = `the file system is read-only (${message})`;
-    if (code === 'EACCES') reason = `this user has no write permission in ${folder} (${message})`;
-  }
-  return new Fault('FILES_FAILED', `cannot use the database ${path}: ${reason}`, { data: { path }, cause });
-}
-
-/**
- * Converts SQLite and file system errors to Faults. Programming errors, such as invalid SQL, are rethrown unchanged.
- */
-function withSqliteFaults<T>(path: string, work: () => T): T {
-  try {
-    return work();
-  } catch (error) {
-    if (error instanceof Fault) throw error;
-    const message = error instanceof Error ? error.message : String(error);
-    switch (getSqliteCode(error)) {
-      case SQLITE.corrupt:
-      case SQLITE.notadb:
-        throw createCorruptFault(path, message);
-      case SQLITE.busy:
-      case SQLITE.locked:
-      // SQLITE_PROTOCOL means that too many locking races were lost to processes opening or closing the file.
-      case SQLITE.protocol:
-        throw new Fault('LOCK_HELD', `another process kept ${path} locked for too long`, {
-          data: { path },
-          cause: error,
-        });
-      case SQLITE.full:
-        throw new Fault('FILES_FAILED', `cannot write ${path}: the disk is full`, {
-          data: { path },
-          cause: error,
-        });
-      case SQLITE.perm:
-      case SQLITE.readonly:
-      case SQLITE.ioerr:
-      case SQLITE.cantopen:
-        throw createIoFault(path, message, error);
-    }
-    if (typeof (error as NodeJS.ErrnoException).syscall === 'string') throw createIoFault(path, message, error);
-    throw error;
-  }
 }
