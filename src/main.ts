@@ -1,18 +1,18 @@
 #!/usr/bin/env node
-// Process entry: argv in, exit code out. Heavy modules are loaded by the command that needs them.
+// The process entry point. Heavy modules are loaded only by the commands that need them.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Flags, Needs, Opened } from './cli/command.ts';
 import type { SourceSpec } from './ports/source.ts';
 
-// Node says that node:sqlite is new; that is no news for a user.
+// Hide Node's warning that node:sqlite is experimental, because users cannot act on it.
 process.removeAllListeners('warning');
 process.on('warning', (warning) => {
   if (warning.name !== 'ExperimentalWarning') process.stderr.write(`${warning.name}: ${warning.message}\n`);
 });
 
-/** What a signal asked for and did not get within this time is not waited for. */
+/** The process exits this long after a forced shutdown, even if some work has not stopped. */
 const GRACE_MS = 5_000;
 
 const argv = process.argv.slice(2);
@@ -38,21 +38,21 @@ async function main(): Promise<number> {
     { redact: (text) => redactor.redact(text) },
   );
   const stop = new AbortController();
-  const now = new AbortController();
+  const abort = new AbortController();
   let drains = false;
   let checksPaths = false;
-  const leave = (): void => {
+  const forceShutdown = (): void => {
     setTimeout(() => process.exit(1), GRACE_MS).unref();
-    now.abort(new Fault('CANCELLED', 'stopped at once'));
+    abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
   };
   const onSignal = (): void => {
-    if (now.signal.aborted) process.exit(1);
+    if (abort.signal.aborted) process.exit(1);
     if (drains && !stop.signal.aborted)
-      io.words('finishing what runs; press again to leave at once. Run the same command again to go on');
-    else if (drains) io.words('leaving at once; run the same command again to go on');
+      io.words('finishing the running steps; press Ctrl+C again to exit now. Run the same command again to continue');
+    else if (drains) io.words('exiting now; run the same command again to continue');
     const isSecond = stop.signal.aborted;
     stop.abort(new Fault('CANCELLED', 'stopped'));
-    if (isSecond || !drains) leave();
+    if (isSecond || !drains) forceShutdown();
   };
   process.on('SIGINT', onSignal);
   process.on('SIGTERM', onSignal);
@@ -64,7 +64,7 @@ async function main(): Promise<number> {
     checkout: async (folder) => (await import('./adapters/git/checkout.ts')).openCheckout(folder),
     bundled: async () => (await import('./wire.ts')).bundledApps(),
     stop: stop.signal,
-    now: now.signal,
+    now: abort.signal,
     onCommand: (command) => {
       drains = command.drains ?? false;
       // The commands that drain are those that change containers.
@@ -77,8 +77,11 @@ async function main(): Promise<number> {
   return code;
 }
 
-/** What a command works on: which repository and state directory are meant. Throws UsageError and Faults of the state directory. */
-async function open(flags: Flags, needs: Needs, checksPaths: boolean, say: (line: string) => void): Promise<Opened> {
+/**
+ * Opens the repository and state directory that a command works on. Throws UsageError, or a Fault for an unusable state
+ * directory.
+ */
+async function open(flags: Flags, needs: Needs, checksPaths: boolean, warn: (line: string) => void): Promise<Opened> {
   const { cloneAround, settingsOf } = await import('./settings.ts');
   const detached = needs === 'scratch' || needs === 'snapshot';
   const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
@@ -87,8 +90,8 @@ async function open(flags: Flags, needs: Needs, checksPaths: boolean, say: (line
   const wantsCheckout = snapshot === 'worktree' && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
   if (detached && (settings.source === null || wantsCheckout))
     settings = await settingsOf({ ...flags, source: cloneAround('.'), ref: flags['ref'] ?? 'HEAD' }, { detached });
-  const { source, unheard, pollMs, intervalMs, ...said } = settings;
-  if (unheard.length > 0) say(`warning: windlass.yaml says what this version does not do: ${unheard.join(', ')}`);
+  const { source, unheard: unsupported, pollMs, intervalMs, ...configured } = settings;
+  if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   const { NAME_A_SOURCE, NO_SOURCE, unnamedSource } = await import('./operations/unnamed-source.ts');
   if (source === null && needs !== 'state') {
     const { UsageError } = await import('./cli/command.ts');
@@ -99,34 +102,39 @@ async function open(flags: Flags, needs: Needs, checksPaths: boolean, say: (line
     import('./surface.ts'),
     import('./operations/lineage.ts'),
   ]);
-  // Only the flag asks for a lasting one: what a controller of this machine works with must not see another repository.
+  // Use a temporary state directory unless --state is given, so that a local controller's state never sees another
+  // repository.
   const isScratch = detached && flags['state'] === undefined;
   if (isScratch) await (await import('./adapters/files/scratch-folders.ts')).cleanTemporaryScratch(tmpdir());
   const scratch = isScratch ? mkdtempSync(join(tmpdir(), 'windlass-')) : null;
-  const options = { ...said, stateDir: scratch ?? said.stateDir, ...(needs === 'snapshot' ? { snapshot } : {}) };
-  // An address that is never asked, until the state says which repository it belongs to.
-  const nowhere: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
-  let house = await openHouse({ ...options, source: source ?? nowhere });
+  const options = {
+    ...configured,
+    stateDir: scratch ?? configured.stateDir,
+    ...(needs === 'snapshot' ? { snapshot } : {}),
+  };
+  // This placeholder is never fetched. It allows opening the state, which records the real source.
+  const placeholder: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
+  let deps = await openHouse({ ...options, source: source ?? placeholder });
   if (source === null) {
-    const remembered = house.store.value(SOURCE_KEY) as SourceSpec | undefined;
-    if (remembered) {
-      await house.close();
-      house = await openHouse({ ...options, source: remembered });
-    } else house = { ...house, source: unnamedSource(nowhere.name) };
+    const storedSource = deps.store.value(SOURCE_KEY) as SourceSpec | undefined;
+    if (storedSource) {
+      await deps.close();
+      deps = await openHouse({ ...options, source: storedSource });
+    } else deps = { ...deps, source: unnamedSource(placeholder.name) };
   }
   if (checksPaths)
-    await house.checkSharedPaths().catch(async (error: { code?: string }) => {
+    await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
       // The command reports an unreachable engine itself, and the check runs again before the first deploy.
       if (error.code !== 'PATH_NOT_SHARED') return;
-      await house.close();
+      await deps.close();
       throw error;
     });
   return {
-    surface: new Surface(house),
+    surface: new Surface(deps),
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
     async close() {
-      await house.close();
+      await deps.close();
       if (scratch) rmSync(scratch, { recursive: true, force: true });
     },
   };

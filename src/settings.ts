@@ -1,4 +1,4 @@
-// Settings of one call: flags before environment before windlass.yaml before defaults. Reads, decides nothing else.
+// Loads the settings of a command. Flags override the environment, which overrides windlass.yaml and the defaults.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
@@ -9,7 +9,7 @@ import { parseDuration } from './core/spec/duration.ts';
 import { problemOfWindow, type Window } from './core/status/window.ts';
 import type { ArchiveOptions, HouseOptions } from './wire.ts';
 
-const CONFIG_BYTES = 1024 * 1024;
+const MAX_CONFIG_BYTES = 1024 * 1024;
 
 export class InvalidConfig extends Error {
   override readonly name = 'InvalidConfig';
@@ -21,59 +21,60 @@ export class InvalidConfig extends Error {
 }
 
 export interface Said extends Omit<HouseOptions, 'source'> {
-  /** Null = nobody named one. */
+  /** Null if no source is configured. */
   readonly source: HouseOptions['source'] | null;
   readonly pollMs?: number;
   readonly intervalMs?: number;
-  /** What windlass.yaml says and this version does not do. */
+  /** The settings in windlass.yaml that this version does not support. */
   readonly unheard: readonly string[];
 }
 
-/** `detached`: a local clone without a branch is read at its HEAD, as CI leaves it; nobody follows that. Throws UsageError, InvalidConfig. */
+/** With `detached`, a local clone may have a detached HEAD, as is usual in CI. Throws UsageError or InvalidConfig. */
 export async function settingsOf(flags: Flags, { detached = false } = {}): Promise<Said> {
-  const config = await configOf(textFlag(flags, 'config'));
+  const config = await readConfigFile(textFlag(flags, 'config'));
   const declared = config?.sources?.[0];
-  const named = textFlag(flags, 'source') ?? (process.env['WINDLASS_SOURCE'] || undefined);
-  const url = named ?? declared?.url;
-  // The ref of windlass.yaml belongs to the repository that it names.
-  const ref = textFlag(flags, 'ref') ?? (named === undefined ? declared?.ref : undefined);
+  const sourceOverride = textFlag(flags, 'source') ?? (process.env['WINDLASS_SOURCE'] || undefined);
+  const url = sourceOverride ?? declared?.url;
+  // The ref in windlass.yaml applies only to the repository configured there.
+  const ref = textFlag(flags, 'ref') ?? (sourceOverride === undefined ? declared?.ref : undefined);
   const state = textFlag(flags, 'state') ?? (process.env['WINDLASS_STATE'] || undefined) ?? config?.state;
   const settleMs =
-    flags['settle'] === undefined ? duration(config?.reconcile?.settle) : durationFlag(flags, 'settle', 0);
+    flags['settle'] === undefined ? parseOptionalDuration(config?.reconcile?.settle) : durationFlag(flags, 'settle', 0);
   const host = textFlag(flags, 'host') ?? config?.nodes?.['local']?.host;
   const { concurrency, pruneLimit, interval, timeout, windows = [] } = config?.reconcile ?? {};
-  const timeoutMs = duration(timeout);
-  const pollMs = duration(declared?.poll);
-  const intervalMs = duration(interval);
+  const timeoutMs = parseOptionalDuration(timeout);
+  const pollMs = parseOptionalDuration(declared?.poll);
+  const intervalMs = parseOptionalDuration(interval);
   return {
-    stateDir: stateDirOf(state),
-    source: url ? sourceOf(declared?.name ?? 'main', addressOf(url), ref, detached) : null,
-    ...(named === undefined || named === declared?.url ? accessOf(declared) : {}),
+    stateDir: resolveStateDir(state),
+    source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
+    ...(sourceOverride === undefined || sourceOverride === declared?.url ? parseAccess(declared) : {}),
     ...(host ? { host } : {}),
     ...(settleMs === undefined ? {} : { settleMs }),
     ...(concurrency === undefined ? {} : { concurrency }),
     ...(timeoutMs === undefined ? {} : { timeoutMs }),
-    windows: windows.map(windowOf),
+    windows: windows.map(parseWindow),
     ...(pruneLimit === undefined ? {} : { pruneLimit: pruneLimit / 100 }),
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
-    nodes: nodesOf(config),
-    ...trustOf(config),
-    ...archivesOf(config),
-    ...vaultOf(config),
-    ...overlayOf(flags, config),
+    nodes: parseNodes(config),
+    ...parseTrust(config),
+    ...parseArchives(config),
+    ...parseVault(config),
+    ...parseOverlay(flags, config),
     envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),
-    unheard: unheardOf(config),
+    unheard: listUnsupported(config),
   };
 }
 
-async function configOf(named: string | undefined): Promise<Controller | null> {
-  const file = named ?? 'windlass.yaml';
+async function readConfigFile(path: string | undefined): Promise<Controller | null> {
+  const file = path ?? 'windlass.yaml';
   if (!existsSync(file)) {
-    if (named === undefined) return null;
-    throw new UsageError(`there is no file ${file}`);
+    if (path === undefined) return null;
+    throw new UsageError(`the configuration file ${file} does not exist`);
   }
-  if (statSync(file).size > CONFIG_BYTES) throw new UsageError(`${file} is too large for a configuration`);
+  if (statSync(file).size > MAX_CONFIG_BYTES)
+    throw new UsageError(`the configuration file ${file} is too large: the limit is 1 MiB`);
   const { checkText } = await import('./core/spec/check.ts');
   const text = readFileSync(file, 'utf8');
   const checked = checkText('Controller', basename(file), text);
@@ -83,31 +84,31 @@ async function configOf(named: string | undefined): Promise<Controller | null> {
   throw new InvalidConfig(checkText('Controller', basename(file), masked).diagnostics);
 }
 
-function overlayOf(flags: Flags, config: Controller | null): Pick<HouseOptions, 'overlay'> {
+function parseOverlay(flags: Flags, config: Controller | null): Pick<HouseOptions, 'overlay'> {
   const overlay = textFlag(flags, 'overlay') ?? (process.env['WINDLASS_OVERLAY'] || undefined) ?? config?.overlay;
   if (overlay === undefined) return {};
   if (overlay === '') throw new UsageError('--overlay is empty: name a directory, or `none` to stop using one');
   return { overlay: overlay === 'none' ? null : resolve(overlay) };
 }
 
-function archivesOf(config: Controller | null): Pick<HouseOptions, 'archives'> {
+function parseArchives(config: Controller | null): Pick<HouseOptions, 'archives'> {
   const { helperImage, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
-  const place = storeOf(main, 'archives');
+  const place = parseStore(main, 'archives');
   const names = new Set<string>();
   for (const { name } of replicas) {
-    if (names.has(name)) throw new UsageError(`windlass.yaml names two replicas of the archives ${name}`);
+    if (names.has(name)) throw new UsageError(`windlass.yaml: archives.replicas has two replicas named ${name}`);
     names.add(name);
   }
   return {
     archives: {
-      ...(restic ? { restic: resticOf(restic) } : {}),
+      ...(restic ? { restic: parseRestic(restic) } : {}),
       ...(place.kind === 'dir' && place.directory === null ? {} : { place }),
       ...(replicas.length === 0
         ? {}
         : {
-            replicas: replicas.map(({ name, ...said }) => ({
+            replicas: replicas.map(({ name, ...store }) => ({
               name,
-              place: storeOf(said, `archives.replicas.${name}`),
+              place: parseStore(store, `archives.replicas.${name}`),
             })),
           }),
       ...(helperImage ? { helperImage } : {}),
@@ -117,25 +118,25 @@ function archivesOf(config: Controller | null): Pick<HouseOptions, 'archives'> {
   };
 }
 
-/** Paths of files count from where the command was started, as all of windlass.yaml. */
-function storeOf(said: SaidStore, field: string): StorePlace {
+/** Like all paths in windlass.yaml, these are relative to the working directory. */
+function parseStore(store: SaidStore, field: string): StorePlace {
   const paths = ['directory', 'caFile', 'credentialsFile', 'sshKeyFile', 'knownHostsFile'] as const;
   const absolute = Object.fromEntries(
-    paths.flatMap((key) => (said[key] === undefined ? [] : [[key, resolve(said[key])]])),
+    paths.flatMap((key) => (store[key] === undefined ? [] : [[key, resolve(store[key])]])),
   );
-  const place = storePlaceOf({ ...said, ...absolute }, field);
+  const place = storePlaceOf({ ...store, ...absolute }, field);
   if ('wrong' in place) throw new UsageError(`windlass.yaml: ${place.wrong}`);
   if (field !== 'archives' && place.kind === 'dir' && place.directory === null)
-    throw new UsageError(`windlass.yaml: ${field}.directory is missing: name the folder of the replica`);
+    throw new UsageError(`windlass.yaml: ${field}.directory is missing: set it to the replica's folder`);
   return place;
 }
 
-function resticOf({
+function parseRestic({
   repository,
   passwordFile,
   environmentFile,
 }: NonNullable<NonNullable<Controller['archives']>['restic']>): NonNullable<ArchiveOptions['restic']> {
-  // `sftp:…` and the like are not ours to read; what has no scheme is a folder.
+  // Addresses such as `sftp:…` are passed to restic unchanged. An address without a scheme is a local folder.
   const isFolder = !/^[a-z0-9]+:/.test(repository);
   return {
     repository: isFolder ? resolve(repository) : repository,
@@ -147,14 +148,14 @@ function resticOf({
 const CLOCK_SKEW_MS = 5 * 60_000;
 const MAX_LIFETIME_MS = 30 * 24 * 3600_000;
 
-function trustOf(config: Controller | null): Pick<HouseOptions, 'trust'> {
+function parseTrust(config: Controller | null): Pick<HouseOptions, 'trust'> {
   const { trust } = config ?? {};
   if (!trust) return {};
   const { deploy = 'none', anchor, allowedSignersFile, keyringFile, revokedFile } = trust;
-  // Nobody's key would count, so nothing would ever be deployed: rather say so at once.
+  // Without a trusted key nothing could ever be deployed, so fail early.
   if (deploy !== 'none' && !anchor && !allowedSignersFile && !keyringFile)
     throw new UsageError(
-      `windlass.yaml asks for trust.deploy: ${deploy} and names nobody whose signature counts\n  help     add trust.anchor (from \`windlass trust init\`), or trust.allowedSignersFile`,
+      `windlass.yaml: trust.deploy is ${deploy}, but no trusted signers are configured\n  help     add trust.anchor (from \`windlass trust init\`), or trust.allowedSignersFile`,
     );
   return {
     trust: {
@@ -166,8 +167,8 @@ function trustOf(config: Controller | null): Pick<HouseOptions, 'trust'> {
             genesis: anchor.genesis,
             environment: anchor.environment,
             policySha256: anchor.policy,
-            clockSkewMs: duration(trust.clockSkew) ?? CLOCK_SKEW_MS,
-            maxLifetimeMs: duration(trust.maxLifetime) ?? MAX_LIFETIME_MS,
+            clockSkewMs: parseOptionalDuration(trust.clockSkew) ?? CLOCK_SKEW_MS,
+            maxLifetimeMs: parseOptionalDuration(trust.maxLifetime) ?? MAX_LIFETIME_MS,
           }
         : null,
       ...(allowedSignersFile ? { allowedSignersFile } : {}),
@@ -177,7 +178,7 @@ function trustOf(config: Controller | null): Pick<HouseOptions, 'trust'> {
   };
 }
 
-function unheardOf(config: Controller | null): readonly string[] {
+function listUnsupported(config: Controller | null): readonly string[] {
   if (!config) return [];
   const { sources = [], nodes = {}, vault } = config;
   return [
@@ -195,18 +196,18 @@ function unheardOf(config: Controller | null): readonly string[] {
   ];
 }
 
-function windowOf(
-  { allow, duration: lasts, timezone = 'UTC' }: NonNullable<NonNullable<Controller['reconcile']>['windows']>[number],
-  at: number,
+function parseWindow(
+  { allow, duration: length, timezone = 'UTC' }: NonNullable<NonNullable<Controller['reconcile']>['windows']>[number],
+  index: number,
 ): Window {
-  const window = { allow, durationMs: duration(lasts) ?? 0, timezone };
+  const window = { allow, durationMs: parseOptionalDuration(length) ?? 0, timezone };
   const problem = problemOfWindow(window);
-  if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${at}]: ${problem}`);
+  if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${index}]: ${problem}`);
   return window;
 }
 
-/** Of the repository that windlass.yaml names, and of no other: a credential goes nowhere else. */
-function accessOf(source: NonNullable<Controller['sources']>[number] | undefined): Pick<HouseOptions, 'access'> {
+/** The credentials apply only to the repository in windlass.yaml, and must never be sent to another. */
+function parseAccess(source: NonNullable<Controller['sources']>[number] | undefined): Pick<HouseOptions, 'access'> {
   if (!source) return {};
   const { username } = source;
   const files = (['passwordFile', 'sshKeyFile', 'knownHostsFile', 'caFile'] as const).flatMap((key) =>
@@ -215,7 +216,7 @@ function accessOf(source: NonNullable<Controller['sources']>[number] | undefined
   return { access: { ...(username === undefined ? {} : { username }), ...Object.fromEntries(files) } };
 }
 
-function nodesOf(config: Controller | null): NonNullable<HouseOptions['nodes']> {
+function parseNodes(config: Controller | null): NonNullable<HouseOptions['nodes']> {
   return Object.fromEntries(
     Object.entries(config?.nodes ?? {}).map(([name, { id, ip, meshIp, internalIp, hostname }]) => [
       name,
@@ -226,10 +227,10 @@ function nodesOf(config: Controller | null): NonNullable<HouseOptions['nodes']> 
   );
 }
 
-function vaultOf(config: Controller | null): Pick<HouseOptions, 'vault' | 'secrets'> {
+function parseVault(config: Controller | null): Pick<HouseOptions, 'vault' | 'secrets'> {
   const { vault, secrets } = config ?? {};
   const { environment, directory } = secrets ?? {};
-  const more = secrets
+  const providers = secrets
     ? {
         secrets: {
           ...(environment ? { environment } : {}),
@@ -238,69 +239,69 @@ function vaultOf(config: Controller | null): Pick<HouseOptions, 'vault' | 'secre
       }
     : {};
   const file = vault?.identityFile === undefined ? {} : { identityFile: resolve(vault.identityFile) };
-  if (vault?.kind !== 'openbao') return { ...more, vault: { kind: 'embedded', ...file } };
+  if (vault?.kind !== 'openbao') return { ...providers, vault: { kind: 'embedded', ...file } };
   const { address, tokenFile, mount = 'secret', prefix = 'windlass' } = vault;
   if (address === undefined)
     throw new UsageError(
-      'windlass.yaml says vault.kind: openbao without vault.address\n  help     set it to the URL of the vault',
+      'windlass.yaml: vault.kind: openbao requires vault.address\n  help     set it to the URL of the vault',
     );
   const token = tokenFile === undefined ? {} : { tokenFile: resolve(tokenFile) };
-  return { ...more, vault: { kind: 'openbao', address, mount, prefix, ...file, ...token } };
+  return { ...providers, vault: { kind: 'openbao', address, mount, prefix, ...file, ...token } };
 }
 
-const duration = (text: string | undefined): number | undefined =>
+const parseOptionalDuration = (text: string | undefined): number | undefined =>
   text === undefined ? undefined : (parseDuration(text) ?? undefined);
 
 /** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */
-function sourceOf(name: string, url: string, said: string | undefined, detached: boolean): HouseOptions['source'] {
-  if (said === '') throw new UsageError('--ref is empty: name a branch or tag');
-  if (said !== 'HEAD') return { name, url, ref: said ?? '' };
-  const repository = url.startsWith('/') ? gitDirOf(url) : null;
+function resolveSource(name: string, url: string, ref: string | undefined, detached: boolean): HouseOptions['source'] {
+  if (ref === '') throw new UsageError('--ref is empty: name a branch or tag');
+  if (ref !== 'HEAD') return { name, url, ref: ref ?? '' };
+  const repository = url.startsWith('/') ? findGitDir(url) : null;
   if (!repository) return { name, url, ref: '' };
-  const head = branchOf(repository);
+  const head = readCurrentBranch(repository);
   if (head === null && detached) return { name, url, ref: 'HEAD' };
   if (head === null)
     throw new UsageError(
-      `${url} has no branch checked out\n  help     name one with --ref, or make one: git switch -c here`,
+      `${url} has no branch checked out\n  help     choose one with --ref, or create one: git switch -c here`,
     );
   return { name, url, ref: head };
 }
 
-/** The top of the clone around a folder, as git finds it; the folder itself where there is none. */
+/** Returns the root of the clone that contains a folder, or the folder itself if it is not in a clone. */
 export function cloneAround(folder: string): string {
-  for (let at = resolve(folder); ; at = dirname(at)) {
-    if (existsSync(join(at, '.git'))) return at;
-    if (dirname(at) === at) return resolve(folder);
+  for (let directory = resolve(folder); ; directory = dirname(directory)) {
+    if (existsSync(join(directory, '.git'))) return directory;
+    if (dirname(directory) === directory) return resolve(folder);
   }
 }
 
-/** Null when `path` is no repository. */
-function gitDirOf(path: string): string | null {
-  const inside = join(path, '.git');
-  const own = !existsSync(inside)
+/** Returns null if `path` is not a repository. */
+function findGitDir(path: string): string | null {
+  const dotGit = join(path, '.git');
+  const gitDir = !existsSync(dotGit)
     ? path
-    : statSync(inside).isDirectory()
-      ? inside
-      : resolve(path, firstLine(inside).replace(/^gitdir: /, ''));
-  return existsSync(join(own, 'HEAD')) ? own : null;
+    : statSync(dotGit).isDirectory()
+      ? dotGit
+      : resolve(path, readFirstLine(dotGit).replace(/^gitdir: /, ''));
+  return existsSync(join(gitDir, 'HEAD')) ? gitDir : null;
 }
 
-function branchOf(gitDir: string): string | null {
-  return /^ref: refs\/heads\/(\S+)/.exec(firstLine(join(gitDir, 'HEAD')))?.[1] ?? null;
+function readCurrentBranch(gitDir: string): string | null {
+  return /^ref: refs\/heads\/(\S+)/.exec(readFirstLine(join(gitDir, 'HEAD')))?.[1] ?? null;
 }
 
-const firstLine = (file: string): string => readFileSync(file, 'utf8').split('\n')[0] ?? '';
+const readFirstLine = (file: string): string => readFileSync(file, 'utf8').split('\n')[0] ?? '';
 
-/** A path of a local repository becomes absolute; everything else is left to the source to judge. */
-function addressOf(url: string): string {
+/** Makes the path of a local repository absolute. The source adapter validates all other addresses. */
+function resolveAddress(url: string): string {
   const remote = /^[a-z][a-z0-9+.-]*:\/\//i.test(url) || (/^[^/\s]+@?[^/\s]*:/.test(url) && !existsSync(url));
   return remote || isAbsolute(url) ? url : resolve(url);
 }
 
-function stateDirOf(said: string | undefined): string {
-  // An unset variable of a script must not reach the state of a production controller.
-  if (said === '') throw new UsageError('--state is empty: name a directory');
-  if (said) return resolve(said);
+function resolveStateDir(path: string | undefined): string {
+  // An unset variable in a script must not fall back to the state of a production controller.
+  if (path === '') throw new UsageError('--state is empty: name a directory');
+  if (path) return resolve(path);
   if (process.getuid?.() === 0) return '/var/lib/windlass';
   return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'windlass');
 }

@@ -1,4 +1,4 @@
-// Surface: the use cases that the CLI and a later API both offer. Words in, plain data out; it prints nothing and asks nobody.
+// The application's use cases. They take plain input and return plain data, and never print or prompt.
 
 import { Controller, FLEET } from './controller/controller.ts';
 import { Nudges } from './controller/nudges.ts';
@@ -87,50 +87,51 @@ import type { Receipt } from './ports/ledger.ts';
 export interface PlanView {
   readonly at: FleetAt;
   readonly surveyed: readonly Surveyed[];
-  /** Those that have something to do and may. */
+  /** The stacks that need a deploy and are neither blocked nor held. */
   readonly work: readonly Judged[];
-  /** Stacks that people or their own file hold: stack → why. */
+  /** The hold of each held stack. */
   readonly held: ReadonlyMap<string, Hold>;
-  /** Stack → what dead processes left of its hooks; it comes to its end before anything else. */
+  /** Describes each stack's interrupted hooks, which are resumed before anything else. */
   readonly left: ReadonlyMap<string, readonly string[]>;
-  /** HISTORY_REWRITTEN when the commit does not go on from what was accepted last, NOT_VERIFIED when its signature does not count: then
-   * nothing may be applied. */
+  /** HISTORY_REWRITTEN or NOT_VERIFIED if the commit is rejected. Nothing may be applied then. */
   readonly denied: Fault | null;
   readonly layers: readonly (readonly string[])[];
-  /** Stack → the hook phases that its deploy runs, or its uninstall. */
+  /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
-  /** Stack → why its uninstall runs no hooks, although it had some. */
+  /** For each stack whose uninstall hooks cannot run, the reason. */
   readonly lostHooks: ReadonlyMap<string, string>;
   readonly gone: Gone;
-  /** Those of `gone` that live by a request: git never declared them. */
+  /** The undeclared stacks that were created by a request and were never in git. */
   readonly byRequest: readonly string[];
-  /** Those of `gone` whose port a stack takes over: they go right before it comes, and stay when it cannot. */
+  /** The pruned stacks whose port or name is taken over. Each is removed just before its successor starts. */
   readonly successions: readonly Succession[];
-  /** '' when nothing is to be done. */
+  /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
 }
 
 export interface RequestView {
   readonly id: string;
-  /** Null before a controller has seen it. */
+  /** Null until a controller has seen the request. */
   readonly snapshot: RequestSnapshot | null;
-  /** Null when it is not in the newest commit. */
+  /** Null if the request is not in the newest commit. */
   readonly evaluation: RequestEvaluation | null;
-  /** As it was claimed: what was asked, and who signed (only when one is asked for by its id). Null before that. */
+  /** The request as it was claimed, or null before that. Signatures are only included when it is queried by ID. */
   readonly claimed: {
     readonly request: SignedRequest | null;
     readonly signatures: readonly RecordedSignature[];
   } | null;
-  /** Live data that it would take the place of or remove; once it is claimed, as that was then. Only when one is asked for by its id. Null when
-   * that cannot be told, or is not on record. */
+  /**
+   * The live data that the request would replace or remove; for a claimed request, as of the claim. Null if this is
+   * unknown or the request was not queried by ID.
+   */
   readonly discards: readonly Discard[] | null;
-  /** What its work did, once there is any. */
+  /** The results of the request's work so far. */
   readonly items: readonly WorkItem[];
-  /** Reasons that people gave with what they signed; only when one is asked for by its id. */
+  /** The reasons that the signers gave. They are only included when the request is queried by ID. */
   readonly said: readonly Spoken[];
 }
 
-/** What `plan --out` writes: what was seen, not what to do; apply makes the plan again and compares. */
+/** The file that `plan --out` writes. It holds digests instead of actions: `apply` plans again and compares them. */
 export interface SavedPlan {
   readonly windlass: 'plan';
   readonly version: 1;
@@ -138,7 +139,7 @@ export interface SavedPlan {
   readonly revision: string;
   readonly stacks: readonly string[];
   readonly digest: string;
-  /** Names the stacks that it uninstalls. */
+  /** The digest of the list of stacks to uninstall. */
   readonly prune: string;
   readonly madeAtMs: number;
 }
@@ -149,9 +150,9 @@ export interface StackStatus {
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
   readonly holds: readonly Hold[];
-  /** Only of one stack in full; null when it has neither archives nor a schedule. */
+  /** Only set for a single stack. Null if it has neither archives nor a backup schedule. */
   readonly backup?: BackupStatus | null;
-  /** Only of one stack in full; null when it is never rehearsed. */
+  /** Only set for a single stack. Null if it has no drills. */
   readonly drill?: DrillStatus | null;
   /** Only for a single stack: the tracked files that its services have changed. */
   readonly serviceFiles?: readonly ServiceFile[];
@@ -174,11 +175,11 @@ export interface Traced {
   readonly signer: string | null;
 }
 
-/** Without a sign of life for this long a controller on another host counts as gone. */
-const BEAT_MS = 15_000;
-/** Who waits is told so often why. Source: SPEC 13. */
-const HEARTBEAT_MS = 10_000;
-/** For what is judged by the declarations alone. */
+/** A controller counts as stopped after this long without a heartbeat, even if it ran on another host. */
+const HEARTBEAT_TIMEOUT_MS = 15_000;
+/** How often `wait` reports what it is waiting for. */
+const WAIT_PROGRESS_MS = 10_000;
+/** An empty engine, for checks that use only the declarations. */
 const NOTHING_OBSERVED = indexObserved({
   engineId: '',
   atMs: 0,
@@ -193,11 +194,11 @@ export class Surface {
   readonly bench: Workbench;
   readonly vault: VaultDesk;
 
-  constructor(house: House) {
-    this.house = house;
-    this.bench = new Workbench(house);
+  constructor(deps: House) {
+    this.house = deps;
+    this.bench = new Workbench(deps);
     this.bench.makeArchive = archiveMaker(this.bench);
-    this.vault = new VaultDesk(house);
+    this.vault = new VaultDesk(deps);
   }
 
   /** The stack that the name `root` addresses. */
@@ -210,29 +211,32 @@ export class Surface {
     return this.bench.reader.read(await this.house.source.fetch());
   }
 
-  /** Every diagnostic of the newest commit, also of its requests and policies. Resolves every stack, so Compose's own complaints are among
-   * them. */
+  /**
+   * Returns all diagnostics of the newest commit, including its requests and policies. It resolves every stack, so
+   * Compose's errors are included.
+   */
   async validate(): Promise<{
     readonly at: FleetAt;
     readonly diagnostics: readonly Diagnostic[];
     readonly faults: readonly Fault[];
   }> {
-    const { at, diagnostics: declared } = await this.declared();
+    const { at: snapshot, diagnostics: declared } = await this.declared();
     const diagnostics = [...declared];
     const faults: Fault[] = [];
     const claimants: { name: string; resolved: { desired: Desired } }[] = [];
     await Promise.all(
-      [...at.fleet.stacks.values()].map(async (stack) => {
+      [...snapshot.fleet.stacks.values()].map(async (stack) => {
         try {
-          const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true });
+          const resolved = await this.bench.resolver.resolve(stack, snapshot, undefined, { closed: true });
           const { desired } = resolved;
           claimants.push({ name: stack.name, resolved });
           diagnostics.push(...resolved.diagnostics);
-          diagnostics.push(...(await globMistakes(this.house, stack, at, resolved)));
-          // What a plain project's documents name was held against its Compose file when they were loaded.
-          const said = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));
-          for (const one of await unfitNames(this.house, stack, at, desired, null))
-            if (!said.has(JSON.stringify([one.code, one.place]))) diagnostics.push(one);
+          diagnostics.push(...(await globMistakes(this.house, stack, snapshot, resolved)));
+          // The loader has already checked a plain project's service names against its Compose file, so skip
+          // duplicates.
+          const reported = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));
+          for (const diagnostic of await unfitNames(this.house, stack, snapshot, desired, null))
+            if (!reported.has(JSON.stringify([diagnostic.code, diagnostic.place]))) diagnostics.push(diagnostic);
         } catch (error) {
           if (error instanceof Error && 'diagnostics' in error)
             diagnostics.push(...tolerateMissingKeys(stack, error.diagnostics as Diagnostic[]));
@@ -241,92 +245,108 @@ export class Surface {
       }),
     );
     for (const [name, { code, message, help, data }] of clashesOf(claimants, NOTHING_OBSERVED)) {
-      const place = at.fleet.stacks.get(name)?.place;
-      // Between two stacks the engine decides: one of them may rest.
+      const place = snapshot.fleet.stacks.get(name)?.place;
+      // A conflict between two stacks is only a warning, because one of them may be stopped.
       const severity = data['holder'] === `stack ${name}` ? 'error' : 'warning';
       diagnostics.push({ severity, code, summary: message, help, ...(place ? { place } : {}), stack: name });
     }
-    return { at, diagnostics, faults };
+    return { at: snapshot, diagnostics, faults };
   }
 
-  /** The same as far as it can be told without Compose. */
+  /** Like `validate`, but without resolving the stacks through Compose. */
   async declared(): Promise<{ readonly at: FleetAt; readonly diagnostics: readonly Diagnostic[] }> {
-    const at = await this.fleet();
-    const diagnostics: Diagnostic[] = [...at.fleet.diagnostics];
-    for (const broken of at.fleet.broken.values()) diagnostics.push(...broken);
-    for (const stack of at.fleet.stacks.values()) {
-      diagnostics.push(...stack.warnings, ...renderMistakes(stack, at.fleet.stacks));
+    const snapshot = await this.fleet();
+    const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics];
+    for (const broken of snapshot.fleet.broken.values()) diagnostics.push(...broken);
+    for (const stack of snapshot.fleet.stacks.values()) {
+      diagnostics.push(...stack.warnings, ...renderMistakes(stack, snapshot.fleet.stacks));
     }
-    // Loaded for them alone: a fleet without such documents reads no keys.
-    if (at.listing.entries.some(({ path }) => path.startsWith('requests/') || path.startsWith('trust/policy/'))) {
+    // The import is lazy, so that a fleet without requests or policies does not load the key parsers.
+    if (snapshot.listing.entries.some(({ path }) => path.startsWith('requests/') || path.startsWith('trust/policy/'))) {
       const { checkTrustDocuments } = await import('./operations/trust/check-documents.ts');
-      diagnostics.push(...(await checkTrustDocuments(this.house, at.listing.entries)));
+      diagnostics.push(...(await checkTrustDocuments(this.house, snapshot.listing.entries)));
     }
-    return { at, diagnostics };
+    return { at: snapshot, diagnostics };
   }
 
   /** The resolved Compose project, secrets masked. `report` gets its warnings and the errors that only prevent a deploy. */
   async render(name: string, report?: (diagnostic: Diagnostic) => void): Promise<unknown> {
     const newest = await this.fleet();
-    const made = livesByRequest(this.house.store, newest.fleet).find((one) => one.stack === name);
-    const at = made ? await this.bench.reader.read(made.revision) : newest;
-    const stack = at.fleet.stacks.get(name);
-    const errors = at.fleet.broken.get(name);
-    if (!stack) throw errors ? new InvalidStack(errors) : this.#unknown(name, at);
-    const resolved = await this.bench.resolver.resolve(stack, at, undefined, { closed: true, allowBlocked: true });
+    const requestStack = livesByRequest(this.house.store, newest.fleet).find((applied) => applied.stack === name);
+    const snapshot = requestStack ? await this.bench.reader.read(requestStack.revision) : newest;
+    const stack = snapshot.fleet.stacks.get(name);
+    const errors = snapshot.fleet.broken.get(name);
+    if (!stack) throw errors ? new InvalidStack(errors) : this.#createUnknownStackFault(name, snapshot);
+    const resolved = await this.bench.resolver.resolve(stack, snapshot, undefined, {
+      closed: true,
+      allowBlocked: true,
+    });
     for (const diagnostic of resolved.diagnostics) report?.(diagnostic);
     return maskModel(await resolved.shown(), resolved.desired, this.house.redact);
   }
 
-  /** `withoutData`: also stacks whose data an authorised request has yet to bring. `prune` false: what left the fleet is to stay. */
+  /**
+   * `withoutData` also deploys new stacks whose approved restore is pending. With `prune: false`, undeclared stacks are
+   * kept.
+   */
   async plan(stacks: readonly string[] = [], { withoutData = false, prune = true } = {}): Promise<PlanView> {
-    const at = await this.fleet();
-    const all = [...at.fleet.stacks.keys(), ...at.fleet.broken.keys()];
-    // On a tip that may not be taken, what it declares proves nothing: also not that there is no such stack.
-    const denied = await this.#denied(at);
-    for (const name of stacks) if (!all.includes(name)) throw denied ?? this.#unknown(name, at);
-    const names = stacks.length > 0 ? stacks : all;
-    // Containers of others are listed, never looked into: one that is stuck is no concern of ours.
-    const index = await this.bench.look.fresh(all);
-    const ever = everDeployed(this.house.store);
-    const gone = goneOf(at.fleet, stacks.length > 0 ? [] : ever, this.house.settings.pruneLimit);
-    const leaving = prune && gone.guard === null ? gone.removable : [];
-    const surveyed = await this.bench.survey(names, at, index, { now: leaving, all: leftOf(at.fleet, ever) });
-    const held = await this.#held(surveyed, at, withoutData);
-    const work = surveyed.filter(
-      (one): one is Judged => one.kind === 'judged' && needsWork(one) && !held.has(one.name),
+    const snapshot = await this.fleet();
+    const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
+    // A rejected tip cannot prove that a stack does not exist, so the rejection is reported first.
+    const rejection = await this.#checkSnapshot(snapshot);
+    for (const name of stacks)
+      if (!declared.includes(name)) throw rejection ?? this.#createUnknownStackFault(name, snapshot);
+    const names = stacks.length > 0 ? stacks : declared;
+    // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
+    const index = await this.bench.look.fresh(declared);
+    const inventory = everDeployed(this.house.store);
+    const prunePlan = goneOf(snapshot.fleet, stacks.length > 0 ? [] : inventory, this.house.settings.pruneLimit);
+    const outgoing = prune && prunePlan.guard === null ? prunePlan.removable : [];
+    const evaluations = await this.bench.survey(names, snapshot, index, {
+      now: outgoing,
+      all: leftOf(snapshot.fleet, inventory),
+    });
+    const held = await this.#findHolds(evaluations, snapshot, withoutData);
+    const work = evaluations.filter(
+      (evaluation): evaluation is Judged =>
+        evaluation.kind === 'judged' && needsWork(evaluation) && !held.has(evaluation.name),
     );
-    const successions = successionsOf(comingOf(surveyed), index, leaving);
-    const layers = orderStacks(at.fleet.stacks, work);
+    const handovers = successionsOf(comingOf(evaluations), index, outgoing);
+    const layers = orderStacks(snapshot.fleet.stacks, work);
     const digest = work.length > 0 ? planDeploy(work, layers, this.house.settings.concurrency).digest : '';
-    const around = await this.#aroundUninstalls(gone);
-    const hooks = new Map([...work.map((one) => [one.name, previewHooks(one)] as const), ...around.hooks]);
+    const uninstallHooks = await this.#previewUninstallHooks(prunePlan);
+    const hooks = new Map([
+      ...work.map((planned) => [planned.name, previewHooks(planned)] as const),
+      ...uninstallHooks.hooks,
+    ]);
     return {
-      at,
-      surveyed,
+      at: snapshot,
+      surveyed: evaluations,
       work,
       held,
-      left: this.#left(stacks),
+      left: this.#describeInterrupted(stacks),
       hooks,
-      lostHooks: around.lost,
-      denied,
+      lostHooks: uninstallHooks.lost,
+      denied: rejection,
       layers,
-      gone,
-      byRequest: livesByRequest(this.house.store, at.fleet).map(({ stack }) => stack),
-      successions,
+      gone: prunePlan,
+      byRequest: livesByRequest(this.house.store, snapshot.fleet).map(({ stack }) => stack),
+      successions: handovers,
       digest,
     };
   }
 
-  #left(asked: readonly string[]): ReadonlyMap<string, readonly string[]> {
-    const left = stacksLeft(this.bench).filter(
-      (name) => (asked.length === 0 || asked.includes(name)) && !isHeld(this.house, name),
+  #describeInterrupted(selected: readonly string[]): ReadonlyMap<string, readonly string[]> {
+    const interrupted = stacksLeft(this.bench).filter(
+      (name) => (selected.length === 0 || selected.includes(name)) && !isHeld(this.house, name),
     );
-    return new Map(left.sort().map((name) => [name, describeLeft(this.bench, name)]));
+    return new Map(interrupted.sort().map((name) => [name, describeLeft(this.bench, name)]));
   }
 
-  /** Why the newest commit is not accepted: HISTORY_REWRITTEN or NOT_VERIFIED; null when it may be taken. Then nothing of it is carried out,
-   * whatever its requests say. A fault of the repository is thrown: it decides nothing. */
+  /**
+   * Returns HISTORY_REWRITTEN or NOT_VERIFIED if the newest commit is rejected, in which case none of its requests run.
+   * Repository errors are thrown, because they say nothing about the commit.
+   */
   async deniedTip(): Promise<Fault | null> {
     const tip = await this.house.source.fetch();
     const broken = await brokenLineage(this.house, tip);
@@ -334,30 +354,30 @@ export class Surface {
     return unverified(this.bench, await this.bench.reader.read(tip));
   }
 
-  async #denied(at: FleetAt): Promise<Fault | null> {
-    return (await brokenLineage(this.house, at.revision.commit)) ?? (await unverified(this.bench, at));
+  async #checkSnapshot(snapshot: FleetAt): Promise<Fault | null> {
+    return (await brokenLineage(this.house, snapshot.revision.commit)) ?? (await unverified(this.bench, snapshot));
   }
 
-  async #aroundUninstalls({ removable }: Gone): Promise<{
+  async #previewUninstallHooks({ removable }: Gone): Promise<{
     readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
     readonly lost: ReadonlyMap<string, string>;
   }> {
     const hooks = new Map<string, readonly HookPreview[]>();
     const lost = new Map<string, string>();
-    for (const one of removable) {
-      const preview = await previewUninstall(this.bench, one);
-      hooks.set(one.stack, preview.hooks);
-      if (preview.lost !== null) lost.set(one.stack, withoutHooks(preview.lost));
+    for (const applied of removable) {
+      const preview = await previewUninstall(this.bench, applied);
+      hooks.set(applied.stack, preview.hooks);
+      if (preview.lost !== null) lost.set(applied.stack, withoutHooks(preview.lost));
     }
     return { hooks, lost };
   }
 
-  /** What the engine would do cell by cell, as text; nothing is done. */
+  /** Returns the step-by-step output of a dry run. */
   async steps(view: PlanView): Promise<string> {
     let text = '';
     if (view.work.length > 0)
       await deploy({
-        ...this.#tools(view),
+        ...this.#baseDeployOptions(view),
         judged: view.work,
         trigger: 'plan',
         dryRun: true,
@@ -368,25 +388,29 @@ export class Surface {
     return text.trimEnd();
   }
 
-  #tools(view: PlanView): Pick<DeployOptions, 'bench' | 'layers'> {
+  #baseDeployOptions(view: PlanView): Pick<DeployOptions, 'bench' | 'layers'> {
     return { bench: this.bench, layers: view.layers };
   }
 
-  async #held(surveyed: readonly Surveyed[], at: FleetAt, withoutData: boolean): Promise<ReadonlyMap<string, Hold>> {
+  async #findHolds(
+    evaluations: readonly Surveyed[],
+    snapshot: FleetAt,
+    withoutData: boolean,
+  ): Promise<ReadonlyMap<string, Hold>> {
     const held = new Map<string, Hold>();
     const unfinished = unfinishedRestores(this.house);
-    for (const one of surveyed) {
-      if (one.kind !== 'judged') continue;
-      const hold = holdNow(this.house, one.stack, unfinished);
-      if (hold) held.set(one.name, hold);
+    for (const evaluation of evaluations) {
+      if (evaluation.kind !== 'judged') continue;
+      const hold = holdNow(this.house, evaluation.stack, unfinished);
+      if (hold) held.set(evaluation.name, hold);
     }
     const isNew = ({ name }: Surveyed): boolean => !held.has(name) && this.house.store.applied(name) === null;
-    if (withoutData || !this.house.trust?.anchor || !surveyed.some(isNew)) return held;
+    if (withoutData || !this.house.trust?.anchor || !evaluations.some(isNew)) return held;
     const { awaitedStacks } = await import('./operations/trust/awaited.ts');
-    const awaited = await awaitedStacks(this.house, at.revision.commit);
-    for (const one of surveyed) {
-      const hold = isNew(one) ? awaitsArchive(this.house, awaited, one.name) : null;
-      if (hold) held.set(one.name, hold);
+    const awaited = await awaitedStacks(this.house, snapshot.revision.commit);
+    for (const evaluation of evaluations) {
+      const hold = isNew(evaluation) ? awaitsArchive(this.house, awaited, evaluation.name) : null;
+      if (hold) held.set(evaluation.name, hold);
     }
     return held;
   }
@@ -404,7 +428,7 @@ export class Surface {
     };
   }
 
-  /** Makes a saved plan again. Throws PLAN_STALE when the repository or the engine moved since. */
+  /** Recomputes a saved plan. Throws PLAN_STALE if the repository or the engine has changed. */
   async again(
     saved: SavedPlan,
     options: { readonly withoutData?: boolean; readonly prune?: boolean } = {},
@@ -413,7 +437,7 @@ export class Surface {
     if (view.digest !== saved.digest || view.gone.digest !== saved.prune)
       throw new Fault(
         'PLAN_STALE',
-        `the plan was made at ${saved.revision.slice(0, 12)} and would be another one now`,
+        `the plan saved at ${saved.revision.slice(0, 12)} is stale: the repository or the engine has changed`,
         {
           data: { saved: saved.digest || 'nothing to do', now: view.digest || 'nothing to do' },
         },
@@ -421,8 +445,10 @@ export class Surface {
     return view;
   }
 
-  /** Executes a plan view: deploys, then removes what left the fleet unless the guard says no. Conditions are settled as by the controller.
-   * Throws HISTORY_REWRITTEN, and LOCK_HELD before anything is touched; what fails per stack is in `failures`. */
+  /**
+   * Deploys the plan's stacks, prunes unless the guard forbids it, and updates the conditions as the controller does.
+   * Throws HISTORY_REWRITTEN or LOCK_HELD before changing anything. Errors of single stacks are returned in `failures`.
+   */
   async apply(
     view: PlanView,
     {
@@ -431,93 +457,106 @@ export class Surface {
       ...options
     }: Pick<DeployOptions, 'signal' | 'stop' | 'progress' | 'trigger'> & {
       readonly prune: boolean;
-      /** What becomes of hooks that dead processes left, where no deploy is made. */
+      /** Receives progress from outside the deploy, such as resumed hooks and rollbacks. */
       readonly note?: (line: string) => void;
       readonly withoutData?: boolean;
     },
   ): Promise<{
     readonly outcome: DeployOutcome | null;
     readonly removed: readonly RunRecord[];
-    /** Left running, since who takes their port over was not deployed. */
+    /** The undeclared stacks that keep running because their successor was not deployed. */
     readonly kept: readonly Succession[];
     readonly failures: ReadonlyMap<string, Fault>;
   }> {
     if (view.denied) throw view.denied;
     await this.#accept(view.at);
-    // Somebody may have suspended a stack since the plan was shown.
-    const held = await this.#held(view.surveyed, view.at, withoutData);
-    const work = view.work.filter((one) => !held.has(one.name));
-    await this.#settleUntouched(view, work, held);
+    // A stack may have been suspended since the plan was shown.
+    const held = await this.#findHolds(view.surveyed, view.at, withoutData);
+    const work = view.work.filter((planned) => !held.has(planned.name));
+    await this.#updateIdleStatuses(view, work, held);
     const failures = new Map<string, Fault>();
-    const leaving = options.prune && view.gone.guard === null ? view.gone.removable : [];
-    // A deploy and an uninstall do it themselves, and end by what came of it.
-    const own = new Set([...work.map((one) => one.name), ...leaving.map((one) => one.stack)]);
-    const finish = async (names: readonly string[]): Promise<void> => {
-      await Promise.all(names.map((name) => this.#takeUp(name, view, failures, note, options)));
+    const outgoing = options.prune && view.gone.guard === null ? view.gone.removable : [];
+    // Deploys and uninstalls resume their own interrupted hooks, because their result depends on them.
+    const selfRecovering = new Set([...work.map((entry) => entry.name), ...outgoing.map((entry) => entry.stack)]);
+    const recoverStacks = async (names: readonly string[]): Promise<void> => {
+      await Promise.all(names.map((name) => this.#recoverStack(name, view, failures, note, options)));
     };
-    await finish([...view.left.keys()].filter((name) => !own.has(name)));
+    await recoverStacks([...view.left.keys()].filter((name) => !selfRecovering.has(name)));
     let outcome: DeployOutcome | null = null;
     if (work.length > 0) {
       outcome = await deployWhatCan({
-        ...this.#tools(view),
+        ...this.#baseDeployOptions(view),
         ...options,
         judged: work,
-        leaving,
+        leaving: outgoing,
       });
       for (const [name, fault] of outcome.failures) failures.set(name, fault);
-      for (const one of work) if (!outcome.notBegun.includes(one.name)) await this.#settle(one, failures.get(one.name));
-      for (const one of work) await this.#rollBack(one, failures.get(one.name), view, note, options);
+      for (const planned of work)
+        if (!outcome.notBegun.includes(planned.name))
+          await this.#updateDeployStatus(planned, failures.get(planned.name));
+      for (const planned of work) await this.#rollBack(planned, failures.get(planned.name), view, note, options);
     }
-    await finish((outcome?.notBegun ?? []).filter((name) => view.left.has(name)));
-    if (outcome) await this.#settleWaiting(view, outcome, failures);
+    await recoverStacks((outcome?.notBegun ?? []).filter((name) => view.left.has(name)));
+    if (outcome) await this.#updateWaitingStatuses(view, outcome, failures);
     const kept: Succession[] = [];
     const removed: RunRecord[] = [...(outcome?.removed ?? [])];
-    const done = new Set(outcome?.runs.filter((run) => run.outcome === 'succeeded').map((run) => run.stack));
+    const deployed = new Set(outcome?.runs.filter((run) => run.outcome === 'succeeded').map((run) => run.stack));
     if (options.prune && view.gone.guard === null)
-      for (const one of view.gone.removable)
+      for (const applied of view.gone.removable)
         try {
-          if (removed.some((run) => run.stack === one.stack)) continue;
+          if (removed.some((run) => run.stack === applied.stack)) continue;
           if (options.stop?.aborted || options.signal?.aborted) break;
-          // What runs is not taken away for something that did not come.
-          const after = view.successions.find(({ leaver, by }) => leaver.stack === one.stack && !done.has(by));
-          if (after) {
-            kept.push(after);
-            if (view.left.has(one.stack)) await finish([one.stack]);
+          // Keep a running stack if its successor was not deployed.
+          const handover = view.successions.find(
+            ({ leaver: predecessor, by: successor }) => predecessor.stack === applied.stack && !deployed.has(successor),
+          );
+          if (handover) {
+            kept.push(handover);
+            if (view.left.has(applied.stack)) await recoverStacks([applied.stack]);
             continue;
           }
           removed.push(
-            await uninstall(this.bench, one, options.trigger, options.signal ?? new AbortController().signal),
+            await uninstall(this.bench, applied, options.trigger, options.signal ?? new AbortController().signal),
           );
         } catch (error) {
-          failures.set(one.stack, asFault(error, 'ENGINE_REFUSED'));
+          failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
         }
     return { outcome, removed, kept, failures };
   }
 
-  /** `onFailure: rollback`, as the controller does it. The apply has failed all the same. */
+  /** Implements `onFailure: rollback` as the controller does. The apply still counts as failed. */
   async #rollBack(
-    one: Judged,
+    planned: Judged,
     fault: Fault | undefined,
     view: PlanView,
     note: (line: string) => void,
     options: Pick<DeployOptions, 'signal' | 'stop' | 'progress'>,
   ): Promise<void> {
-    if (!fault || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD' || one.stack.onFailure !== 'rollback')
+    if (!fault || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD' || planned.stack.onFailure !== 'rollback')
       return;
-    const index = await this.bench.look.fresh([one.name]);
-    if (!(await rollBack(this.bench, await this.bench.surveyor.again(one, index), fault))) return;
-    const [back] = await this.bench.survey([one.name], view.at, index);
-    if (back?.kind !== 'judged') return note(`${one.name}: cannot be rolled back; \`windlass plan\` says why`);
-    const { failures } = await deploy({ ...this.#tools(view), ...options, judged: [back], trigger: 'rollback' });
-    const failed = failures.get(one.name);
-    await this.#settle(back, failed, view.at);
+    const index = await this.bench.look.fresh([planned.name]);
+    if (!(await rollBack(this.bench, await this.bench.surveyor.again(planned, index), fault))) return;
+    const [rolledBack] = await this.bench.survey([planned.name], view.at, index);
+    if (rolledBack?.kind !== 'judged')
+      return note(`${planned.name}: cannot be rolled back; run \`windlass plan\` for the reason`);
+    const { failures } = await deploy({
+      ...this.#baseDeployOptions(view),
+      ...options,
+      judged: [rolledBack],
+      trigger: 'rollback',
+    });
+    const failed = failures.get(planned.name);
+    await this.#updateDeployStatus(rolledBack, failed, view.at);
     note(
-      `${one.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${back.at.revision.commit.slice(0, 7)}`}`,
+      `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.at.revision.commit.slice(0, 7)}`}`,
     );
   }
 
-  /** Services go back to their counts also where nothing is to be deployed, as in a suspended stack. */
-  async #takeUp(
+  /**
+   * Resumes interrupted hooks and restores replica counts, even for a stack that is not deployed now, such as a
+   * suspended one.
+   */
+  async #recoverStack(
     name: string,
     view: PlanView,
     failures: Map<string, Fault>,
@@ -525,89 +564,97 @@ export class Surface {
     { signal = new AbortController().signal, stop }: Pick<DeployOptions, 'signal' | 'stop'>,
   ): Promise<void> {
     if (stop?.aborted || signal.aborted) return;
-    const say = (line: string): void => note(`${name}: ${line}`);
+    const log = (line: string): void => note(`${name}: ${line}`);
     let fault: Fault | undefined;
     try {
       await takeUp(this.bench, name, {
         signal,
-        note: say,
+        note: log,
         newest: () => view.at,
-        told: (one) => say(`${formatTakenUp(one)}${one.fault ? `: ${one.fault.message}` : ''}`),
+        told: (phase) => log(`${formatTakenUp(phase)}${phase.fault ? `: ${phase.fault.message}` : ''}`),
       });
     } catch (error) {
       fault = asFault(error, 'HOOK_FAILED');
-      // Somebody who lives works on it by now.
+      // A running process has locked the stack since the plan was made.
       if (fault.code === 'LOCK_HELD') return;
       failures.set(name, fault);
       if (fault.code === 'CANCELLED') return;
     }
-    const one = view.surveyed.find((surveyed) => surveyed.name === name);
-    if (one?.kind !== 'judged') return;
+    const evaluation = view.surveyed.find((candidate) => candidate.name === name);
+    if (evaluation?.kind !== 'judged') return;
     try {
-      const judged = await this.bench.surveyor.again(one, await this.bench.look.fresh('known'));
+      const evaluated = await this.bench.surveyor.again(evaluation, await this.bench.look.fresh('known'));
       const hold = view.held.get(name) ?? null;
-      this.#settleAs(judged, view.at, fault ? { kind: 'failed', fault } : untouchedOutcome(judged, hold));
+      this.#updateStatus(evaluated, view.at, fault ? { kind: 'failed', fault } : untouchedOutcome(evaluated, hold));
     } catch (error) {
-      // That of its hooks is the one to be told; others are not held up by either.
+      // The hook's error takes precedence. Neither error stops the other stacks.
       if (!fault) failures.set(name, asFault(error, 'ENGINE_REFUSED'));
     }
   }
 
-  async #accept(at: FleetAt): Promise<void> {
-    await accept(this.house, at.revision.commit);
-    settleHolds(this.house, at);
+  async #accept(snapshot: FleetAt): Promise<void> {
+    await accept(this.house, snapshot.revision.commit);
+    settleHolds(this.house, snapshot);
   }
 
-  /** A commit that asks for nothing to be deployed counts all the same from now on, as for what it says of backups. */
+  /** Accepts a commit that needs no deploy, so that its other settings, such as those for backups, take effect. */
   async take(view: PlanView): Promise<void> {
     if (view.denied) throw view.denied;
     try {
       await this.#accept(view.at);
     } catch (error) {
-      // Somebody took a newer one meanwhile.
+      // Another process has accepted a newer commit in the meantime.
       if (error instanceof Fault && (error.code === 'PLAN_STALE' || error.code === 'HISTORY_REWRITTEN')) return;
       throw error;
     }
-    await this.#settleUntouched(view, [], view.held);
+    await this.#updateIdleStatuses(view, [], view.held);
   }
 
-  /** What is in sync or held is said to be, whatever was said of an earlier commit. Looked at again, since a person may have thought about the
-   * plan for long. One that somebody works on is theirs to speak of. */
-  async #settleUntouched(view: PlanView, work: readonly Judged[], held: ReadonlyMap<string, Hold>): Promise<void> {
-    const names = new Set([...work.map((one) => one.name), ...view.left.keys()]);
+  /**
+   * Updates the status of the stacks that are in sync or held. They are observed again, because the confirmation may
+   * have taken a long time. A locked stack is left to the process that holds its lease.
+   */
+  async #updateIdleStatuses(view: PlanView, work: readonly Judged[], held: ReadonlyMap<string, Hold>): Promise<void> {
+    const names = new Set([...work.map((planned) => planned.name), ...view.left.keys()]);
     const untouched = view.surveyed.filter(
-      (one): one is Judged => one.kind === 'judged' && !names.has(one.name) && !isHeld(this.house, one.name),
+      (evaluation): evaluation is Judged =>
+        evaluation.kind === 'judged' && !names.has(evaluation.name) && !isHeld(this.house, evaluation.name),
     );
     if (untouched.length === 0) return;
-    const index = await this.bench.look.fresh(untouched.map((one) => one.name));
-    for (const one of untouched) {
-      // With secrets that are yet to be made it would be resolved anew, which the vault may refuse.
-      const judged = one.resolved.unminted.length > 0 ? one : await this.bench.surveyor.again(one, index);
-      this.#settleAs(judged, view.at, untouchedOutcome(judged, held.get(one.name) ?? null));
+    const index = await this.bench.look.fresh(untouched.map((planned) => planned.name));
+    for (const planned of untouched) {
+      // With secrets still to be generated, the stack would be resolved again, and the vault might refuse that.
+      const evaluated =
+        planned.resolved.unminted.length > 0 ? planned : await this.bench.surveyor.again(planned, index);
+      this.#updateStatus(evaluated, view.at, untouchedOutcome(evaluated, held.get(planned.name) ?? null));
     }
   }
 
-  /** What was not begun since its provider failed, or waits for such a one itself. */
-  async #settleWaiting(
+  /** Updates the status of the stacks that were skipped because a direct or indirect dependency failed. */
+  async #updateWaitingStatuses(
     view: PlanView,
     { notBegun }: DeployOutcome,
     failures: ReadonlyMap<string, Fault>,
   ): Promise<void> {
     const hasFailed = (name: string): boolean => (failures.get(name)?.code ?? 'CANCELLED') !== 'CANCELLED';
     const waiting = new Set<string>();
-    // Layer by layer, so that a provider comes before those that build on it.
+    // Go through the layers in order, so that each dependency comes before its dependents.
     for (const name of view.layers.flat()) {
-      const one =
+      const planned =
         notBegun.includes(name) && !hasFailed(name) ? view.work.find((work) => work.name === name) : undefined;
-      const provider = requiredStacks(one?.dependencies ?? []).find((by) => waiting.has(by) || hasFailed(by));
-      if (!one || provider === undefined) continue;
+      const provider = requiredStacks(planned?.dependencies ?? []).find(
+        (dependency) => waiting.has(dependency) || hasFailed(dependency),
+      );
+      if (!planned || provider === undefined) continue;
       waiting.add(name);
-      const judged = await this.bench.surveyor.again(one, await this.bench.look.fresh('known'));
-      this.#settleAs(judged, one.at, { kind: 'waiting', provider });
+      const evaluated = await this.bench.surveyor.again(planned, await this.bench.look.fresh('known'));
+      this.#updateStatus(evaluated, planned.at, { kind: 'waiting', provider });
     }
   }
 
-  /** What could not even be tried is on record too: a broken declaration, a refusal. What was said of one that is declared no more is not. */
+  /**
+   * Stores the status of invalid and blocked stacks, and deletes that of undeclared stacks that were never deployed.
+   */
   settleLeftOut(view: PlanView): void {
     const newest = view.at.revision.commit;
     const restoring = unfinishedRestores(this.house);
@@ -616,105 +663,127 @@ export class Surface {
       view.at.fleet,
       (stack) => isHeld(this.house, stack) || restoring.some(({ plan }) => plan.target === stack),
     );
-    for (const one of view.surveyed)
-      if (one.kind === 'invalid')
-        settleStack(this.house, one.name, {
+    for (const evaluation of view.surveyed)
+      if (evaluation.kind === 'invalid')
+        settleStack(this.house, evaluation.name, {
           judged: null,
           newest,
-          outcome: { kind: 'invalid', diagnostics: one.diagnostics },
+          outcome: { kind: 'invalid', diagnostics: evaluation.diagnostics },
           failures: 0,
         });
-      else if (one.kind === 'refused' && one.stack !== null)
-        settleStack(this.house, one.name, {
-          judged: one.judged,
+      else if (evaluation.kind === 'refused' && evaluation.stack !== null)
+        settleStack(this.house, evaluation.name, {
+          judged: evaluation.judged,
           newest,
-          outcome: { kind: 'failed', fault: one.fault },
+          outcome: { kind: 'failed', fault: evaluation.fault },
           failures: 0,
         });
   }
 
-  async #settle(one: Judged, fault: Fault | undefined, newest = one.at): Promise<void> {
+  async #updateDeployStatus(planned: Judged, fault: Fault | undefined, newest = planned.at): Promise<void> {
     if (fault?.code === 'CANCELLED') return;
-    const judged = await this.bench.surveyor.again(one, await this.bench.look.fresh('known'));
+    const evaluated = await this.bench.surveyor.again(planned, await this.bench.look.fresh('known'));
     const outcome: Outcome = fault
       ? { kind: 'failed', fault }
-      : one.diff.situation === 'drift' && one.diff.changes.length > 0
-        ? { kind: 'healed', healsInARow: 1, changes: one.diff.changes.length }
+      : planned.diff.situation === 'drift' && planned.diff.changes.length > 0
+        ? { kind: 'healed', healsInARow: 1, changes: planned.diff.changes.length }
         : { kind: 'deployed' };
-    this.#settleAs(judged, newest, outcome);
+    this.#updateStatus(evaluated, newest, outcome);
   }
 
-  #settleAs(judged: Judged, { revision }: FleetAt, outcome: Outcome): void {
+  #updateStatus(evaluated: Judged, { revision }: FleetAt, outcome: Outcome): void {
     const verified = verificationOf(this.house, null, revision.commit);
-    settleStack(this.house, judged.name, { judged, newest: revision.commit, verified, outcome, failures: 0 });
+    settleStack(this.house, evaluated.name, {
+      judged: evaluated,
+      newest: revision.commit,
+      verified,
+      outcome,
+      failures: 0,
+    });
   }
 
   status(): readonly StackStatus[] {
     const { store } = this.house;
     const conditions = store.allConditions();
-    const said = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
-    // What a request did not bring back is a stack where git declares it; a pass has said so then.
+    const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
+    // A hold for a missed restore does not list a stack on its own. If git declares the stack, it has conditions.
     const held = [...store.allHolds()].filter(([, list]) => !list.every(isUnrestored)).map(([name]) => name);
-    const down = notBack(this.bench);
-    const names = new Set([...said, ...store.allApplied().map((one) => one.stack), ...held]);
+    const unrestored = notBack(this.bench);
+    const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
     return [...names].sort().map((name) => ({
       name,
-      conditions: this.#withDown(name, conditions.get(name) ?? [], down),
+      conditions: this.#withUnrestoredReplicas(name, conditions.get(name) ?? [], unrestored),
       applied: store.applied(name),
       attempt: store.attempt(name),
       holds: holdsShown(this.house, name),
     }));
   }
 
-  /** Services that a hook scaled and nobody brought back: whatever was said of the stack before, or since, it is not ready. */
-  #withDown(stack: string, previous: readonly Condition[], down: ReturnType<typeof notBack>): readonly Condition[] {
-    const one = down.get(stack);
-    if (!one) return previous;
+  /**
+   * Overrides the stored conditions of a stack whose replica counts a hook did not restore, because it is not ready.
+   */
+  #withUnrestoredReplicas(
+    stack: string,
+    previous: readonly Condition[],
+    unrestored: ReturnType<typeof notBack>,
+  ): readonly Condition[] {
+    const failure = unrestored.get(stack);
+    if (!failure) return previous;
     const { conditions } = settle({
-      nowMs: one.atMs,
+      nowMs: failure.atMs,
       previous,
       revision: previous.find(({ type }) => type === 'Ready')?.revision ?? '',
       appliedRevision: this.house.store.applied(stack)?.revision ?? '',
       rolledBack: null,
       verified: { kind: 'disabled' },
-      outcome: { kind: 'failed', fault: { code: one.fault.code, message: this.house.redact(one.fault.message) } },
+      outcome: {
+        kind: 'failed',
+        fault: { code: failure.fault.code, message: this.house.redact(failure.fault.message) },
+      },
       health: null,
       failures: 0,
     });
-    const isTold = ({ type }: Condition): boolean => type === 'Ready' || type === 'Reconciling' || type === 'Stalled';
-    return conditions.map((told) => (isTold(told) ? told : (previous.find(({ type }) => type === told.type) ?? told)));
+    const isOverridden = ({ type }: Condition): boolean =>
+      type === 'Ready' || type === 'Reconciling' || type === 'Stalled';
+    return conditions.map((computed) =>
+      isOverridden(computed) ? computed : (previous.find(({ type }) => type === computed.type) ?? computed),
+    );
   }
 
-  /** Throws NOT_FOUND for a name that neither the state nor the newest fetched commit knows. */
+  /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
   async statusOf(name: string): Promise<StackStatus> {
-    const known = this.status().find((one) => one.name === name);
-    if (known)
+    const stored = this.status().find((status) => status.name === name);
+    if (stored)
       return {
-        ...known,
+        ...stored,
         backup: backupStatusOf(this.bench, name),
         drill: drillStatusOf(this.bench, name),
         serviceFiles: await listAllServiceFiles(this.house, name),
       };
-    await this.#mustKnow(name);
+    await this.#requireStack(name);
     return { name, conditions: [], applied: null, attempt: null, holds: [] };
   }
 
-  /** The same without asking how it is. */
-  async #mustKnow(name: string): Promise<void> {
-    if (this.status().some((one) => one.name === name)) return;
-    const at = await this.fleet();
-    if (!at.fleet.stacks.has(name) && !at.fleet.broken.has(name)) throw this.#unknown(name, at);
+  /** Throws NOT_FOUND like `getStackStatus`, without loading the stack's details. */
+  async #requireStack(name: string): Promise<void> {
+    if (this.status().some((status) => status.name === name)) return;
+    const snapshot = await this.fleet();
+    if (!snapshot.fleet.stacks.has(name) && !snapshot.fleet.broken.has(name))
+      throw this.#createUnknownStackFault(name, snapshot);
   }
 
-  /** Throws what keeps the newest commit from being deployed: what differs from that is nobody's wish. */
+  /** Throws if the newest commit is rejected, because it then does not define the desired state. */
   async diff(name: string): Promise<Surveyed> {
-    const at = await this.fleet();
-    // It has no place in a plan for what git declares, and is held against what was made for it.
-    if (livesByRequest(this.house.store, at.fleet).some(({ stack }) => stack === name))
-      return this.#only(name, await this.bench.survey([name], at, await this.bench.look.fresh([name])));
-    const { surveyed, denied } = await this.plan([name]);
-    if (denied) throw denied;
-    return this.#only(name, surveyed);
+    const snapshot = await this.fleet();
+    // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
+    if (livesByRequest(this.house.store, snapshot.fleet).some(({ stack }) => stack === name))
+      return this.#requireEvaluation(
+        name,
+        await this.bench.survey([name], snapshot, await this.bench.look.fresh([name])),
+      );
+    const { surveyed: evaluations, denied: rejection } = await this.plan([name]);
+    if (rejection) throw rejection;
+    return this.#requireEvaluation(name, evaluations);
   }
 
   async resolveFiles(name: string, choice: Parameters<typeof resolveConflicts>[2]): Promise<readonly Resolution[]> {
@@ -723,38 +792,43 @@ export class Surface {
     return resolutions;
   }
 
-  #only(name: string, [one]: readonly Surveyed[]): Surveyed {
-    if (!one) throw new Fault('NOT_FOUND', `there is no stack ${name}`);
-    return one;
+  #requireEvaluation(name: string, [evaluation]: readonly Surveyed[]): Surveyed {
+    if (!evaluation) throw new Fault('NOT_FOUND', `stack ${name} was not found`);
+    return evaluation;
   }
 
   /** The controller that runs on this state directory, if any. */
   controller(): { readonly owner: string; readonly sinceMs: number } | null {
-    const known = this.house.store.value('controller') as
+    const stored = this.house.store.value('controller') as
       | { owner: string; sinceMs: number; beatMs?: number }
       | undefined;
-    if (!known || this.house.settings.hasEnded(known.owner)) return null;
-    return this.house.clock.nowMs() - (known.beatMs ?? known.sinceMs) < BEAT_MS ? known : null;
+    if (!stored || this.house.settings.hasEnded(stored.owner)) return null;
+    return this.house.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
   }
 
-  /** Asks the running controller to look now; resolves when it heard. False when none runs. */
+  /**
+   * Asks the running controller to reconcile, and waits for its acknowledgement. Returns false if no controller is
+   * running.
+   */
   async nudge(stack: string, fetch: boolean, timeoutMs: number): Promise<boolean> {
     if (!this.controller()) return false;
     const { store, clock } = this.house;
-    const nudges = new Nudges(store);
-    const nudge = { id: clock.id(), stack, fetch, atMs: clock.nowMs() };
-    nudges.add(nudge);
-    const end = clock.nowMs() + timeoutMs;
-    while (!nudges.heard(nudge)) {
-      if (clock.nowMs() > end)
-        throw new Fault('ENGINE_TIMEOUT', `the controller did not answer within ${Math.round(timeoutMs / 1000)} s`);
+    const triggers = new Nudges(store);
+    const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs() };
+    triggers.add(trigger);
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    while (!triggers.heard(trigger)) {
+      if (clock.nowMs() > deadlineMs)
+        throw new Fault('ENGINE_TIMEOUT', `the controller did not respond within ${Math.round(timeoutMs / 1000)} s`);
       await clock.sleep(50);
     }
     return true;
   }
 
-  /** Resolves to the condition when it is True (and, with a revision, speaks of it), or null at the end of the time: sooner for Ready of a
-   * stack that is Stalled at that revision. */
+  /**
+   * Waits until the condition is True, at `revision` if one is given. Returns null on timeout, or as soon as a stack
+   * that should become Ready is Stalled at that revision.
+   */
   async wait(
     stack: string,
     type: ConditionType,
@@ -764,19 +838,20 @@ export class Surface {
     note?: (line: string) => void,
   ): Promise<Condition | null> {
     const { store, clock } = this.house;
-    let toldMs = clock.nowMs();
-    const end = clock.nowMs() + timeoutMs;
+    let lastReportMs = clock.nowMs();
+    const deadlineMs = clock.nowMs() + timeoutMs;
     for (;;) {
-      const conditions = this.#withDown(stack, store.conditions(stack), notBack(this.bench));
-      const about = (one: Condition): boolean => revision === null || one.revision.startsWith(revision);
-      const found = conditions.find((one) => one.type === type);
-      if (found?.status === 'True' && about(found)) return found;
-      // A stalled stack waits for a person; at a named revision that cannot be news of an older one.
-      const stalled = revision === null ? undefined : conditions.find((one) => one.type === 'Stalled');
-      if (type === 'Ready' && stalled?.status === 'True' && about(stalled)) return null;
-      if (clock.nowMs() >= end) return null;
-      if (clock.nowMs() - toldMs >= HEARTBEAT_MS) {
-        toldMs = clock.nowMs();
+      const conditions = this.#withUnrestoredReplicas(stack, store.conditions(stack), notBack(this.bench));
+      const matchesRevision = (condition: Condition): boolean =>
+        revision === null || condition.revision.startsWith(revision);
+      const found = conditions.find((condition) => condition.type === type);
+      if (found?.status === 'True' && matchesRevision(found)) return found;
+      // A stall needs the operator. Give up early only for a given revision, or the stall might be an older one.
+      const stalled = revision === null ? undefined : conditions.find((condition) => condition.type === 'Stalled');
+      if (type === 'Ready' && stalled?.status === 'True' && matchesRevision(stalled)) return null;
+      if (clock.nowMs() >= deadlineMs) return null;
+      if (clock.nowMs() - lastReportMs >= WAIT_PROGRESS_MS) {
+        lastReportMs = clock.nowMs();
         note?.([`still waiting for ${stack}`, found?.reason, found?.message].filter(Boolean).join(': '));
       }
       await clock.sleep(100, signal);
@@ -795,35 +870,39 @@ export class Surface {
     return this.house.store.events(filter);
   }
 
-  /** A stack's containers, or one container by name or id: back to the commit that asked for it. */
+  /** Traces a stack's containers, or one container by name or ID, to the commit that deployed them. */
   async trace(subject: string): Promise<readonly Traced[]> {
     const index = await this.bench.look.fresh('known');
     const found = index.observed.containers.filter(
-      (one) => one.project === subject || one.name === subject || (subject.length >= 6 && one.id.startsWith(subject)),
+      (container) =>
+        container.project === subject ||
+        container.name === subject ||
+        (subject.length >= 6 && container.id.startsWith(subject)),
     );
-    if (found.length === 0)
-      throw new Fault('NOT_FOUND', `no container is called ${subject}, and no stack of that name has any`);
+    if (found.length === 0) throw new Fault('NOT_FOUND', `no container or stack with containers matches ${subject}`);
     const { signerNow } = await import('./operations/trust/deploy-gate.ts');
     return Promise.all(
-      found.map(async (one) => {
-        const applied = this.house.store.allApplied().find((record) => record.project === one.project);
+      found.map(async (container) => {
+        const applied = this.house.store.allApplied().find((record) => record.project === container.project);
         const commit = applied ? await this.house.source.commit(applied.revision).catch(() => null) : null;
         return {
-          container: one.name,
-          service: one.service,
+          container: container.name,
+          service: container.service,
           stack: applied?.stack ?? '',
-          image: one.image,
+          image: container.image,
           revision: applied?.revision ?? '',
           subject: commit?.subject ?? '',
           author: commit?.author ?? '',
-          // What was made from an archive is no object of git.
+          // A synthetic commit is not a git object and has no signature.
           signer: commit && !madeCommit(this.house.store, commit.id) ? await signerNow(this.house, commit.id) : null,
         };
       }),
     );
   }
 
-  /** Tells the running controller to look at a stack; false when there is none or it is busy. What was said holds in any case. */
+  /**
+   * Triggers a reconcile of the stack. Returns false if no controller responds; stored changes still take effect later.
+   */
   async tell(stack: string, fetch = false): Promise<boolean> {
     try {
       return await this.nudge(stack, fetch, 10_000);
@@ -833,7 +912,7 @@ export class Surface {
     }
   }
 
-  /** What somebody is doing to a stack at this moment; null when nobody holds its lease. */
+  /** Returns the run that is in progress on a stack, or null if the stack is not locked. */
   underWay(stack: string): RunRecord | null {
     if (!isHeld(this.house, stack)) return null;
     return this.house.store.runs({ stack, outcome: 'running', limit: 1 })[0] ?? null;
@@ -843,34 +922,34 @@ export class Surface {
     this.house.store.putHold(stack, { ...hold, service: '', sinceMs: this.house.clock.nowMs() });
   }
 
-  async byHand(stack: string, act: ByHand, signal: AbortSignal): Promise<DoneByHand> {
-    await this.#mustKnow(stack);
-    const done = await byHand(this.bench, stack, act, signal);
+  async byHand(stack: string, action: ByHand, signal: AbortSignal): Promise<DoneByHand> {
+    await this.#requireStack(stack);
+    const result = await byHand(this.bench, stack, action, signal);
     await this.tell(stack);
-    return done;
+    return result;
   }
 
   async logs(
     stack: string,
     service: string | undefined,
     options: { readonly tail: number; readonly follow: boolean; readonly signal: AbortSignal },
-    say: (container: string, line: string) => void,
+    onLine: (container: string, line: string) => void,
   ): Promise<void> {
     const index = await this.bench.look.fresh('known');
     const containers = (index.containers.get(stack) ?? []).filter(
-      (one) => service === undefined || one.service === service,
+      (container) => service === undefined || container.service === service,
     );
     if (containers.length === 0) {
-      await this.#mustKnow(stack);
+      await this.#requireStack(stack);
       if (!isOnRecord(this.house.store, stack)) throw neverDeployed(stack);
-      throw new Fault('NOT_FOUND', `there is no container of ${service ? `service ${service} of ` : ''}stack ${stack}`);
+      throw new Fault('NOT_FOUND', `${service ? `service ${service} of ` : ''}stack ${stack} has no containers`);
     }
     await hideDeployedSecrets(this.bench, stack);
     await Promise.all(
-      containers.map(async (one) => {
+      containers.map(async (container) => {
         try {
-          for await (const line of this.house.runtime.logs(one.id, options))
-            say(one.name, this.house.redact(line.text));
+          for await (const line of this.house.runtime.logs(container.id, options))
+            onLine(container.name, this.house.redact(line.text));
         } catch (error) {
           if (!options.signal.aborted) throw error;
         }
@@ -878,57 +957,62 @@ export class Surface {
     );
   }
 
-  /** Takes a tip that does not descend from the last accepted commit. */
-  async accept(said: string): Promise<string> {
+  /** Accepts a tip that does not descend from the last accepted commit. */
+  async accept(expectedTip: string): Promise<string> {
     const { source } = this.house;
     const tip = await source.fetch();
-    if (!tip.startsWith(said)) throw new Fault('PLAN_STALE', `${source.spec.ref} is at ${tip}, not at ${said}`);
-    await this.#vouched(tip);
+    if (!tip.startsWith(expectedTip))
+      throw new Fault('PLAN_STALE', `${source.spec.ref} is at ${tip}, not at ${expectedTip}`);
+    await this.#verifyTip(tip);
     await accept(this.house, tip, { rewritten: true });
     await this.tell('', true);
     return tip;
   }
 
-  /** A person may accept another history, but where signatures are asked for, not a tip that nobody signed. */
-  async #vouched(tip: string): Promise<void> {
+  /** If signatures are required, the operator may accept a rewritten history only if its tip is signed. */
+  async #verifyTip(tip: string): Promise<void> {
     const { trust } = this.house;
     if (!trust || trust.deploy === 'none') return;
     const { verifyDeploy } = await import('./operations/trust/deploy-gate.ts');
     await verifyDeploy({ ...this.house, trust: { ...trust, deploy: 'head' } }, await this.bench.reader.read(tip), null);
   }
 
-  /** Where trust stands: anchor, policy in effect, what drifts. Throws USAGE without an anchor. */
+  /** Returns the anchor, the effective policy and any policy drift. Throws USAGE if no anchor is configured. */
   async trustStatus(): Promise<TrustLook> {
     const { lookAtTrust } = await import('./operations/trust/look.ts');
     return lookAtTrust(this.house, await this.house.source.fetch());
   }
 
-  /** Requests of the newest commit, judged now, and those on record; by id. */
+  /** Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. */
   async requests(only?: string): Promise<readonly RequestView[]> {
-    const look = await this.trustStatus();
+    const trust = await this.trustStatus();
     const views = new Map<string, RequestView>();
     const add = async (id: string, evaluation: RequestEvaluation | null): Promise<void> => {
-      const receipt = look.ledger.receipt(id);
+      const receipt = trust.ledger.receipt(id);
       const claimed = receipt && {
         request: requestOf(receipt),
-        signatures: only === undefined ? [] : await signaturesOf(receipt, look.anchor.clockSkewMs),
+        signatures: only === undefined ? [] : await signaturesOf(receipt, trust.anchor.clockSkewMs),
       };
-      const said = only === undefined ? [] : await spokenOf(look, id);
+      const reasons = only === undefined ? [] : await spokenOf(trust, id);
       const items = itemsOf(this.house, id);
-      const asks = only === undefined || claimed !== null ? null : (evaluation?.request ?? null);
-      const discards = asks ? await this.#discardsOf(asks) : only === undefined ? null : await this.#discardsKept(id);
-      views.set(id, { id, snapshot: look.ledger.snapshot(id), evaluation, claimed, discards, items, said });
+      const unclaimed = only === undefined || claimed !== null ? null : (evaluation?.request ?? null);
+      const discards = unclaimed
+        ? await this.#findDiscards(unclaimed)
+        : only === undefined
+          ? null
+          : await this.#readStoredDiscards(id);
+      views.set(id, { id, snapshot: trust.ledger.snapshot(id), evaluation, claimed, discards, items, said: reasons });
     };
-    const judged = new Map(look.requests.map(({ id, evaluation }) => [id, evaluation]));
-    for (const id of new Set([...look.ledger.snapshots().map((one) => one.id), ...judged.keys()]))
-      if (only === undefined || only === id) await add(id, judged.get(id) ?? null);
-    for (const { id, evaluation } of look.misnamed)
+    const evaluations = new Map(trust.requests.map(({ id, evaluation }) => [id, evaluation]));
+    for (const id of new Set([...trust.ledger.snapshots().map((request) => request.id), ...evaluations.keys()]))
+      if (only === undefined || only === id) await add(id, evaluations.get(id) ?? null);
+    for (const { id, evaluation } of trust.misnamed)
       if (only === undefined || only === id)
         views.set(id, { id, snapshot: null, evaluation, claimed: null, discards: null, items: [], said: [] });
     return [...views.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
-  async #discardsOf(request: SignedRequest): Promise<readonly Discard[] | null> {
+  async #findDiscards(request: SignedRequest): Promise<readonly Discard[] | null> {
     const { discardsOf } = await import('./operations/trust/discards-of.ts');
     try {
       return await discardsOf(this.bench, request, new AbortController().signal);
@@ -938,26 +1022,26 @@ export class Surface {
     }
   }
 
-  async #discardsKept(id: string): Promise<readonly Discard[] | null> {
+  async #readStoredDiscards(id: string): Promise<readonly Discard[] | null> {
     const { keptDiscards } = await import('./operations/trust/discards-of.ts');
     return keptDiscards(this.house, id);
   }
 
-  /** The evidence of one request that was claimed. Throws NOT_FOUND. */
+  /** Returns the receipt of a claimed request. Throws NOT_FOUND. */
   receipt(id: string): Receipt {
     const receipt = this.house.trust?.ledger?.receipt(id);
-    if (!receipt) throw new Fault('NOT_FOUND', `there is no receipt of a request ${id}`);
+    if (!receipt) throw new Fault('NOT_FOUND', `no receipt exists for request ${id}`);
     return receipt;
   }
 
-  /** One archive of a deployed stack. */
+  /** Creates an archive of a deployed stack. */
   async backup(stack: string, signal: AbortSignal, note: (line: string) => void): Promise<BackedUp> {
-    await this.#mustKnow(stack);
+    await this.#requireStack(stack);
     if (!isOnRecord(this.house.store, stack)) throw neverDeployed(stack);
     return backup(this.bench, stack, { signal, note });
   }
 
-  /** One archive of each stack of a group, and one that names them with their graph. */
+  /** Archives each stack of a group, and stores a group manifest with their dependency graph. */
   backupGroup(group: string, signal: AbortSignal, note: (line: string) => void): Promise<GroupBackedUp> {
     return backupGroup(this.bench, group, signal, note);
   }
@@ -971,36 +1055,39 @@ export class Surface {
     return new Archives(this.house);
   }
 
-  /** Of a replica, by its name. */
+  /** Returns the archives of the named replica, or by default those of the main store. */
   archivesOf(replica: string | undefined): Archives {
     return new Archives(this.house, replica);
   }
 
-  /** How the replicas stand, from what is on record. */
+  /** Returns the stored status of each replica, without contacting it. */
   replicas(): readonly ReplicaStatus[] {
     return replicaStatuses(this.house);
   }
 
-  /** Copies what the replicas lack. One that fails does not stop the others. */
+  /** Copies the missing archives to the replicas. A failing replica does not stop the others. */
   async replicate({ to, ...options }: ReplicateOptions & { readonly to?: string }): Promise<readonly ReplicaRun[]> {
-    const all = this.house.archives?.replicas ?? [];
+    const replicas = this.house.archives?.replicas ?? [];
     const runs: ReplicaRun[] = [];
-    for (const replica of to === undefined ? all : [replicaNamed(this.house, to)])
+    for (const replica of to === undefined ? replicas : [replicaNamed(this.house, to)])
       runs.push({ name: replica.name, ...(await replicateOnRecord(this.house, replica, options)) });
     return runs;
   }
 
-  /** An archive of a replica into the store. `trust`: a key of another controller, from now on trusted. */
+  /**
+   * Copies an archive from a replica into the main store. `trust` permanently adds another controller's key to the
+   * trusted keys.
+   */
   bringBack(from: string, id: string, trust: string | undefined, signal: AbortSignal): Promise<Copied> {
     const replica = replicaNamed(this.house, from);
-    return this.archives.trusting(trust, (also) => bringBack(this.house, replica, id, signal, also));
+    return this.archives.trusting(trust, (extraKeys) => bringBack(this.house, replica, id, signal, extraKeys));
   }
 
-  /** Which holds were lifted. Throws LOCK_HELD while a restore or a move of it is not finished. */
+  /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
   release(stack: string): readonly Hold[] {
     const { store } = this.house;
-    this.#refuseUnfinished(stack);
-    this.#refuseMoving(stack);
+    this.#assertNotRestoring(stack);
+    this.#assertNotMoving(stack);
     forgetMove(this.bench, stack);
     const lifted = store.holds(stack);
     for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
@@ -1008,94 +1095,107 @@ export class Surface {
     return lifted;
   }
 
-  /** Before its source rests for it, and once that is to stay away, only the request itself tells that there is a move. */
-  #refuseMoving(stack: string): void {
+  /** Also checks the stored requests, because the source stack has a quiesce record during only a part of a move. */
+  #assertNotMoving(stack: string): void {
     const { trust, store } = this.house;
     const moves = [...store.values(INTENTS)].flatMap(([key, work]) => {
       const { operation, plan } = work as RequestWork;
       return operation === 'move' && plan.stack === stack ? [key.slice(INTENTS.length)] : [];
     });
-    const resting = movedBy(this.bench, stack);
-    for (const move of resting === null ? moves : [resting, ...moves]) {
+    const quiescedBy = movedBy(this.bench, stack);
+    for (const move of quiescedBy === null ? moves : [quiescedBy, ...moves]) {
       const state = trust?.ledger?.snapshot(move)?.state;
-      // Without the settings of its controller it cannot be told what became of it.
+      // Without the controller's trust settings there is no ledger, so assume that the move is unfinished.
       if (!trust?.ledger || state === 'claimed' || state === 'executing')
         throw new Fault('LOCK_HELD', `the request ${move}, which moves ${stack}, is not finished`);
     }
   }
 
-  #refuseUnfinished(stack: string): void {
+  #assertNotRestoring(stack: string): void {
     const restoring = unfinishedRestores(this.house).find(({ plan }) => plan.target === stack);
     if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
   }
 
-  /** What going back would change. */
+  /** Returns the changes that a rollback would make. */
   async previewRollback(stack: string, to: string | undefined): Promise<RollbackPreview> {
-    await this.#mustKnow(stack);
+    await this.#requireStack(stack);
     return previewRollback(this.bench, stack, to);
   }
 
   async rollback(stack: string, to: string | undefined): Promise<{ readonly from: string; readonly to: string }> {
-    const { at, denied } = await this.plan([stack]);
-    if (denied) throw denied;
-    return manualRollback(this.bench, stack, at, to);
+    const { at: snapshot, denied: rejection } = await this.plan([stack]);
+    if (rejection) throw rejection;
+    return manualRollback(this.bench, stack, snapshot, to);
   }
 
-  /** `names`: these alone, also what stays by itself. `never` = why not even a person's word removes anything. Throws HISTORY_REWRITTEN or
-   * NOT_VERIFIED: what such a tip lacks did not leave. */
+  /**
+   * Plans a prune of all undeclared stacks, or of `names` even with `prune: false`. `blocker` is an error that no
+   * confirmation overrides. Throws HISTORY_REWRITTEN or NOT_VERIFIED, because a rejected tip cannot prove that a stack
+   * was removed.
+   */
   async prunable(names: readonly string[] = []): Promise<{
     readonly gone: Gone;
-    /** Those of `gone` that live by a request: git never declared them. */
+    /** The undeclared stacks that were created by a request and were never in git. */
     readonly byRequest: readonly string[];
     readonly lostHooks: ReadonlyMap<string, string>;
     readonly orphans: readonly Orphan[];
     readonly never: Fault | null;
   }> {
-    const at = await this.fleet();
-    const denied = await this.#denied(at);
-    if (denied) throw denied;
+    const snapshot = await this.fleet();
+    const rejection = await this.#checkSnapshot(snapshot);
+    if (rejection) throw rejection;
     const { store, settings } = this.house;
-    const ever = everDeployed(store);
-    const gone = names.length > 0 ? goneNamed(at.fleet, ever, names) : goneOf(at.fleet, ever, settings.pruneLimit);
-    for (const name of names) this.#refuseUnfinished(name);
-    for (const one of names.length > 0 ? gone.removable : [])
-      if (isOnItsWay(store, one))
-        throw new Fault('LOCK_HELD', `${one.stack} belongs to a restore or a drill, which takes it away itself`);
-    const unreadable = at.fleet.diagnostics.find((one) => one.severity === 'error');
+    const inventory = everDeployed(store);
+    const prunePlan =
+      names.length > 0
+        ? goneNamed(snapshot.fleet, inventory, names)
+        : goneOf(snapshot.fleet, inventory, settings.pruneLimit);
+    for (const name of names) this.#assertNotRestoring(name);
+    for (const applied of names.length > 0 ? prunePlan.removable : [])
+      if (isOnItsWay(store, applied))
+        throw new Fault(
+          'LOCK_HELD',
+          `cannot prune stack ${applied.stack}: it belongs to a restore or a drill, which will remove it`,
+        );
+    const unreadable = snapshot.fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
     return {
-      gone,
-      byRequest: livesByRequest(store, at.fleet).map(({ stack }) => stack),
-      lostHooks: (await this.#aroundUninstalls(gone)).lost,
+      gone: prunePlan,
+      byRequest: livesByRequest(store, snapshot.fleet).map(({ stack }) => stack),
+      lostHooks: (await this.#previewUninstallHooks(prunePlan)).lost,
       orphans: orphans(this.house),
-      never: unreadable ? new Fault('PRUNE_GUARD', `the fleet cannot be read as a whole: ${unreadable.summary}`) : null,
+      never: unreadable ? new Fault('PRUNE_GUARD', `cannot load the fleet: ${unreadable.summary}`) : null,
     };
   }
 
-  /** `digest` names the list that a person saw. What fails does not stop the others. */
+  /** Prunes the list that the operator reviewed, identified by `digest`. A failing stack does not stop the others. */
   async prune(
     digest: string,
     stop: AbortSignal,
     signal: AbortSignal,
     names: readonly string[] = [],
   ): Promise<{ readonly removed: readonly RunRecord[]; readonly failures: ReadonlyMap<string, Fault> }> {
-    const { gone, byRequest, never } = await this.prunable(names);
-    if (never) throw never;
-    if (digest !== gone.digest) throw new Fault('PLAN_STALE', `the list is another one now: ${gone.digest}`);
+    const { gone: prunePlan, byRequest: requestStacks, never: blocker } = await this.prunable(names);
+    if (blocker) throw blocker;
+    if (digest !== prunePlan.digest)
+      throw new Fault(
+        'PLAN_STALE',
+        `the prune list changed since it was reviewed; its digest is now ${prunePlan.digest}`,
+      );
     const removed: RunRecord[] = [];
     const failures = new Map<string, Fault>();
-    for (const one of gone.removable) {
+    for (const applied of prunePlan.removable) {
       if (stop.aborted) break;
       try {
-        removed.push(await uninstall(this.bench, one, 'prune', signal));
-        if (byRequest.includes(one.stack)) forgetByRequest(this.house.store, one.stack, false);
+        removed.push(await uninstall(this.bench, applied, 'prune', signal));
+        if (requestStacks.includes(applied.stack)) forgetByRequest(this.house.store, applied.stack, false);
       } catch (error) {
-        failures.set(one.stack, asFault(error, 'ENGINE_REFUSED'));
+        failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
       }
     }
     return { removed, failures };
   }
 
-  /** Runs one hook phase by hand, as the stack is deployed. Throws the Fault of one that does not end well; its record is in the history. */
+  /** Runs one hook phase of the deployed revision manually. A failure is recorded in the history and thrown. */
   async runHooks(
     name: string,
     phase: HookPhase,
@@ -1105,27 +1205,31 @@ export class Surface {
     return runByHand(this.bench, await this.fleet(), name, phase, { signal, note });
   }
 
-  /** What the actions of a phase printed when it last ran. */
+  /** Returns the output of each action in the phase's last run. */
   hookLogs(stack: string, phase: HookPhase): readonly KeptLog[] {
     return hookLogs(this.bench, stack, phase);
   }
 
-  /** Another number of containers of a suspended stack's services. */
+  /** Changes the replica counts of a suspended stack's services. */
   async scale(stack: string, wanted: ReadonlyMap<string, number>, signal: AbortSignal): Promise<readonly Scaled[]> {
-    const one = this.#only(stack, (await this.plan([stack])).surveyed);
-    const judged = one.kind === 'judged' ? one : one.kind === 'refused' ? one.judged : null;
-    if (judged) return scaleStack(this.bench, judged, wanted, signal);
-    if (one.kind === 'refused') throw one.fault;
-    throw new Fault('USAGE', `stack ${stack} cannot be read; \`windlass validate\` says why`);
+    const evaluation = this.#requireEvaluation(stack, (await this.plan([stack])).surveyed);
+    const evaluated =
+      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
+    if (evaluated) return scaleStack(this.bench, evaluated, wanted, signal);
+    if (evaluation.kind === 'refused') throw evaluation.fault;
+    throw new Fault('USAGE', `stack ${stack} is invalid; run \`windlass validate\` for details`);
   }
 
-  /** Breaks the lease of a stack. Throws LOCK_HELD while its owner may still be at work, unless `force`. False when there was none. */
+  /**
+   * Breaks a stack's lease, or returns false if it has none. Without `force`, throws LOCK_HELD if the owner may still
+   * be running.
+   */
   unlock(stack: string, force: boolean): boolean {
     const { store, clock, settings } = this.house;
-    const lease = store.leases().find((one) => one.name === leaseName(stack));
+    const lease = store.leases().find((entry) => entry.name === leaseName(stack));
     if (!lease) return false;
     if (!force && lease.expiresAtMs > clock.nowMs() && !settings.hasEnded(lease.owner))
-      throw new Fault('LOCK_HELD', `stack ${stack} is locked by ${lease.owner}, which may still be at work`, {
+      throw new Fault('LOCK_HELD', `stack ${stack} is locked by ${lease.owner}, which may still be running`, {
         data: { stack, owner: lease.owner, until: new Date(lease.expiresAtMs).toISOString() },
       });
     store.breakLease(lease.name);
@@ -1141,13 +1245,13 @@ export class Surface {
     return new Controller({ house: this.house, ...options });
   }
 
-  #unknown(name: string, at: FleetAt): Fault {
-    if (livesByRequest(this.house.store, at.fleet).some(({ stack }) => stack === name))
+  #createUnknownStackFault(name: string, snapshot: FleetAt): Fault {
+    if (livesByRequest(this.house.store, snapshot.fleet).some(({ stack }) => stack === name))
       return new Fault(
         'NOT_FOUND',
-        `git declares no stack ${name}, which lives by a request: \`windlass diff ${name}\` tells how it differs from what that made, \`windlass prune ${name}\` takes it away`,
+        `stack ${name} was created by a request and is not declared in git; run \`windlass diff ${name}\` to see its drift, or \`windlass prune ${name}\` to remove it`,
       );
-    return unknownStack(name, at.fleet, at.revision);
+    return unknownStack(name, snapshot.fleet, snapshot.revision);
   }
 }
 

@@ -1,4 +1,4 @@
-// Wire: the one place where adapters are made and handed over.
+// The composition root: creates the adapters and assembles them into the dependencies of all operations.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -51,14 +51,14 @@ import type { SourceSpec } from './ports/source.ts';
 import type { TrustHouse } from './ports/trust-house.ts';
 
 export interface HouseOptions {
-  /** Made when missing, mode 0700. */
+  /** The directory is created with mode 0700 if it is missing. */
   readonly stateDir: string;
   readonly source: SourceSpec;
   /** Reads one commit or the working tree through a temporary mirror, and leaves the state directory's mirror alone. */
   readonly snapshot?: 'commit' | 'worktree';
-  /** What opens the source when it is private. */
+  /** The credentials for a private repository. */
   readonly access?: SourceAccess;
-  /** Engine address; default: as the docker client finds it. */
+  /** The engine's address. By default it is found the way the Docker CLI finds it. */
   readonly host?: string;
   readonly settleMs?: number;
   readonly settleSamples?: number;
@@ -74,14 +74,14 @@ export interface HouseOptions {
         readonly address: string;
         readonly mount: string;
         readonly prefix: string;
-        /** Opens SOPS files; default: `age.key` of the state directory. */
+        /** The age key that decrypts SOPS files. Default: `age.key` in the state directory. */
         readonly identityFile?: string;
         /** Default: the token in `WINDLASS_VAULT_TOKEN`. */
         readonly tokenFile?: string;
       };
-  /** What `ref+env` may read beside WINDLASS_SECRET_…, and the directory of `ref+file`. */
+  /** The variables that `ref+env` may read besides WINDLASS_SECRET_*, and the directory for `ref+file`. */
   readonly secrets?: { readonly environment?: readonly string[]; readonly directory?: string };
-  /** Absolute, or null for no overlay. Default: the one that the state remembers. */
+  /** An absolute path, or null for no overlay. Default: the overlay stored in the state. */
   readonly overlay?: string | null;
   /** Where an absolute `env_file` may be, besides the overlay and `secrets.directory`. */
   readonly envFileDirectories?: readonly string[];
@@ -93,11 +93,11 @@ export interface HouseOptions {
 export interface ArchiveOptions {
   /** Default: `archives` in the state directory. */
   readonly place?: StorePlace;
-  /** Get a copy of each archive. */
+  /** The secondary stores that receive a copy of each archive. */
   readonly replicas?: readonly { readonly name: string; readonly place: StorePlace }[];
   readonly helperImage?: string;
   readonly recipients?: readonly string[];
-  /** Public keys of other controllers whose archives are taken, base64. */
+  /** The base64 public keys of other controllers whose archives are trusted. */
   readonly trustedKeys?: readonly string[];
   /** Default: there is no restic repository. */
   readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'>;
@@ -120,40 +120,44 @@ const SETTLE_SAMPLES = 3;
 const PRUNE_LIMIT = 0.3;
 const CONCURRENCY = 4;
 const TIMEOUT_MS = 10 * 60_000;
-const BUNDLED_BYTES = 256 * 1024;
+const MAX_BUNDLED_FILE_BYTES = 256 * 1024;
 
-/** Throws Faults of the state directory; engine and source are first asked when they are needed. */
+/** Throws a Fault for an unusable state directory. The engine and the source are not contacted until they are used. */
 export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
   const stateDir = resolve(options.stateDir);
-  // Made below /proc a directory is sought for ever.
+  // A recursive mkdir below /proc never returns.
   if (/^\/(proc|sys|dev)(\/|$)/.test(stateDir))
-    throw new Fault('USAGE', `${stateDir} is no place for a state directory`);
+    throw new Fault(
+      'USAGE',
+      `cannot use ${stateDir} as the state directory: choose a path outside /proc, /sys and /dev`,
+    );
   try {
     mkdirSync(stateDir, { recursive: true, mode: 0o700 });
   } catch (cause) {
-    throw new Fault('FILES_FAILED', `the state directory ${stateDir} cannot be made`, { cause });
+    throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
   }
   const clock = new RealClock();
   const store = openStore({ directory: stateDir });
   const key = process.env['WINDLASS_AGE_KEY'];
-  const kept = options.vault ?? { kind: 'embedded' };
+  const vaultOptions = options.vault ?? { kind: 'embedded' };
   const identity = identityFile({
     directory: stateDir,
     redactor,
     key: key || undefined,
-    file: kept.identityFile,
+    file: vaultOptions.identityFile,
   });
-  const embedded = kept.kind === 'embedded' ? openVault({ directory: stateDir, identity, clock, redactor }) : null;
+  const embedded =
+    vaultOptions.kind === 'embedded' ? openVault({ directory: stateDir, identity, clock, redactor }) : null;
   const vault =
-    kept.kind === 'embedded'
+    vaultOptions.kind === 'embedded'
       ? embedded
       : openKv2({
-          ...kept,
+          ...vaultOptions,
           clock,
           redactor,
-          token: () => readToken(kept.tokenFile, process.env['WINDLASS_VAULT_TOKEN']),
+          token: () => readToken(vaultOptions.tokenFile, process.env['WINDLASS_VAULT_TOKEN']),
         });
-  const runtime = openRuntime({
+  const engine = openRuntime({
     run,
     clock,
     redact: (text) => redactor.redact(text),
@@ -161,7 +165,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
   });
   const overlay = options.overlay === undefined ? storedOverlay(store) : options.overlay;
   const checkSharedPaths = createSharedPathCheck(options.host, { state: stateDir, overlay });
-  const oneShots = openOneShots({ clock, ...(options.host ? { host: options.host } : {}) });
+  const jobs = openOneShots({ clock, ...(options.host ? { host: options.host } : {}) });
   const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
   const source = openSource({
     spec: options.source,
@@ -183,25 +187,25 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
   const env = envSecrets({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
   const sopsKeys = { env: process.env, identity: () => identity.read(), redactor };
   const file = fileSecrets({ directory: options.secrets?.directory ?? null, redactor });
-  /** Of what windlass.yaml itself refers to, never of a fleet. */
+  /** Resolves a secret reference in windlass.yaml. It is never used for references from the repository. */
   const secret = async (text: string): Promise<string> => {
     const ref = parseRef(text);
-    const nothing = { commit: '', entries: [], trees: new Map() };
+    const emptyListing = { commit: '', entries: [], trees: new Map() };
     const found =
       ref?.scheme === 'vault'
         ? await vault?.find(ref.path, ['fleet'])
         : ref?.scheme === 'env'
-          ? await env.read(ref.path, nothing)
+          ? await env.read(ref.path, emptyListing)
           : ref?.scheme === 'file'
-            ? await file.read(ref.path, nothing)
+            ? await file.read(ref.path, emptyListing)
             : null;
-    if (!found) throw new Fault('SECRET_REFUSED', `there is no secret ${text}, which windlass.yaml names`);
+    if (!found) throw new Fault('SECRET_REFUSED', `windlass.yaml refers to the secret ${text}, which has no value`);
     redactor.add(found);
     return found;
   };
   const { anchor } = options.trust ?? {};
   const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
-  const archives = archivesOf(
+  const archives = openArchiveBackend(
     stateDir,
     options.archives ?? {},
     { secret, env: process.env, redactor },
@@ -220,12 +224,12 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
       sopsFiles: sopsFiles(sopsKeys),
     },
     checkSharedPaths,
-    runtime: { ...runtime, up: (input) => checkSharedPaths().then(() => runtime.up(input)) },
-    oneShots,
+    runtime: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },
+    oneShots: jobs,
     net: { http: httpCall, lookup },
     payloads,
     archives,
-    trust: options.trust ? trustOf(options.trust, ledger) : null,
+    trust: options.trust ? createTrustContext(options.trust, ledger) : null,
     source,
     plaintextFiles: localPlaintextFiles,
     files: new ProjectFolders(stateDir),
@@ -243,7 +247,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
       concurrency: options.concurrency ?? CONCURRENCY,
       timeoutMs: options.timeoutMs ?? TIMEOUT_MS,
       windows: options.windows ?? [],
-      version: versionOf(),
+      version: readVersion(),
       nodes: { ...options.nodes, local: { hostname: hostname(), ...options.nodes?.['local'] } },
       bundled: bundledApps(),
       owner: OWNER,
@@ -251,31 +255,31 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     },
     async close() {
       stopCleaningScratch();
-      // A store that is out of reach keeps nobody from leaving: its note there loses its force by itself.
+      // An unreachable store must not prevent the exit. This writer's record there expires on its own.
       await archives.store.close().catch(() => {});
       await source.close();
       if (options.snapshot) rmSync(mirrorDir, { recursive: true, force: true });
-      oneShots.close();
+      jobs.close();
       payloads.close();
       ledger?.close();
-      await runtime.close();
+      await engine.close();
       embedded?.close();
       store.close();
     },
   };
 }
 
-function versionOf(): string {
+function readVersion(): string {
   const text = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
   return (JSON.parse(text) as { readonly version: string }).version;
 }
 
-/** The signing key is read, and made, when it is first needed. */
-function archivesOf(
+/** The signing key is read, or created, on first use. */
+function openArchiveBackend(
   stateDir: string,
   options: ArchiveOptions,
   tools: StoreTools,
-  learnt: () => readonly string[],
+  readStoredKeys: () => readonly string[],
 ): ArchiveHouse {
   let opened: SigningKey | null = null;
   const key = (): SigningKey => {
@@ -298,18 +302,23 @@ function archivesOf(
     place === undefined || place.kind === 'dir'
       ? new DirStore({ directory, holdsElsewhere })
       : openRemoteStore(place, { ...tools, holdsElsewhere });
-  const replicas = (options.replicas ?? []).map((one) => ({
-    name: one.name,
-    // A copy is whole by itself: also what lies in the repository is in it.
+  const replicas = (options.replicas ?? []).map((replica) => ({
+    name: replica.name,
+    // A replica is self-contained: it also holds the payloads that the main store keeps in restic.
     store:
-      one.place.kind === 'dir'
-        ? new DirStore({ directory: one.place.directory ?? join(directory, 'replica') })
-        : openRemoteStore(one.place, tools),
+      replica.place.kind === 'dir'
+        ? new DirStore({ directory: replica.place.directory ?? join(directory, 'replica') })
+        : openRemoteStore(replica.place, tools),
   }));
   const own = withRepository(main, repository);
   const store = withReplicas(own, replicas);
-  const check = (bytes: Uint8Array, signature: string, also: readonly string[] = []): string =>
-    checkSignature(bytes, signature, [key().publicKey, ...(options.trustedKeys ?? []), ...learnt(), ...also]);
+  const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
+    checkSignature(bytes, signature, [
+      key().publicKey,
+      ...(options.trustedKeys ?? []),
+      ...readStoredKeys(),
+      ...extraKeys,
+    ]);
   return {
     store,
     own,
@@ -320,24 +329,24 @@ function archivesOf(
     sign: (bytes) => key().sign(bytes),
     check,
     exportTo: (id, path, signal) => writeWhole(path, exportArchive(store, id, signal), signal),
-    importFrom: (path, signal, also) =>
+    importFrom: (path, signal, extraKeys) =>
       importArchive(store, readThrough(path), {
         signal,
-        check: (bytes, signature) => void check(bytes, signature, also),
+        check: (bytes, signature) => void check(bytes, signature, extraKeys),
       }),
     recipients: options.recipients ?? [],
   };
 }
 
-const TRUST_BYTES = 16 * 1024 * 1024;
+const MAX_TRUST_FILE_BYTES = 16 * 1024 * 1024;
 
-function trustOf(options: TrustOptions, ledger: TrustHouse['ledger']): TrustHouse {
+function createTrustContext(options: TrustOptions, ledger: TrustHouse['ledger']): TrustHouse {
   const { deploy, anchor, allowedSignersFile, keyringFile, revokedFile } = options;
-  // A file that was named and cannot be read refuses everything; it never counts as empty.
+  // An unreadable file becomes null, which fails all verification. It must never count as empty.
   const read = (file: string): Uint8Array | null => {
     try {
-      const facts = statSync(file);
-      return facts.isFile() && facts.size <= TRUST_BYTES ? readFileSync(file) : null;
+      const stats = statSync(file);
+      return stats.isFile() && stats.size <= MAX_TRUST_FILE_BYTES ? readFileSync(file) : null;
     } catch {
       return null;
     }
@@ -347,34 +356,34 @@ function trustOf(options: TrustOptions, ledger: TrustHouse['ledger']): TrustHous
     anchor,
     ledger,
     files: async () => ({
-      ...(allowedSignersFile ? { allowedSigners: textOf(read(allowedSignersFile)) } : {}),
+      ...(allowedSignersFile ? { allowedSigners: decodeText(read(allowedSignersFile)) } : {}),
       ...(keyringFile ? { keyring: read(keyringFile) } : {}),
       ...(revokedFile ? { revoked: read(revokedFile) } : {}),
     }),
   };
 }
 
-const textOf = (bytes: Uint8Array | null): string | null =>
+const decodeText = (bytes: Uint8Array | null): string | null =>
   bytes === null ? null : Buffer.from(bytes).toString('utf8');
 
 const OWNER = `${hostname()}:${ownIdentity.pid}:${ownIdentity.born}`;
 
-/** An owner is `host:pid:birth`; only this host's processes can be looked up. */
+/** An owner is `host:pid:start-time`. Only the processes of this host can be checked. */
 function hasEnded(owner: string): boolean {
   const [host, pid, ...born] = owner.split(':');
   if (host !== hostname() || !/^\d+$/.test(pid ?? '')) return false;
   return !isAlive({ pid: Number(pid), born: born.join(':') });
 }
 
-/** The catalog that comes with Windlass: small text files below `apps/`. */
+/** Reads the app catalog that ships with Windlass: the small text files below `apps/`. */
 export function bundledApps(): Readonly<Record<string, string>> {
   const root = resolve(import.meta.dirname, '..', 'apps');
   const texts: Record<string, string> = {};
   if (!existsSync(root)) return texts;
   for (const path of readdirSync(root, { recursive: true, encoding: 'utf8' })) {
     const file = join(root, path);
-    const facts = statSync(file);
-    if (facts.isFile() && facts.size <= BUNDLED_BYTES) texts[path] = readFileSync(file, 'utf8');
+    const stats = statSync(file);
+    if (stats.isFile() && stats.size <= MAX_BUNDLED_FILE_BYTES) texts[path] = readFileSync(file, 'utf8');
   }
   return texts;
 }

@@ -1,6 +1,4 @@
-// Backup schedule: makes the backups that are due, one at a time, and keeps to `keep` after each. A stack's backup runs inside its own pass, so
-// that no deploy waits for a lease meanwhile; one that fails is tried again, with growing pauses of its own. Drills touch nothing that lives:
-// they run beside the passes, one at a time.
+// Runs scheduled backups, one at a time, and applies the `keep` policy after each.
 import { asFault, type Fault } from '../core/fault.ts';
 import { Archives } from '../operations/archive/archives.ts';
 import { backup } from '../operations/archive/backup.ts';
@@ -10,12 +8,12 @@ import { drillEnded, isDrillDue } from '../operations/archive/drill-due.ts';
 import type { FleetAt } from '../operations/fleet-at.ts';
 import type { Workbench } from '../operations/workbench.ts';
 
-/** How often it is looked which stacks are due. */
+/** How often the controller checks for due backups and drills. */
 export const BACKUP_LOOK_MS = 30_000;
 
 export interface BackupScheduleOptions {
   readonly bench: Workbench;
-  /** A pass of the stack is wanted. */
+  /** Requests a reconcile of the stack. */
   readonly hint: (stack: string) => void;
   readonly say: (stack: string, level: 'info' | 'error', reason: string, message: string) => void;
   readonly log: (line: string) => void;
@@ -24,60 +22,63 @@ export interface BackupScheduleOptions {
 
 export class BackupSchedule {
   readonly #options: BackupScheduleOptions;
-  #isWorking = false;
+  #isRunning = false;
 
   constructor(options: BackupScheduleOptions) {
     this.#options = options;
   }
 
-  /** Asks for a pass of each stack that is due. */
-  async look(at: FleetAt | null): Promise<void> {
-    const { bench, hint, signal } = this.#options;
-    if (!at || this.#isWorking) return;
-    for (const name of at.fleet.layers.flat().concat([...at.fleet.broken.keys()]))
-      if (!signal.aborted && (await isBackupDue(bench, at, name))) hint(name);
+  /** Queues a reconcile for each stack whose backup is due. */
+  async look(snapshot: FleetAt | null): Promise<void> {
+    const { bench: ctx, hint, signal } = this.#options;
+    if (!snapshot || this.#isRunning) return;
+    for (const name of snapshot.fleet.layers.flat().concat([...snapshot.fleet.broken.keys()]))
+      if (!signal.aborted && (await isBackupDue(ctx, snapshot, name))) hint(name);
   }
 
-  /** Within the stack's pass: backs it up when it is due and no other stack is being backed up. Never throws. */
-  async take(at: FleetAt, name: string): Promise<void> {
-    const { bench, log, signal } = this.#options;
-    if (signal.aborted || this.#isWorking) return;
-    this.#isWorking = true;
+  /**
+   * Backs the stack up if it is due and no other backup is running. The stack's own reconcile calls this, so that no
+   * deploy has to wait for the lease. A failed backup is retried with its own backoff. Never throws.
+   */
+  async take(snapshot: FleetAt, name: string): Promise<void> {
+    const { bench: ctx, log, signal } = this.#options;
+    if (signal.aborted || this.#isRunning) return;
+    this.#isRunning = true;
     try {
-      if (!(await isBackupDue(bench, at, name))) return;
+      if (!(await isBackupDue(ctx, snapshot, name))) return;
       const note = (line: string): void => log(`${name}: ${line}`);
-      const done = await backup(bench, name, { signal, note, trigger: 'schedule' });
-      backupSucceeded(bench, name);
-      log(`${name}: BackedUp: archive ${done.archive.slice(0, 12)}`);
-      await this.#keep(at, name);
+      const result = await backup(ctx, name, { signal, note, trigger: 'schedule' });
+      backupSucceeded(ctx, name);
+      log(`${name}: BackedUp: archive ${result.archive.slice(0, 12)}`);
+      await this.#applyRetention(snapshot, name);
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
-      // Whoever works on the stack now is waited for.
+      // A cancelled or locked-out backup is not a failure: it stays due.
       if (signal.aborted || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD') return;
-      this.#failed(name, fault);
+      this.#reportFailure(name, fault);
     } finally {
-      this.#isWorking = false;
+      this.#isRunning = false;
     }
-    await this.look(at);
+    await this.look(snapshot);
   }
 
-  #failed(name: string, fault: Fault): void {
-    const { bench, log, say } = this.#options;
-    const message = bench.house.redact(fault.message);
-    if (backupFailed(bench, name, fault)) say(name, 'error', 'BackupFailed', message);
+  #reportFailure(name: string, fault: Fault): void {
+    const { bench: ctx, log, say: emit } = this.#options;
+    const message = ctx.house.redact(fault.message);
+    if (backupFailed(ctx, name, fault)) emit(name, 'error', 'BackupFailed', message);
     else log(`error ${name}: BackupFailed: ${message}`);
   }
 
-  /** An archive more than wanted is no failure of the backup. */
-  async #keep(at: FleetAt, name: string): Promise<void> {
-    const { bench, log } = this.#options;
-    if (!at.fleet.stacks.has(name)) return;
+  /** Only logs errors, because a surplus archive does not make the backup a failure. */
+  async #applyRetention(snapshot: FleetAt, name: string): Promise<void> {
+    const { bench: ctx, log } = this.#options;
+    if (!snapshot.fleet.stacks.has(name)) return;
     try {
-      const gone = (await new Archives(bench.house).prune(at, name, true)).filter((one) => !one.isKept);
-      for (const { id, why } of gone) log(`${name}: removed archive ${id.slice(0, 12)}: ${why.join(', ')}`);
+      const removed = (await new Archives(ctx.house).prune(snapshot, name, true)).filter((archive) => !archive.isKept);
+      for (const { id, why } of removed) log(`${name}: removed archive ${id.slice(0, 12)}: ${why.join(', ')}`);
     } catch (error) {
       const { message } = asFault(error, 'ARCHIVE_FAILED');
-      log(`error ${name}: archives beyond \`keep\` could not be removed: ${bench.house.redact(message)}`);
+      log(`error ${name}: cannot remove the archives that exceed \`keep\`: ${ctx.house.redact(message)}`);
     }
   }
 }
@@ -89,41 +90,41 @@ export class DrillSchedule {
     this.#options = options;
   }
 
-  /** Makes those that are due, one after the other. Never throws. */
-  async look(at: FleetAt | null): Promise<void> {
-    const { bench, log, signal } = this.#options;
-    if (!at || !bench.house.archives || !bench.house.payloads) return;
+  /** Runs the due drills in sequence. Never throws. */
+  async look(snapshot: FleetAt | null): Promise<void> {
+    const { bench: ctx, log, signal } = this.#options;
+    if (!snapshot || !ctx.house.archives || !ctx.house.payloads) return;
     await this.sweep();
     try {
-      for (const name of at.fleet.layers.flat())
-        if (!signal.aborted && isDrillDue(bench, at, name)) await this.#drill(name);
+      for (const name of snapshot.fleet.layers.flat())
+        if (!signal.aborted && isDrillDue(ctx, snapshot, name)) await this.#runDrill(name);
     } catch (error) {
-      if (!signal.aborted) log(`error drills: ${bench.house.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+      if (!signal.aborted) log(`error drills: ${ctx.house.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
   }
 
-  /** Takes away what a killed drill left. Never throws. */
+  /** Removes the resources of interrupted drills. Never throws. */
   async sweep(): Promise<void> {
-    const { bench, log, signal } = this.#options;
+    const { bench: ctx, log, signal } = this.#options;
     try {
-      for (const name of await sweepDrills(bench, signal)) log(`${name}: what an interrupted drill left is taken away`);
+      for (const name of await sweepDrills(ctx, signal)) log(`${name}: cleaned up after an interrupted drill`);
     } catch (error) {
-      if (!signal.aborted) log(`error drills: ${bench.house.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+      if (!signal.aborted) log(`error drills: ${ctx.house.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
   }
 
-  async #drill(name: string): Promise<void> {
-    const { bench, log, signal } = this.#options;
+  async #runDrill(name: string): Promise<void> {
+    const { bench: ctx, log, signal } = this.#options;
     try {
-      const done = await drill(bench, name, { signal, trigger: 'schedule', note: (line) => log(`${name}: ${line}`) });
-      drillEnded(bench, name, null);
-      log(`${name}: Drilled: archive ${done.archive.slice(0, 12)}: ${done.message}`);
+      const result = await drill(ctx, name, { signal, trigger: 'schedule', note: (line) => log(`${name}: ${line}`) });
+      drillEnded(ctx, name, null);
+      log(`${name}: Drilled: archive ${result.archive.slice(0, 12)}: ${result.message}`);
     } catch (error) {
       const fault = asFault(error, 'RESTORE_FAILED');
-      // Called off, or a person's is under way: it stays due.
+      // The drill was cancelled, or a manual drill is running. It stays due.
       if (signal.aborted || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD') return;
-      drillEnded(bench, name, fault);
-      log(`error ${name}: DrillFailed: ${bench.house.redact(fault.message)}`);
+      drillEnded(ctx, name, fault);
+      log(`error ${name}: DrillFailed: ${ctx.house.redact(fault.message)}`);
     }
   }
 }

@@ -1,5 +1,5 @@
-// Controller: the loop. Watches only add keys; a sweep judges every stack from one look at the engine; a pass works on one stack.
-// Level-triggered: what is done depends on the state alone, never on what woke us.
+// The reconcile loop. Watches queue stack names, a resync evaluates all stacks, and a reconcile works on one.
+// The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { isIdOf } from '../core/diff/namespaces.ts';
@@ -53,141 +53,144 @@ import { WorkerSlots } from './worker-slots.ts';
 export interface ControllerOptions {
   readonly house: House;
   readonly pollMs: number;
-  /** Everything is compared this often, whatever events said. */
+  /** The interval of the full resync, which runs regardless of events. */
   readonly intervalMs: number;
-  /** Progress of the deploys, for the log. */
+  /** Returns the observer that logs the progress of a stack's deploy. */
   readonly progress?: (stack: string) => Observer;
   readonly log: (line: string) => void;
 }
 
-/** The pseudo stack that carries what is true of the fleet as a whole. */
+/** The pseudo stack that holds the conditions and events of the whole fleet. */
 export const FLEET = '@fleet';
-/** A source that answers, and whose newest commit is not taken. */
-const DENIED: Readonly<Record<string, 'HistoryRewritten' | 'NotVerified'>> = {
+/** The condition reasons for a reachable source whose newest commit is rejected. */
+const REJECTION_REASONS: Readonly<Record<string, 'HistoryRewritten' | 'NotVerified'>> = {
   HISTORY_REWRITTEN: 'HistoryRewritten',
   NOT_VERIFIED: 'NotVerified',
 };
-/** Stacks in flight at once, waiting ones included; only `concurrency` of them change the engine. */
-const IN_FLIGHT = 64;
-const NUDGE_POLL_MS = 200;
-/** After trouble of our own the source is looked at again sooner than the poll would. */
-const TROUBLE_MS = 5_000;
-/** No further push for so long: then the newest takes the place of what is worked on. */
-const QUIET_MS = 1_000;
-/** The sign of life that other processes see; a controller that was killed is gone for them soon after. */
-const BEAT_MS = 5_000;
-/** Of a container whose namespaces others share: it is another one now, it runs anew, or it does not any more. */
-const JOINABLE = new Set(['start', 'die', 'destroy', 'rename'].map((action) => `container ${action}`));
-/** What could not be brought back to work is left for so long before the next try. */
-const REST_RETRY_MS = 60_000;
+/** The most stacks reconciled at once, including waiting ones. Only `concurrency` of them change the engine. */
+const MAX_IN_FLIGHT = 64;
+const TRIGGER_POLL_MS = 200;
+/** The retry delay after an internal error or a locked stack. It is shorter than the usual poll interval. */
+const RETRY_MS = 5_000;
+/** A new commit supersedes running deploys once no further push has arrived for this long. */
+const SUPERSEDE_DEBOUNCE_MS = 1_000;
+/** The heartbeat lets other processes notice soon that the controller was killed. */
+const HEARTBEAT_MS = 5_000;
+/** The container events that affect other containers that share its namespaces. */
+const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((action) => `container ${action}`));
+/** The retry delay for quiesced services that could not be restarted. */
+const UNQUIESCE_RETRY_MS = 60_000;
 
-/** What has ended: not always that the source did not answer. */
-function recovered({ reason, message }: Pick<Condition, 'reason' | 'message'>, tip: string): string {
+/** Returns the message of the SourceRecovered event, which depends on the problem that ended. */
+function describeRecovery({ reason, message }: Pick<Condition, 'reason' | 'message'>, tip: string): string {
   if (reason === 'NotVerified') return 'the newest commit is accepted';
-  if (reason !== 'HistoryRewritten') return 'the source answers again';
-  const denied = / is at ([0-9a-f]{12}),/.exec(message)?.[1];
-  return denied !== undefined && tip.startsWith(denied)
+  if (reason !== 'HistoryRewritten') return 'the source is reachable again';
+  const rejection = / is at ([0-9a-f]{12}),/.exec(message)?.[1];
+  return rejection !== undefined && tip.startsWith(rejection)
     ? 'the rewritten history was accepted'
-    : 'the newest commit goes on from an accepted one again';
+    : 'the newest commit descends from an accepted commit again';
 }
 
 export class Controller {
   readonly #options: ControllerOptions;
-  readonly #house: House;
-  readonly #bench: Workbench;
+  readonly #deps: House;
+  readonly #ctx: Workbench;
   readonly #queue: Queue;
   readonly #backups: BackupSchedule;
   readonly #replication: Replication;
   readonly #drills: DrillSchedule;
   readonly #slots: WorkerSlots;
   readonly #stop = new AbortController();
-  /** Aborted by a second signal: running cells end too. */
-  readonly #now = new AbortController();
-  readonly #nudges: Nudges;
-  readonly #dependencies = new DependencyGate({
+  /** Aborted by a second signal. It also cancels the running steps. */
+  readonly #abort = new AbortController();
+  readonly #triggers: Nudges;
+  readonly #dependencyGate = new DependencyGate({
     isReady: (stack) =>
-      this.#house.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
+      this.#deps.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
     isBusy: (stack) => this.#queue.busy(stack),
     requeue: (stack, provider) => this.#queue.add(stack, `provider ${provider} is ready`),
   });
-  #at: FleetAt | null = null;
+  #snapshot: FleetAt | null = null;
   #fetching: Promise<void> | null = null;
   #fetchAgain = false;
-  #sweeping: Promise<void> | null = null;
-  #sweepAgain: string | null = null;
-  #engineLost: Fault | null = null;
-  /** Why the source could not be read at the last look; undefined before the first. */
-  #sourceLost: Fault | null | undefined;
-  /** The last look at the source saw it, and took what it saw. */
-  #isSourceSeen = false;
-  /** As of the last look. */
+  #resyncing: Promise<void> | null = null;
+  #pendingResync: string | null = null;
+  #engineError: Fault | null = null;
+  /** The error of the last fetch. It is null after a success and undefined before the first fetch. */
+  #sourceError: Fault | null | undefined;
+  /** Whether the last fetch succeeded and its tip was accepted. */
+  #isSourceCurrent = false;
+  /** The unfinished restores, reloaded by each resync and reconcile. */
   #restoring: readonly RestoreRecord[] = [];
-  /** Stack → the authorised request that brings it back: until then it is not deployed for the first time. */
-  #awaited: Awaited = NONE_AWAITED;
+  /** The stacks whose first deploy must wait for an approved restore. */
+  #pendingRestores: Awaited = NONE_AWAITED;
   #verified: Verification = { kind: 'disabled' };
-  readonly #refusedAtSweep = new Map<string, Fault>();
-  /** Stack → containers of others whose namespaces it shares, as it names them. As of the last sweep. */
-  #strangers: ReadonlyMap<string, readonly string[]> = new Map();
-  /** What is worked on now: another declaration of it takes its place. */
-  #superseding: AbortController | null = null;
-  readonly #inWork = new Map<string, { readonly sourceDigest: string; readonly superseded: AbortController }>();
-  /** Stacks whose interrupted hooks are being brought to their end: nothing else is done to them meanwhile. */
-  readonly #finishing = new Map<string, Promise<void>>();
-  /** Stack → the hook phase that the crash before made fail: its operation has failed, and is tried again when any failed one is. */
-  readonly #cut = new Map<string, TakenUp>();
-  /** Stacks that a dead process left at rest and that could not be woken → when it is tried again. */
-  readonly #wakeAgain = new Map<string, number>();
-  /** Resolved when the source was looked at for the first time, whatever came of it. */
-  readonly #looked = Promise.withResolvers<void>();
+  readonly #blockedAtResync = new Map<string, Fault>();
+  /** For each stack, the external containers whose namespaces it shares, as of the last resync. */
+  #externalContainers: ReadonlyMap<string, readonly string[]> = new Map();
+  /** Cancels the pending timer of `#supersedeSoon`. */
+  #supersedeTimer: AbortController | null = null;
+  readonly #deploying = new Map<string, { readonly sourceDigest: string; readonly superseded: AbortController }>();
+  /** The stacks whose interrupted hooks are being resumed. Nothing else may touch them until that ends. */
+  readonly #recovering = new Map<string, Promise<void>>();
+  /**
+   * For each stack, the hook phase that a crash made fail. Its operation fails too, and is retried with the usual
+   * backoff.
+   */
+  readonly #interruptedHooks = new Map<string, TakenUp>();
+  /** The next retry time for each stack that a crashed process left quiesced. */
+  readonly #unquiesceRetries = new Map<string, number>();
+  /** Resolves after the first fetch, whether or not it succeeded. */
+  readonly #firstFetch = Promise.withResolvers<void>();
   readonly #loops: Promise<unknown>[] = [];
   readonly #closers: (() => Promise<void>)[] = [];
 
   constructor(options: ControllerOptions) {
     this.#options = options;
-    this.#house = options.house;
-    this.#bench = new Workbench(options.house);
-    this.#bench.makeArchive = archiveMaker(this.#bench);
+    this.#deps = options.house;
+    this.#ctx = new Workbench(options.house);
+    this.#ctx.makeArchive = archiveMaker(this.#ctx);
     this.#slots = new WorkerSlots(options.house.settings.concurrency);
-    this.#nudges = new Nudges(options.house.store);
+    this.#triggers = new Nudges(options.house.store);
     this.#queue = new Queue({
       clock: options.house.clock,
-      concurrency: IN_FLIGHT,
+      concurrency: MAX_IN_FLIGHT,
       delayMs: backoffMs,
       work: async (key, triggers) => {
-        // Comes back when they are finished.
-        if (this.#finishing.has(key)) return { kind: 'done' };
-        const answer = await this.#pass(key, triggers);
-        if (this.#at && !this.#engineLost) await this.#backups.take(this.#at, key);
-        return answer;
+        // The stack is requeued when its recovery ends.
+        if (this.#recovering.has(key)) return { kind: 'done' };
+        const result = await this.#reconcile(key, triggers);
+        if (this.#snapshot && !this.#engineError) await this.#backups.take(this.#snapshot, key);
+        return result;
       },
-      onIdle: (key) => this.#dependencies.release(key),
-      onError: (key, error) => this.#options.log(`error ${key}: ${this.#house.redact(String(error))}`),
+      onIdle: (key) => this.#dependencyGate.release(key),
+      onError: (key, error) => this.#options.log(`error ${key}: ${this.#deps.redact(String(error))}`),
     });
     const scheduled = {
-      bench: this.#bench,
-      say: (...words: Parameters<BackupScheduleOptions['say']>) => this.#say(...words),
+      bench: this.#ctx,
+      say: (...args: Parameters<BackupScheduleOptions['say']>) => this.#emit(...args),
       log: options.log,
-      signal: AbortSignal.any([this.#stop.signal, this.#now.signal]),
+      signal: AbortSignal.any([this.#stop.signal, this.#abort.signal]),
     };
     this.#replication = new Replication({
       house: options.house,
-      say: (...words) => this.#say(FLEET, ...words),
+      say: (...args) => this.#emit(FLEET, ...args),
       log: options.log,
-      signal: AbortSignal.any([this.#stop.signal, this.#now.signal]),
+      signal: AbortSignal.any([this.#stop.signal, this.#abort.signal]),
     });
     this.#backups = new BackupSchedule({ ...scheduled, hint: (stack) => this.#queue.hint(stack, 'backup') });
     this.#drills = new DrillSchedule(scheduled);
   }
 
-  /** Starts the watches and the first sweep; resolves when both are on. */
+  /** Starts the watches, and resolves after the first fetch and resync. */
   async start(): Promise<void> {
-    const { source, clock, runtime, store } = this.#house;
-    // Their stacks are found by the sweep: an attempt is on record.
-    endRunsOfTheDead(this.#house, (stack) => isHeld(this.#house, stack));
-    disownDrills(this.#house);
-    await this.#sweepHelpers();
-    this.#finishHooks();
-    await this.#finishRestores();
+    const { source, clock, runtime: engine, store } = this.#deps;
+    // The resync picks these stacks up again, because their attempts are stored.
+    endRunsOfTheDead(this.#deps, (stack) => isHeld(this.#deps, stack));
+    disownDrills(this.#deps);
+    await this.#removeStaleHelpers();
+    this.#recoverAllStacks();
+    await this.#resumeRestores();
     await this.#drills.sweep();
     const gitDir = source.spec.url.startsWith('/') ? gitDirOf(source.spec.url) : null;
     if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.refresh('push')));
@@ -196,61 +199,61 @@ export class Controller {
       poll(clock, this.#options.pollMs, signal, () => this.refresh('poll')),
       poll(clock, this.#options.intervalMs, signal, async () => {
         await this.sweep('schedule', true);
-        if (this.#engineLost) return;
-        await this.#sweepJobs().catch((error) => this.#lostEngine(error));
-        await this.#sweepKept();
-        await this.#finishRestores();
+        if (this.#engineError) return;
+        await this.#removeExpiredJobs().catch((error) => this.#reportEngineError(error));
+        await this.#removeExpiredData();
+        await this.#resumeRestores();
       }),
-      watchRuntime(runtime, clock, signal, {
-        look: (project, what, container) => {
-          if (container && JOINABLE.has(what))
-            for (const guest of this.#guestsOf(container)) this.#queue.hint(guest, 'engine');
-          if (project !== '' && this.#knows(project)) this.#queue.hint(project, 'engine');
-          else if (project === '' && this.#matters(what)) void this.sweep(what);
+      watchRuntime(engine, clock, signal, {
+        look: (project, eventType, container) => {
+          if (container && NAMESPACE_EVENTS.has(eventType))
+            for (const dependent of this.#listNamespaceDependents(container)) this.#queue.hint(dependent, 'engine');
+          if (project !== '' && this.#isManaged(project)) this.#queue.hint(project, 'engine');
+          else if (project === '' && this.#needsResync(eventType)) void this.sweep(eventType);
         },
-        lost: (error) => this.#lostEngine(error),
+        lost: (error) => this.#reportEngineError(error),
         connected: () => void this.sweep('engine connected', true),
       }),
-      this.#watchNudges(signal),
-      poll(clock, BACKUP_LOOK_MS, signal, () => this.#backups.look(this.#engineLost ? null : this.#at)),
-      ...((this.#house.archives?.replicas ?? []).length > 0
+      this.#watchTriggers(signal),
+      poll(clock, BACKUP_LOOK_MS, signal, () => this.#backups.look(this.#engineError ? null : this.#snapshot)),
+      ...((this.#deps.archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_LOOK_MS, signal, () => this.#replication.look())]
         : []),
-      poll(clock, BACKUP_LOOK_MS, signal, () => this.#drills.look(this.#engineLost ? null : this.#at)),
+      poll(clock, BACKUP_LOOK_MS, signal, () => this.#drills.look(this.#engineError ? null : this.#snapshot)),
     );
     const sinceMs = clock.nowMs();
-    const beat = (): void =>
-      store.putValue('controller', { owner: this.#house.settings.owner, sinceMs, beatMs: clock.nowMs() });
-    beat();
+    const writeHeartbeat = (): void =>
+      store.putValue('controller', { owner: this.#deps.settings.owner, sinceMs, beatMs: clock.nowMs() });
+    writeHeartbeat();
     this.#loops.push(
-      poll(clock, BEAT_MS, signal, async () => {
+      poll(clock, HEARTBEAT_MS, signal, async () => {
         try {
-          beat();
+          writeHeartbeat();
         } catch (error) {
-          this.#troubled('the sign of life', error);
+          this.#logInternalError('writing the heartbeat', error);
         }
-        this.#afterTheDead();
+        this.#recoverInterruptedWork();
       }),
     );
     await this.refresh('start');
   }
 
-  /** Running cells finish, nothing new starts; `hurry` ends them too. Resolves when all is quiet. */
+  /** Starts no new work and resolves when the running steps have finished. `abort` cancels those too. */
   async stop(): Promise<void> {
-    this.#stop.abort(new Fault('CANCELLED', 'the controller stops'));
-    this.#superseding?.abort();
-    this.#looked.resolve();
+    this.#stop.abort(new Fault('CANCELLED', 'the controller is shutting down'));
+    this.#supersedeTimer?.abort();
+    this.#firstFetch.resolve();
     for (const close of this.#closers) await close();
     await this.#queue.close();
-    await Promise.allSettled([...this.#loops, ...this.#finishing.values(), this.#fetching, this.#sweeping]);
-    this.#house.store.deleteValue('controller');
+    await Promise.allSettled([...this.#loops, ...this.#recovering.values(), this.#fetching, this.#resyncing]);
+    this.#deps.store.deleteValue('controller');
   }
 
   hurry(): void {
-    this.#now.abort(new Fault('CANCELLED', 'stopped at once'));
+    this.#abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
   }
 
-  /** Fetches and, when the tip moved, loads and sweeps. Calls that come while one runs become one more. */
+  /** Fetches the source, and resyncs if the tip moved. Calls made during a refresh are merged into one more refresh. */
   refresh(trigger: string): Promise<void> {
     if (this.#fetching) {
       this.#fetchAgain = true;
@@ -260,13 +263,13 @@ export class Controller {
       try {
         do {
           this.#fetchAgain = false;
-          await this.#fetch(trigger).finally(() => this.#looked.resolve());
+          await this.#fetch(trigger).finally(() => this.#firstFetch.resolve());
           await this.#reconcileHostChanges();
           await this.#runRequests();
         } while (this.#fetchAgain && !this.#stop.signal.aborted);
       } catch (error) {
-        this.#troubled('look at the source', error);
-        this.#house.clock.sleep(TROUBLE_MS, this.#stop.signal, true).then(
+        this.#logInternalError('refreshing the source', error);
+        this.#deps.clock.sleep(RETRY_MS, this.#stop.signal, true).then(
           () => this.refresh('retry'),
           () => {},
         );
@@ -277,17 +280,17 @@ export class Controller {
     return this.#fetching;
   }
 
-  /** What is ours failed, as on a full disk: it is told, and the next look at the source or the schedule tries again. */
-  #troubled(what: string, error: unknown): void {
+  /** Logs an internal error, such as a full disk. The next poll or scheduled resync retries the work. */
+  #logInternalError(activity: string, error: unknown): void {
     if (this.#stop.signal.aborted) return;
     this.#options.log(
-      `error ${what} failed: ${this.#house.redact(asFault(error, 'FILES_FAILED').message)}; tried again later`,
+      `error ${activity} failed: ${this.#deps.redact(asFault(error, 'FILES_FAILED').message)}; will retry`,
     );
   }
 
   async #fetch(trigger: string): Promise<void> {
-    const { source, store } = this.#house;
-    this.#isSourceSeen = false;
+    const { source, store } = this.#deps;
+    this.#isSourceCurrent = false;
     let tip: string | null;
     let isFetched = true;
     try {
@@ -295,52 +298,56 @@ export class Controller {
     } catch (error) {
       isFetched = false;
       if (this.#stop.signal.aborted) return;
-      this.#settleFleet({ kind: 'source-unreachable', fault: asFault(error, 'GIT_UNREACHABLE') });
-      // After a restart without network the last good tip is still known.
-      tip = this.#at ? null : await source.tip();
+      this.#setSourceState({ kind: 'source-unreachable', fault: asFault(error, 'GIT_UNREACHABLE') });
+      // After a restart without network access, the mirror still has the last fetched tip.
+      tip = this.#snapshot ? null : await source.tip();
       if (tip === null) return;
     }
-    const { trust } = this.#house;
-    // A ledger that was lost while the branch was denied has yet to begin.
-    const hasBegun = !trust?.ledger || trust.ledger.acceptedTip() !== null;
-    if (tip === this.#at?.revision.commit && hasBegun && !(await this.#bench.reader.hasChanged(this.#at))) {
-      this.#isSourceSeen = isFetched;
-      this.#settleFleet({ kind: 'ok' });
+    const { trust } = this.#deps;
+    // A ledger that was lost while the tip was rejected is still empty, and must be initialized by accepting a tip.
+    const isLedgerInitialized = !trust?.ledger || trust.ledger.acceptedTip() !== null;
+    if (
+      tip === this.#snapshot?.revision.commit &&
+      isLedgerInitialized &&
+      !(await this.#ctx.reader.hasChanged(this.#snapshot))
+    ) {
+      this.#isSourceCurrent = isFetched;
+      this.#setSourceState({ kind: 'ok' });
       return;
     }
     const accepted = store.value(acceptedKey(source.spec.name));
-    let denied: Fault | null = null;
+    let rejection: Fault | null = null;
     try {
-      denied = await brokenLineage(this.#house, tip);
-      let at = denied ? null : await this.#bench.reader.read(tip);
-      denied ??= at ? await unverified(this.#bench, at, this.#at) : null;
-      this.#verified = verificationOf(this.#house, denied, tip);
-      if (denied) {
-        this.#settleFleet({ kind: 'source-unreachable', fault: denied });
-        // What was verified last keeps running; after a restart it is known from the state.
-        if (this.#at) return void (denied.code === 'NOT_VERIFIED' && (await this.sweep(trigger)));
+      rejection = await brokenLineage(this.#deps, tip);
+      let snapshot = rejection ? null : await this.#ctx.reader.read(tip);
+      rejection ??= snapshot ? await unverified(this.#ctx, snapshot, this.#snapshot) : null;
+      this.#verified = verificationOf(this.#deps, rejection, tip);
+      if (rejection) {
+        this.#setSourceState({ kind: 'source-unreachable', fault: rejection });
+        // The last accepted commit stays in effect. After a restart it is read from the state.
+        if (this.#snapshot) return void (rejection.code === 'NOT_VERIFIED' && (await this.sweep(trigger)));
         if (typeof accepted !== 'string') return;
-        at = await this.#bench.reader.read(accepted);
-      } else await accept(this.#house, tip);
-      // Also where the newest commit is denied: what a request of the one that counts is to bring back is not made empty meanwhile.
-      if (at) await this.#await(at.revision.commit);
-      this.#at = at;
+        snapshot = await this.#ctx.reader.read(accepted);
+      } else await accept(this.#deps, tip);
+      // This also runs when the tip is rejected, so that no stack with a pending restore is deployed without its data.
+      if (snapshot) await this.#loadPendingRestores(snapshot.revision.commit);
+      this.#snapshot = snapshot;
     } catch (error) {
-      this.#settleFleet({ kind: 'source-unreachable', fault: asFault(error, 'GIT_OBJECT_MISSING') });
+      this.#setSourceState({ kind: 'source-unreachable', fault: asFault(error, 'GIT_OBJECT_MISSING') });
       return;
     }
-    if (!this.#at) return;
-    this.#isSourceSeen = isFetched && denied === null;
-    if (denied === null) this.#settleFleet({ kind: 'ok' });
+    if (!this.#snapshot) return;
+    this.#isSourceCurrent = isFetched && rejection === null;
+    if (rejection === null) this.#setSourceState({ kind: 'ok' });
     this.#supersedeSoon();
-    for (const name of this.#at.fleet.stacks.keys()) this.#queue.forget(name);
+    for (const name of this.#snapshot.fleet.stacks.keys()) this.#queue.forget(name);
     await this.sweep(trigger);
   }
 
   /** An edited host file acts like a commit: it also ends the backoff of the stacks that use it. */
   async #reconcileHostChanges(): Promise<void> {
     const trigger = 'host file changed';
-    const stacks = await this.#bench.resolver.hostWatch.takeChanged();
+    const stacks = await this.#ctx.resolver.hostWatch.takeChanged();
     for (const name of stacks) {
       this.#queue.forget(name);
       if (this.#queue.busy(name)) this.#queue.add(name, trigger);
@@ -348,325 +355,363 @@ export class Controller {
     if (stacks.length > 0) await this.sweep(trigger);
   }
 
-  /** Requests of the accepted commit: judged at each look at the source, since approvals, delays and revocations come without a push. */
+  /**
+   * Evaluates and runs the accepted commit's requests after every fetch, because approvals, delays and revocations need
+   * no new commit.
+   */
   async #runRequests(): Promise<void> {
-    const tip = this.#at?.revision.commit;
-    // On a source that cannot be read, or a tip that is not accepted, a rejection may be waiting: nothing is carried out.
-    if (tip === undefined || !this.#isSourceSeen || !this.#house.trust?.anchor || this.#stop.signal.aborted) return;
+    const tip = this.#snapshot?.revision.commit;
+    // An unreachable source or a rejected tip may hide the rejection of a request, so no request runs then.
+    if (tip === undefined || !this.#isSourceCurrent || !this.#deps.trust?.anchor || this.#stop.signal.aborted) return;
     try {
       const { runRequests } = await import('../operations/trust/run-requests.ts');
-      const busy = (stack: string) => this.#inWork.has(stack) || this.#finishing.has(stack);
-      const { ran } = await runRequests(this.#bench, tip, this.#now.signal, busy, this.#options.log);
-      const before = this.#awaited;
-      if (before.stacks.size > 0 || before.unknown !== null) await this.#await(tip);
-      const { stacks, unknown } = this.#awaited;
-      const isLess = stacks.size < before.stacks.size || (before.unknown !== null && unknown === null);
-      if (ran.length > 0 || isLess) void this.sweep('request');
+      const busy = (stack: string) => this.#deploying.has(stack) || this.#recovering.has(stack);
+      const { ran } = await runRequests(this.#ctx, tip, this.#abort.signal, busy, this.#options.log);
+      const before = this.#pendingRestores;
+      if (before.stacks.size > 0 || before.unknown !== null) await this.#loadPendingRestores(tip);
+      const { stacks, unknown } = this.#pendingRestores;
+      const hasFewerPending = stacks.size < before.stacks.size || (before.unknown !== null && unknown === null);
+      if (ran.length > 0 || hasFewerPending) void this.sweep('request');
     } catch (error) {
-      this.#options.log(`error requests: ${this.#house.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+      this.#options.log(`error requests: ${this.#deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
   }
 
-  async #await(tip: string): Promise<void> {
-    if (!this.#house.trust?.anchor) return;
+  async #loadPendingRestores(tip: string): Promise<void> {
+    if (!this.#deps.trust?.anchor) return;
     const { awaitedStacks, settleAwaited } = await import('../operations/trust/awaited.ts');
-    this.#awaited = await awaitedStacks(this.#house, tip);
-    settleAwaited(this.#house, this.#awaited);
+    this.#pendingRestores = await awaitedStacks(this.#deps, tip);
+    settleAwaited(this.#deps, this.#pendingRestores);
   }
 
-  #holdOf(stack: LoadedStack): Hold | null {
-    const hold = awaitsArchive(this.#house, this.#awaited, stack.name);
+  #findHold(stack: LoadedStack): Hold | null {
+    const hold = awaitsArchive(this.#deps, this.#pendingRestores, stack.name);
     if (hold !== null) return hold;
-    const now = holdNow(this.#house, stack, this.#restoring);
-    return now !== null && isAgainstGit(now) && this.#isByRequest(stack.name) ? null : now;
+    const current = holdNow(this.#deps, stack, this.#restoring);
+    return current !== null && isAgainstGit(current) && this.#isRequestStack(stack.name) ? null : current;
   }
 
-  /** What lives although git does not declare it. */
-  #byRequest(): readonly string[] {
-    const fleet = this.#at?.fleet;
-    return fleet ? livesByRequest(this.#house.store, fleet).map(({ stack }) => stack) : [];
+  /** Lists the stacks that a request created and git does not declare. */
+  #listRequestStacks(): readonly string[] {
+    const fleet = this.#snapshot?.fleet;
+    return fleet ? livesByRequest(this.#deps.store, fleet).map(({ stack }) => stack) : [];
   }
 
-  /** Of one that is not on record nothing else is read: foreign projects make events too. */
-  #isByRequest(stack: string): boolean {
-    return this.#house.store.applied(stack) !== null && this.#byRequest().includes(stack);
+  /** Checks the applied record first, because that is cheap and unmanaged projects emit engine events too. */
+  #isRequestStack(stack: string): boolean {
+    return this.#deps.store.applied(stack) !== null && this.#listRequestStacks().includes(stack);
   }
 
-  /** Judges all stacks from one look and queues those that need work. `everything` also inspects each container. */
-  sweep(trigger: string, everything = false): Promise<void> {
-    if (this.#sweeping) {
-      this.#sweepAgain = trigger;
-      return this.#sweeping;
+  /**
+   * Evaluates all stacks against one observation and queues those that need work. `inspectAll` also inspects each of
+   * their containers.
+   */
+  sweep(trigger: string, inspectAll = false): Promise<void> {
+    if (this.#resyncing) {
+      this.#pendingResync = trigger;
+      return this.#resyncing;
     }
-    this.#sweeping = (async () => {
-      let why: string | null = trigger;
-      let all = everything;
+    this.#resyncing = (async () => {
+      let nextTrigger: string | null = trigger;
+      let shouldInspectAll = inspectAll;
       try {
-        while (why !== null && !this.#stop.signal.aborted) {
-          this.#sweepAgain = null;
-          await this.#sweepOnce(why, all);
-          why = this.#sweepAgain;
-          all = false;
+        while (nextTrigger !== null && !this.#stop.signal.aborted) {
+          this.#pendingResync = null;
+          await this.#resyncOnce(nextTrigger, shouldInspectAll);
+          nextTrigger = this.#pendingResync;
+          shouldInspectAll = false;
         }
       } catch (error) {
-        this.#troubled('look at the stacks', error);
+        this.#logInternalError('resyncing the stacks', error);
       } finally {
-        this.#sweeping = null;
+        this.#resyncing = null;
       }
     })();
-    return this.#sweeping;
+    return this.#resyncing;
   }
 
-  async #sweepOnce(trigger: string, everything: boolean): Promise<void> {
-    const at = this.#at;
-    if (!at) return;
-    settleHolds(this.#house, at);
-    this.#restoring = unfinishedRestores(this.#house);
-    let surveyed: readonly Surveyed[];
-    let successions: readonly Succession[];
+  async #resyncOnce(trigger: string, inspectAll: boolean): Promise<void> {
+    const snapshot = this.#snapshot;
+    if (!snapshot) return;
+    settleHolds(this.#deps, snapshot);
+    this.#restoring = unfinishedRestores(this.#deps);
+    let evaluations: readonly Surveyed[];
+    let handovers: readonly Succession[];
     try {
-      const byRequest = livesByRequest(this.#house.store, at.fleet).map(({ stack }) => stack);
-      const index = await this.#bench.look.fresh(everything ? [...at.fleet.stacks.keys(), ...byRequest] : 'known');
-      if (this.#engineLost) this.#foundEngine();
-      const leaving = this.#leaving(at);
-      const names = [...at.fleet.stacks.keys(), ...at.fleet.broken.keys(), ...byRequest];
-      surveyed = await this.#bench.survey(names, at, index, leaving);
-      successions = successionsOf(comingOf(surveyed), index, leaving.now);
+      const requestStacks = livesByRequest(this.#deps.store, snapshot.fleet).map(({ stack }) => stack);
+      const index = await this.#ctx.look.fresh(
+        inspectAll ? [...snapshot.fleet.stacks.keys(), ...requestStacks] : 'known',
+      );
+      if (this.#engineError) this.#reportEngineRecovered();
+      const outgoing = this.#listOutgoingStacks(snapshot);
+      const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
+      evaluations = await this.#ctx.survey(names, snapshot, index, outgoing);
+      handovers = successionsOf(comingOf(evaluations), index, outgoing.now);
     } catch (error) {
-      this.#lostEngine(error);
+      this.#reportEngineError(error);
       return;
     }
-    this.#refusedAtSweep.clear();
-    this.#strangers = new Map(
-      surveyed.flatMap((one): [string, readonly string[]][] => {
-        const judged = one.kind === 'judged' ? one : one.kind === 'refused' ? one.judged : null;
-        const desired = judged?.resolved.desired ?? this.#house.store.applied(one.name)?.desired;
+    this.#blockedAtResync.clear();
+    this.#externalContainers = new Map(
+      evaluations.flatMap((evaluation): [string, readonly string[]][] => {
+        const evaluated =
+          evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
+        const desired = evaluated?.resolved.desired ?? this.#deps.store.applied(evaluation.name)?.desired;
         const names = desired?.services.flatMap(({ strangers = [] }) => strangers) ?? [];
-        return names.length === 0 ? [] : [[one.name, names]];
+        return names.length === 0 ? [] : [[evaluation.name, names]];
       }),
     );
-    for (const one of surveyed) {
-      if (this.#finishing.has(one.name)) continue;
-      if (this.#queue.busy(one.name)) {
-        // Its next pass is because of this, whatever the engine says meanwhile.
-        const work = this.#inWork.get(one.name);
-        if (work && one.kind === 'judged' && one.stack.sourceDigest !== work.sourceDigest)
-          this.#queue.hint(one.name, trigger);
+    for (const evaluation of evaluations) {
+      if (this.#recovering.has(evaluation.name)) continue;
+      if (this.#queue.busy(evaluation.name)) {
+        // If the declaration changed during the deploy, record this trigger for the stack's next reconcile.
+        const work = this.#deploying.get(evaluation.name);
+        if (work && evaluation.kind === 'judged' && evaluation.stack.sourceDigest !== work.sourceDigest)
+          this.#queue.hint(evaluation.name, trigger);
         continue;
       }
-      if (one.kind === 'judged') {
-        if (needsWork(one) && !this.#heldBack(one)) this.#queue.hint(one.name, trigger);
-        else this.#settleJudged(one);
-      } else if (one.kind === 'refused' && one.stack === null)
-        this.#settle(one.name, null, { kind: 'failed', fault: one.fault });
+      if (evaluation.kind === 'judged') {
+        if (needsWork(evaluation) && !this.#isHeld(evaluation)) this.#queue.hint(evaluation.name, trigger);
+        else this.#updateIdleStatus(evaluation);
+      } else if (evaluation.kind === 'refused' && evaluation.stack === null)
+        this.#updateStatus(evaluation.name, null, { kind: 'failed', fault: evaluation.fault });
       else {
-        if (one.kind === 'refused') this.#refusedAtSweep.set(one.name, one.fault);
-        this.#queue.hint(one.name, trigger);
+        if (evaluation.kind === 'refused') this.#blockedAtResync.set(evaluation.name, evaluation.fault);
+        this.#queue.hint(evaluation.name, trigger);
       }
     }
-    forgetUndeclared(this.#house.store, at.fleet, (stack) => this.#isAtWork(stack));
-    await this.#prune(at, trigger, successions);
+    forgetUndeclared(this.#deps.store, snapshot.fleet, (stack) => this.#isBusy(stack));
+    await this.#prune(snapshot, trigger, handovers);
   }
 
-  /** By whatever means: a restore's target need not be declared yet. */
-  #isAtWork(stack: string): boolean {
+  /** Whether any operation is using the stack. This includes a restore, whose target may not be declared yet. */
+  #isBusy(stack: string): boolean {
     const isRestored = this.#restoring.some(({ plan }) => plan.target === stack);
-    return isRestored || this.#queue.busy(stack) || this.#finishing.has(stack) || isHeld(this.#house, stack);
+    return isRestored || this.#queue.busy(stack) || this.#recovering.has(stack) || isHeld(this.#deps, stack);
   }
 
-  /** Held stacks are settled in the sweep: they need no pass. */
-  #heldBack(one: Judged): boolean {
-    return this.#holdOf(one.stack) !== null;
+  /** A held stack needs no reconcile: the resync updates its status. */
+  #isHeld(evaluated: Judged): boolean {
+    return this.#findHold(evaluated.stack) !== null;
   }
 
-  async #pass(name: string, triggers: ReadonlySet<string>): Promise<Answer> {
-    const at = this.#at;
-    if (!at || this.#stop.signal.aborted) return { kind: 'done' };
+  async #reconcile(name: string, triggers: ReadonlySet<string>): Promise<Answer> {
+    const snapshot = this.#snapshot;
+    if (!snapshot || this.#stop.signal.aborted) return { kind: 'done' };
     const trigger = [...triggers].join(', ');
-    this.#restoring = unfinishedRestores(this.#house);
-    let one: Surveyed | undefined;
+    this.#restoring = unfinishedRestores(this.#deps);
+    let evaluation: Surveyed | undefined;
     let index: ObservedIndex;
-    const wasShut = isShut(this.#house, name);
+    const wasLocked = isShut(this.#deps, name);
     try {
-      index = await this.#bench.look.fresh([name]);
-      [one] = await this.#bench.survey([name], at, index, this.#leaving(at));
+      index = await this.#ctx.look.fresh([name]);
+      [evaluation] = await this.#ctx.survey([name], snapshot, index, this.#listOutgoingStacks(snapshot));
     } catch (error) {
-      this.#lostEngine(error);
+      this.#reportEngineError(error);
       return { kind: 'done' };
     }
-    if (!one) return { kind: 'done' };
-    // What was seen at rest for a backup runs again by now.
-    if (wasShut && !isShut(this.#house, name)) return this.#pass(name, triggers);
-    const waits = (judged: Judged | null, outcome: Outcome) => this.#waits(name, index, judged, outcome, trigger);
-    if (one.kind === 'invalid') return waits(null, { kind: 'invalid', diagnostics: one.diagnostics });
-    const clash = this.#refusedAtSweep.get(name);
-    if (one.kind === 'refused') {
-      if (one.stack === null) {
-        if (this.#isByRequest(name)) return this.#settle(name, null, { kind: 'failed', fault: one.fault });
-        // It left the fleet while it was worked on.
+    if (!evaluation) return { kind: 'done' };
+    // The observation is stale: a backup had quiesced the stack and has restarted it since.
+    if (wasLocked && !isShut(this.#deps, name)) return this.#reconcile(name, triggers);
+    const reportBlocked = (evaluated: Judged | null, outcome: Outcome) =>
+      this.#reportBlocked(name, index, evaluated, outcome, trigger);
+    if (evaluation.kind === 'invalid')
+      return reportBlocked(null, { kind: 'invalid', diagnostics: evaluation.diagnostics });
+    const conflict = this.#blockedAtResync.get(name);
+    if (evaluation.kind === 'refused') {
+      if (evaluation.stack === null) {
+        if (this.#isRequestStack(name))
+          return this.#updateStatus(name, null, { kind: 'failed', fault: evaluation.fault });
+        // The stack was removed from git during its reconcile.
         void this.sweep(trigger);
         return { kind: 'done' };
       }
-      return waits(one.judged, { kind: 'failed', fault: one.fault });
+      return reportBlocked(evaluation.judged, { kind: 'failed', fault: evaluation.fault });
     }
     if (
-      (clash?.code === 'PORT_TAKEN' || clash?.code === 'NAME_TAKEN') &&
-      one.diff.changes.some((change) => change.repair === 'create')
+      (conflict?.code === 'PORT_TAKEN' || conflict?.code === 'NAME_TAKEN') &&
+      evaluation.diff.changes.some((change) => change.repair === 'create')
     )
-      if (triggers.size === 1 && !triggers.has('retry')) return waits(one, { kind: 'failed', fault: clash });
-    this.#refusedAtSweep.delete(name);
-    return this.#work(one, trigger);
+      if (triggers.size === 1 && !triggers.has('retry'))
+        return reportBlocked(evaluation, { kind: 'failed', fault: conflict });
+    this.#blockedAtResync.delete(name);
+    return this.#reconcileEvaluated(evaluation, trigger);
   }
 
-  /** What is asked for cannot be deployed now. Meanwhile what runs is kept as it was deployed. */
-  async #waits(
+  /** Reports that the desired revision cannot be deployed now, and meanwhile heals drift from the applied revision. */
+  async #reportBlocked(
     name: string,
     index: ObservedIndex,
-    judged: Judged | null,
+    evaluated: Judged | null,
     outcome: Outcome,
     trigger: string,
   ): Promise<Answer> {
-    const drifted = await this.#bench.drifted(name, index);
-    const healed = drifted && !this.#heldBack(drifted) ? await this.#work(drifted, trigger) : null;
-    const answer = this.#settle(name, judged, outcome);
-    return healed === null || healed.kind === 'done' ? answer : healed;
+    const drifted = await this.#ctx.drifted(name, index);
+    const healed = drifted && !this.#isHeld(drifted) ? await this.#reconcileEvaluated(drifted, trigger) : null;
+    const result = this.#updateStatus(name, evaluated, outcome);
+    return healed === null || healed.kind === 'done' ? result : healed;
   }
 
-  async #work(one: Judged, trigger: string): Promise<Answer> {
-    const { clock } = this.#house;
-    const now = clock.nowMs();
-    const cut = this.#takeCut(one.name, one.resolved.desired.digest, one.attempt?.operation ?? 'deploy');
-    const hold = this.#holdOf(one.stack);
-    if (hold) return this.#settle(one.name, one, { kind: hold.kind, reason: hold.reason, untilMs: hold.untilMs });
-    if (!needsWork(one)) return this.#settleJudged(one);
-    const { situation } = one.diff;
+  async #reconcileEvaluated(evaluated: Judged, trigger: string): Promise<Answer> {
+    const { clock } = this.#deps;
+    const nowMs = clock.nowMs();
+    const interrupted = this.#takeInterruptedHookFault(
+      evaluated.name,
+      evaluated.resolved.desired.digest,
+      evaluated.attempt?.operation ?? 'deploy',
+    );
+    const hold = this.#findHold(evaluated.stack);
+    if (hold)
+      return this.#updateStatus(evaluated.name, evaluated, {
+        kind: hold.kind,
+        reason: hold.reason,
+        untilMs: hold.untilMs,
+      });
+    if (!needsWork(evaluated)) return this.#updateIdleStatus(evaluated);
+    const { situation } = evaluated.diff;
     const healing = situation === 'drift';
-    if (healing && one.attempt === null && one.stack.drift !== 'heal') return this.#settleJudged(one);
-    if (healing && one.attempt === null) {
-      // Somebody or something undoes our repairs: each further one waits longer.
-      const healAtMs = nextHealMs(healsOf(this.#house, one.name), now);
-      if (healAtMs > now)
-        return this.#settle(one.name, one, {
+    if (healing && evaluated.attempt === null && evaluated.stack.drift !== 'heal')
+      return this.#updateIdleStatus(evaluated);
+    if (healing && evaluated.attempt === null) {
+      // Repeated drift means that something is undoing the repairs, so each heal waits longer.
+      const healAtMs = nextHealMs(healsOf(this.#deps, evaluated.name), nowMs);
+      if (healAtMs > nowMs)
+        return this.#updateStatus(evaluated.name, evaluated, {
           kind: 'drift-found',
           policy: 'heal',
-          changes: one.diff.changes.length,
+          changes: evaluated.diff.changes.length,
           healAtMs,
         });
     }
-    const provider = healing ? null : this.#dependencies.findBlocker(one.name, one.dependencies);
-    const waits = (outcome: Outcome) => this.#waits(one.name, one.index, one, outcome, trigger);
-    if (provider) return waits({ kind: 'waiting', provider });
+    const provider = healing ? null : this.#dependencyGate.findBlocker(evaluated.name, evaluated.dependencies);
+    const reportBlocked = (outcome: Outcome) =>
+      this.#reportBlocked(evaluated.name, evaluated.index, evaluated, outcome, trigger);
+    if (provider) return reportBlocked({ kind: 'waiting', provider });
     if (!healing) {
-      const { windows } = one.stack;
-      const window = inWindow(windows.length > 0 ? windows : this.#house.settings.windows, now);
-      if (!window.open) return waits({ kind: 'outside-window', nextOpenMs: window.nextOpenMs ?? 0 });
+      const { windows } = evaluated.stack;
+      const window = inWindow(windows.length > 0 ? windows : this.#deps.settings.windows, nowMs);
+      if (!window.open) return reportBlocked({ kind: 'outside-window', nextOpenMs: window.nextOpenMs ?? 0 });
     }
-    this.#settle(one.name, one, { kind: 'progressing' });
-    // What rests for a backup comes back with its end: it has not drifted, and nothing is begun that would only be refused.
-    // No failure either: the pause after one would keep the event that it runs again from being heard, for minutes after a long backup.
-    if (isShut(this.#house, one.name)) return { kind: 'after', ms: TROUBLE_MS };
+    this.#updateStatus(evaluated.name, evaluated, { kind: 'progressing' });
+    // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
+    // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.
+    if (isShut(this.#deps, evaluated.name)) return { kind: 'after', ms: RETRY_MS };
     this.#options.log(
-      `${one.name}: ${situation === 'drift' ? 'heal' : 'deploy'} ${one.at.revision.commit.slice(0, 7)} (${trigger})`,
+      `${evaluated.name}: ${situation === 'drift' ? 'heal' : 'deploy'} ${evaluated.at.revision.commit.slice(0, 7)} (${trigger})`,
     );
-    // Read again in the very moment in which the lease is taken: a restore of it may have begun.
-    this.#restoring = unfinishedRestores(this.#house);
-    if (this.#heldBack(one)) return this.#settleJudged(one);
+    // Check the holds again just before the lease is taken, because a restore may have started.
+    this.#restoring = unfinishedRestores(this.#deps);
+    if (this.#isHeld(evaluated)) return this.#updateIdleStatus(evaluated);
     let fault: Fault | undefined;
     const superseded = new AbortController();
-    // What is asked for, also while an older revision takes its place.
-    this.#inWork.set(one.name, { sourceDigest: one.insteadOf?.sourceDigest ?? one.stack.sourceDigest, superseded });
+    // Track the declared revision, even when a rollback deploys an older one.
+    this.#deploying.set(evaluated.name, {
+      sourceDigest: evaluated.insteadOf?.sourceDigest ?? evaluated.stack.sourceDigest,
+      superseded,
+    });
     try {
       const outcome = await deploy({
-        bench: this.#bench,
-        judged: [one],
-        layers: [[one.name]],
+        bench: this.#ctx,
+        judged: [evaluated],
+        layers: [[evaluated.name]],
         trigger,
         stop: this.#stop.signal,
-        signal: this.#now.signal,
+        signal: this.#abort.signal,
         worker: this.#slots,
-        superseded: new Map([[one.name, superseded.signal]]),
-        ...(cut ? { cut: new Map([[one.name, cut]]) } : {}),
-        // Of the newest commit, also where an older one counts for this stack: what came after that did not leave.
-        leaving: this.#at ? this.#leaving(this.#at).now : [],
-        ...(this.#options.progress ? { progress: this.#options.progress(one.name) } : {}),
+        superseded: new Map([[evaluated.name, superseded.signal]]),
+        ...(interrupted ? { cut: new Map([[evaluated.name, interrupted]]) } : {}),
+        // Use the newest commit even for a rolled back stack, or stacks added since would look like prune candidates.
+        leaving: this.#snapshot ? this.#listOutgoingStacks(this.#snapshot).now : [],
+        ...(this.#options.progress ? { progress: this.#options.progress(evaluated.name) } : {}),
       });
-      fault = outcome.failures.get(one.name);
-      for (const { stack } of outcome.removed) this.#uninstalled(stack);
+      fault = outcome.failures.get(evaluated.name);
+      for (const { stack } of outcome.removed) this.#emitUninstalled(stack);
     } catch (error) {
       if (this.#stop.signal.aborted) return { kind: 'done' };
       fault = asFault(error, 'ENGINE_REFUSED');
     } finally {
-      this.#inWork.delete(one.name);
+      this.#deploying.delete(evaluated.name);
     }
     if (fault?.data['outcome'] === 'superseded') {
-      const held = this.#holdOf(one.stack);
-      if (held) return this.#settle(one.name, one, { kind: held.kind, reason: held.reason, untilMs: held.untilMs });
-      return this.#settle(one.name, null, { kind: 'superseded' });
+      const held = this.#findHold(evaluated.stack);
+      if (held)
+        return this.#updateStatus(evaluated.name, evaluated, {
+          kind: held.kind,
+          reason: held.reason,
+          untilMs: held.untilMs,
+        });
+      return this.#updateStatus(evaluated.name, null, { kind: 'superseded' });
     }
     if (fault?.code === 'CANCELLED') return { kind: 'done' };
-    const after = await this.#again(one);
+    const reevaluated = await this.#reevaluate(evaluated);
     if (fault) {
-      if (one.stack.onFailure === 'rollback' && !healing && (await rollBack(this.#bench, after ?? one, fault))) {
-        this.#queue.add(one.name, 'rollback');
-        return this.#settle(one.name, after, { kind: 'failed', fault });
+      if (
+        evaluated.stack.onFailure === 'rollback' &&
+        !healing &&
+        (await rollBack(this.#ctx, reevaluated ?? evaluated, fault))
+      ) {
+        this.#queue.add(evaluated.name, 'rollback');
+        return this.#updateStatus(evaluated.name, reevaluated, { kind: 'failed', fault });
       }
-      if (after && !healing) return this.#waits(one.name, after.index, after, { kind: 'failed', fault }, trigger);
-      return this.#settle(one.name, after, { kind: 'failed', fault });
+      if (reevaluated && !healing)
+        return this.#reportBlocked(evaluated.name, reevaluated.index, reevaluated, { kind: 'failed', fault }, trigger);
+      return this.#updateStatus(evaluated.name, reevaluated, { kind: 'failed', fault });
     }
-    const heals = healing && one.diff.changes.length > 0 ? this.#countHeal(one.name, now) : 0;
-    const answer = this.#settle(
-      one.name,
-      after,
+    const heals = healing && evaluated.diff.changes.length > 0 ? this.#countHeal(evaluated.name, nowMs) : 0;
+    const result = this.#updateStatus(
+      evaluated.name,
+      reevaluated,
       healing && heals > 0
-        ? { kind: 'healed', healsInARow: heals, changes: one.diff.changes.length }
+        ? { kind: 'healed', healsInARow: heals, changes: evaluated.diff.changes.length }
         : { kind: 'deployed' },
     );
-    for (const [name, stack] of one.at.fleet.stacks)
-      if (declaredDependencies(stack).includes(one.name)) this.#queue.add(name, `provider ${one.name} is ready`);
-    return answer;
+    for (const [name, stack] of evaluated.at.fleet.stacks)
+      if (declaredDependencies(stack).includes(evaluated.name))
+        this.#queue.add(name, `provider ${evaluated.name} is ready`);
+    return result;
   }
 
-  async #again(one: Judged): Promise<Judged | null> {
+  async #reevaluate(evaluated: Judged): Promise<Judged | null> {
     try {
-      return await this.#bench.surveyor.again(one, await this.#bench.look.fresh('known'));
+      return await this.#ctx.surveyor.again(evaluated, await this.#ctx.look.fresh('known'));
     } catch {
       return null;
     }
   }
 
-  #settleJudged(one: Judged): Answer {
-    return this.#settle(one.name, one, untouchedOutcome(one, this.#holdOf(one.stack)));
+  #updateIdleStatus(evaluated: Judged): Answer {
+    return this.#updateStatus(evaluated.name, evaluated, untouchedOutcome(evaluated, this.#findHold(evaluated.stack)));
   }
 
-  #countHeal(name: string, now: number): number {
-    const heals = recentHeals([...healsOf(this.#house, name), now], now);
-    this.#house.store.putValue(`heals/${name}`, heals);
+  #countHeal(name: string, nowMs: number): number {
+    const heals = recentHeals([...healsOf(this.#deps, name), nowMs], nowMs);
+    this.#deps.store.putValue(`heals/${name}`, heals);
     return heals.length;
   }
 
-  #settle(name: string, judged: Judged | null, outcome: Outcome): Answer {
-    const { comeBack, event } = settleStack(this.#house, name, {
-      judged,
-      newest: this.#at?.revision.commit ?? '',
+  #updateStatus(name: string, evaluated: Judged | null, outcome: Outcome): Answer {
+    const { comeBack: requeue, event } = settleStack(this.#deps, name, {
+      judged: evaluated,
+      newest: this.#snapshot?.revision.commit ?? '',
       verified: this.#verified,
       outcome,
       failures: this.#queue.failures(name),
     });
     if (event) this.#logEvent(name, event.level, event.reason, event.message);
-    if (comeBack === 'backoff') return { kind: 'backoff' };
-    if (typeof comeBack === 'object') return { kind: 'after', ms: comeBack.afterMs };
+    if (requeue === 'backoff') return { kind: 'backoff' };
+    if (typeof requeue === 'object') return { kind: 'after', ms: requeue.afterMs };
     return { kind: 'done' };
   }
 
-  #say(stack: string, level: 'info' | 'warning' | 'error', reason: string, message: string): void {
-    const { store, clock } = this.#house;
+  #emit(stack: string, level: 'info' | 'warning' | 'error', reason: string, message: string): void {
+    const { store, clock } = this.#deps;
     store.appendEvent({
       atMs: clock.nowMs(),
       stack,
       level,
       reason,
       message,
-      revision: this.#at?.revision.commit ?? '',
+      revision: this.#snapshot?.revision.commit ?? '',
     });
     this.#logEvent(stack, level, reason, message);
   }
@@ -675,291 +720,309 @@ export class Controller {
     this.#options.log(`${level === 'info' ? '' : `${level} `}${stack}: ${reason}${message ? `: ${message}` : ''}`);
   }
 
-  #settleFleet(state: { kind: 'ok' } | { kind: 'source-unreachable'; fault: Fault }): void {
-    this.#sourceLost = state.kind === 'ok' ? null : state.fault;
-    this.#putFleet();
+  #setSourceState(state: { kind: 'ok' } | { kind: 'source-unreachable'; fault: Fault }): void {
+    this.#sourceError = state.kind === 'ok' ? null : state.fault;
+    this.#updateFleetStatus();
   }
 
-  /** A source that cannot be read comes before an engine that is away: somebody may have to decide about it. */
-  #putFleet(): void {
-    const { store, clock, redact } = this.#house;
-    const before = store.conditions(FLEET).find((one) => one.type === 'Ready');
-    // Before the source was asked, what was found out about it last holds.
-    if (this.#sourceLost === undefined && before?.status === 'False') return;
-    const lost = this.#sourceLost ?? this.#engineLost;
-    const [status, reason] = this.#sourceLost
-      ? (['False', DENIED[this.#sourceLost.code] ?? 'SourceUnreachable'] as const)
-      : this.#engineLost
+  /** A source error takes precedence over an unreachable engine, because it may need the operator's decision. */
+  #updateFleetStatus(): void {
+    const { store, clock, redact } = this.#deps;
+    const before = store.conditions(FLEET).find((condition) => condition.type === 'Ready');
+    // Until the first fetch, the source error stored before the restart remains valid.
+    if (this.#sourceError === undefined && before?.status === 'False') return;
+    const fault = this.#sourceError ?? this.#engineError;
+    const [status, reason] = this.#sourceError
+      ? (['False', REJECTION_REASONS[this.#sourceError.code] ?? 'SourceUnreachable'] as const)
+      : this.#engineError
         ? (['Unknown', 'EngineUnreachable'] as const)
         : (['True', 'Succeeded'] as const);
-    const message = lost ? redact(lost.message) : '';
-    // Another commit that is denied is news; a source that answers in other words is not.
-    const isNews = reason === 'NotVerified' && before?.message !== message;
-    if (before?.status === status && before.reason === reason && !isNews) return;
+    const message = fault ? redact(fault.message) : '';
+    // Each newly rejected commit gets an event. A connection error whose text changes does not.
+    const isNewRejection = reason === 'NotVerified' && before?.message !== message;
+    if (before?.status === status && before.reason === reason && !isNewRejection) return;
     const condition: Condition = {
       type: 'Ready',
       status,
       reason,
       message,
-      revision: this.#at?.revision.commit ?? '',
+      revision: this.#snapshot?.revision.commit ?? '',
       sinceMs: clock.nowMs(),
     };
     store.putConditions(FLEET, [condition]);
-    if (this.#sourceLost) this.#say(FLEET, 'error', reason, message);
+    if (this.#sourceError) this.#emit(FLEET, 'error', reason, message);
     else if (before?.status === 'False')
-      this.#say(FLEET, 'info', 'SourceRecovered', recovered(before, this.#at?.revision.commit ?? ''));
+      this.#emit(FLEET, 'info', 'SourceRecovered', describeRecovery(before, this.#snapshot?.revision.commit ?? ''));
   }
 
-  /** Each time, since a push may bring a stack while the engine is away. Before the source was looked at it is not known which there are. */
-  #lostEngine(error: unknown): void {
+  /**
+   * Marks the declared stacks as Unknown. It does so on every failure, because a fetch may add stacks during the
+   * outage.
+   */
+  #reportEngineError(error: unknown): void {
     if (this.#stop.signal.aborted) return;
     const fault = asFault(error, 'ENGINE_UNREACHABLE');
-    const wasLost = this.#engineLost !== null;
-    this.#engineLost ??= fault;
-    const { stacks = new Map(), broken = new Map() } = this.#at?.fleet ?? {};
-    for (const name of [...stacks.keys(), ...broken.keys(), ...this.#byRequest()])
-      if (!this.#isUnknown(name, fault)) this.#settle(name, null, { kind: 'unknown', fault });
-    this.#putFleet();
-    if (!wasLost) this.#say(FLEET, 'error', 'EngineUnreachable', this.#house.redact(fault.message));
+    const wasLost = this.#engineError !== null;
+    this.#engineError ??= fault;
+    const { stacks = new Map(), broken = new Map() } = this.#snapshot?.fleet ?? {};
+    for (const name of [...stacks.keys(), ...broken.keys(), ...this.#listRequestStacks()])
+      if (!this.#isOutageReported(name, fault)) this.#updateStatus(name, null, { kind: 'unknown', fault });
+    this.#updateFleetStatus();
+    if (!wasLost) this.#emit(FLEET, 'error', 'EngineUnreachable', this.#deps.redact(fault.message));
   }
 
-  /** Is that said of it already? What could never be deployed has no state in an engine. */
-  #isUnknown(name: string, fault: Fault): boolean {
-    const { store } = this.#house;
-    if (this.#at?.fleet.broken.has(name) && !isOnRecord(store, name)) return true;
-    const ready = store.conditions(name).find((one) => one.type === 'Ready');
+  /**
+   * Whether the outage needs no status update: it is already reported, or the stack is invalid and was never deployed.
+   */
+  #isOutageReported(name: string, fault: Fault): boolean {
+    const { store } = this.#deps;
+    if (this.#snapshot?.fleet.broken.has(name) && !isOnRecord(store, name)) return true;
+    const ready = store.conditions(name).find((condition) => condition.type === 'Ready');
     return (
       ready?.status === 'Unknown' &&
       ready.reason === FAULT_REASONS[fault.code] &&
-      ready.revision === this.#at?.revision.commit
+      ready.revision === this.#snapshot?.revision.commit
     );
   }
 
-  #foundEngine(): void {
-    this.#engineLost = null;
-    this.#putFleet();
-    this.#say(FLEET, 'info', 'EngineRecovered', 'the engine answers again');
+  #reportEngineRecovered(): void {
+    this.#engineError = null;
+    this.#updateFleetStatus();
+    this.#emit(FLEET, 'info', 'EngineRecovered', 'the engine is reachable again');
   }
 
-  #knows(project: string): boolean {
-    const fleet = this.#at?.fleet;
+  #isManaged(project: string): boolean {
+    const fleet = this.#snapshot?.fleet;
     if (fleet === undefined) return false;
-    return fleet.stacks.has(project) || fleet.broken.has(project) || this.#isByRequest(project);
+    return fleet.stacks.has(project) || fleet.broken.has(project) || this.#isRequestStack(project);
   }
 
-  /** Stacks that share namespaces of this container; a Compose file names it or gives its id. */
-  #guestsOf({ id, names }: Pick<EngineEvent, 'id' | 'names'>): readonly string[] {
-    const isMeant = (name: string): boolean => names.includes(name) || isIdOf(name, id);
-    return [...this.#strangers].flatMap(([stack, strangers]) => (strangers.some(isMeant) ? [stack] : []));
+  /** Lists the stacks that share a namespace of this container. A Compose file may refer to it by name or by ID. */
+  #listNamespaceDependents({ id, names }: Pick<EngineEvent, 'id' | 'names'>): readonly string[] {
+    const matches = (name: string): boolean => names.includes(name) || isIdOf(name, id);
+    return [...this.#externalContainers].flatMap(([stack, containers]) => (containers.some(matches) ? [stack] : []));
   }
 
-  /** Image and network events that can change a verdict; volumes are never repaired. */
-  #matters(what: string): boolean {
-    return /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import))/.test(what);
+  /**
+   * Whether an image or network event can change a diff. Volume events are ignored, because volumes are never repaired.
+   */
+  #needsResync(eventType: string): boolean {
+    return /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import))/.test(eventType);
   }
 
-  #leaving(at: FleetAt): Leaving {
-    const { store, settings } = this.#house;
-    const ever = everDeployed(store);
-    const gone = goneOf(at.fleet, ever, settings.pruneLimit);
-    return { now: gone.guard === null ? gone.removable : [], all: leftOf(at.fleet, ever) };
+  #listOutgoingStacks(snapshot: FleetAt): Leaving {
+    const { store, settings } = this.#deps;
+    const inventory = everDeployed(store);
+    const prunePlan = goneOf(snapshot.fleet, inventory, settings.pruneLimit);
+    return { now: prunePlan.guard === null ? prunePlan.removable : [], all: leftOf(snapshot.fleet, inventory) };
   }
 
-  #uninstalled(stack: string): void {
-    this.#say(stack, 'info', 'Uninstalled', 'it left the fleet; its volumes stay');
+  #emitUninstalled(stack: string): void {
+    this.#emit(stack, 'info', 'Uninstalled', 'the stack was removed from git; its volumes were kept');
   }
 
-  async #prune(at: FleetAt, trigger: string, successions: readonly Succession[]): Promise<void> {
-    const { store, settings } = this.#house;
-    const gone = goneOf(at.fleet, everDeployed(store), settings.pruneLimit);
-    if (gone.removable.length === 0) return;
-    if (gone.guard !== null) {
-      for (const one of gone.removable)
-        this.#settle(one.stack, null, {
+  async #prune(snapshot: FleetAt, trigger: string, handovers: readonly Succession[]): Promise<void> {
+    const { store, settings } = this.#deps;
+    const prunePlan = goneOf(snapshot.fleet, everDeployed(store), settings.pruneLimit);
+    if (prunePlan.removable.length === 0) return;
+    if (prunePlan.guard !== null) {
+      for (const applied of prunePlan.removable)
+        this.#updateStatus(applied.stack, null, {
           kind: 'prune-guarded',
-          message: `${gone.guard}; windlass prune --confirm ${gone.digest}`,
+          message: `${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``,
         });
       return;
     }
-    for (const one of gone.removable) {
+    for (const applied of prunePlan.removable) {
       if (this.#stop.signal.aborted) return;
-      // The deploy of who takes its port over takes it away; where that cannot come, what runs goes on.
-      const after = successions.find(({ leaver }) => leaver.stack === one.stack);
-      if (after) {
-        const ready = store.conditions(after.by).find(({ type }) => type === 'Ready');
-        const message = `it stays until stack ${after.by}, which takes its ${after.what} over, can be deployed; windlass prune --confirm ${gone.digest} takes it away before`;
-        if (ready?.status === 'False') this.#settle(one.stack, null, { kind: 'prune-guarded', message });
+      // The stack that takes over the port or name uninstalls this one in its deploy. Until then this one keeps
+      // running.
+      const handover = handovers.find(({ leaver: predecessor }) => predecessor.stack === applied.stack);
+      if (handover) {
+        const ready = store.conditions(handover.by).find(({ type }) => type === 'Ready');
+        const message = `kept until stack ${handover.by}, which takes over its ${handover.what}, can be deployed; run \`windlass prune --confirm ${prunePlan.digest}\` to remove it now`;
+        if (ready?.status === 'False') this.#updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
         continue;
       }
-      if (!isOnRecord(store, one.stack)) continue;
-      // The pass after it comes back here.
-      if (this.#finishing.has(one.stack)) continue;
-      // Its run ends first, superseded as by a newer push; the pass after it comes back here.
-      if (this.#inWork.has(one.stack)) {
-        this.#queue.add(one.stack, trigger);
+      if (!isOnRecord(store, applied.stack)) continue;
+      // The reconcile that follows the recovery prunes the stack.
+      if (this.#recovering.has(applied.stack)) continue;
+      // The running deploy is superseded first. The reconcile that follows it prunes the stack.
+      if (this.#deploying.has(applied.stack)) {
+        this.#queue.add(applied.stack, trigger);
         continue;
       }
       try {
-        const cut = this.#takeCut(one.stack, one.desired.digest, 'uninstall');
-        if (cut) throw cut;
-        await uninstall(this.#bench, one, trigger, this.#now.signal);
-        this.#uninstalled(one.stack);
+        const interrupted = this.#takeInterruptedHookFault(applied.stack, applied.desired.digest, 'uninstall');
+        if (interrupted) throw interrupted;
+        await uninstall(this.#ctx, applied, trigger, this.#abort.signal);
+        this.#emitUninstalled(applied.stack);
       } catch (error) {
         const fault = asFault(error, 'ENGINE_REFUSED');
-        // Somebody else takes it away, or works on it: looked at again when that may be done.
+        // Another process is removing or changing the stack, so check again later.
         if (fault.code === 'LOCK_HELD') {
-          this.#queue.addAfter(one.stack, TROUBLE_MS, trigger);
+          this.#queue.addAfter(applied.stack, RETRY_MS, trigger);
           continue;
         }
-        this.#say(one.stack, 'error', 'UninstallFailed', this.#house.redact(fault.message));
+        this.#emit(applied.stack, 'error', 'UninstallFailed', this.#deps.redact(fault.message));
       }
     }
   }
 
-  /** A burst of pushes supersedes once, when it is over. */
+  /** Cancels the deploys whose declaration changed. It is debounced, so that a burst of pushes cancels them once. */
   #supersedeSoon(): void {
-    this.#superseding?.abort();
+    this.#supersedeTimer?.abort();
     const waiting = new AbortController();
-    this.#superseding = waiting;
-    this.#house.clock.sleep(QUIET_MS, waiting.signal, true).then(
+    this.#supersedeTimer = waiting;
+    this.#deps.clock.sleep(SUPERSEDE_DEBOUNCE_MS, waiting.signal, true).then(
       () => {
-        const fleet = this.#at?.fleet;
-        for (const [name, { sourceDigest, superseded }] of this.#inWork)
+        const fleet = this.#snapshot?.fleet;
+        for (const [name, { sourceDigest, superseded }] of this.#deploying)
           if (fleet && !fleet.broken.has(name) && fleet.stacks.get(name)?.sourceDigest !== sourceDigest)
-            if (!this.#isByRequest(name)) superseded.abort();
+            if (!this.#isRequestStack(name)) superseded.abort();
       },
       () => {},
     );
   }
 
-  /** Before anything else touches a stack, and each by itself: a long job of one holds up no other. What cannot be brought to its end now
-   * is tried again by whatever works on the stack next. */
-  #finishHooks(): void {
-    for (const stack of stacksLeft(this.#bench)) this.#finishSoon(stack);
+  /**
+   * Resumes interrupted hooks before anything else touches their stacks. Stacks recover concurrently, so that a long
+   * job delays no other stack. If a recovery fails, the next operation on the stack retries it.
+   */
+  #recoverAllStacks(): void {
+    for (const stack of stacksLeft(this.#ctx)) this.#startRecovery(stack);
   }
 
-  /** Of a process that died while this one lives: what it was about is over, and what it brought to rest works again. */
-  #afterTheDead(): void {
-    const isBusy = (stack: string): boolean => isHeld(this.#house, stack) || this.#finishing.has(stack);
+  /** Marks the runs of crashed processes as interrupted and restarts the services they quiesced. */
+  #recoverInterruptedWork(): void {
+    const isBusy = (stack: string): boolean => isHeld(this.#deps, stack) || this.#recovering.has(stack);
     try {
-      endRunsLeft(this.#house, isBusy);
-      const nowMs = this.#house.clock.nowMs();
-      const atRest = this.#engineLost ? [] : stacksAtRest(this.#bench);
-      for (const stack of this.#wakeAgain.keys()) if (!atRest.includes(stack)) this.#wakeAgain.delete(stack);
-      for (const stack of atRest) {
-        if (isBusy(stack) || (this.#wakeAgain.get(stack) ?? 0) > nowMs) continue;
-        this.#wakeAgain.set(stack, nowMs + REST_RETRY_MS);
-        this.#finishSoon(stack);
+      endRunsLeft(this.#deps, isBusy);
+      const nowMs = this.#deps.clock.nowMs();
+      const quiesced = this.#engineError ? [] : stacksAtRest(this.#ctx);
+      for (const stack of this.#unquiesceRetries.keys())
+        if (!quiesced.includes(stack)) this.#unquiesceRetries.delete(stack);
+      for (const stack of quiesced) {
+        if (isBusy(stack) || (this.#unquiesceRetries.get(stack) ?? 0) > nowMs) continue;
+        this.#unquiesceRetries.set(stack, nowMs + UNQUIESCE_RETRY_MS);
+        this.#startRecovery(stack);
       }
     } catch (error) {
-      this.#troubled('looking after what ended', error);
+      this.#logInternalError('recovering interrupted work', error);
     }
   }
 
-  #finishSoon(stack: string): void {
-    const finished = this.#finishHooksOf(stack)
-      .catch((error: unknown) => this.#troubled(`finishing the hooks of ${stack}`, error))
+  #startRecovery(stack: string): void {
+    const finished = this.#recoverStack(stack)
+      .catch((error: unknown) => this.#logInternalError(`resuming the hooks of ${stack}`, error))
       .finally(async () => {
-        this.#finishing.delete(stack);
+        this.#recovering.delete(stack);
         if (this.#stop.signal.aborted) return;
         this.#queue.add(stack, 'hooks finished');
-        if (unfinishedRestores(this.#house).some(({ plan }) => plan.target === stack)) await this.#finishRestores();
+        if (unfinishedRestores(this.#deps).some(({ plan }) => plan.target === stack)) await this.#resumeRestores();
       });
-    this.#finishing.set(stack, finished);
+    this.#recovering.set(stack, finished);
   }
 
-  /** Once: whoever comes after that tries again. */
-  #takeCut(stack: string, digest: string, operation: string): Fault | null {
-    const cut = this.#cut.get(stack);
-    this.#cut.delete(stack);
-    return cut ? cutOf(cut, digest, operation) : null;
+  /** Reports the interrupted hook's failure once, so that the next attempt retries it. */
+  #takeInterruptedHookFault(stack: string, digest: string, operation: string): Fault | null {
+    const interrupted = this.#interruptedHooks.get(stack);
+    this.#interruptedHooks.delete(stack);
+    return interrupted ? cutOf(interrupted, digest, operation) : null;
   }
 
-  async #finishHooksOf(stack: string): Promise<void> {
+  async #recoverStack(stack: string): Promise<void> {
     const note = (line: string): void => this.#options.log(`${stack}: ${line}`);
     try {
-      await takeUp(this.#bench, stack, {
+      await takeUp(this.#ctx, stack, {
         signal: this.#stop.signal,
         note,
-        // A newer revision is known only when the source was asked.
-        newest: () => this.#looked.promise.then(() => this.#at),
-        told: (taken) => {
-          note(formatTakenUp(taken));
-          if (taken.isCut) this.#cut.set(stack, taken);
+        // A newer revision can only be known after the first fetch.
+        newest: () => this.#firstFetch.promise.then(() => this.#snapshot),
+        told: (resumed) => {
+          note(formatTakenUp(resumed));
+          if (resumed.isCut) this.#interruptedHooks.set(stack, resumed);
         },
       });
     } catch (error) {
       const fault = asFault(error, 'HOOK_FAILED');
-      this.#options.log(`error ${stack}: ${this.#house.redact(fault.message)}`);
-      if (fault.code === 'RESTORE_FAILED') this.#settle(stack, null, { kind: 'failed', fault });
+      this.#options.log(`error ${stack}: ${this.#deps.redact(fault.message)}`);
+      if (fault.code === 'RESTORE_FAILED') this.#updateStatus(stack, null, { kind: 'failed', fault });
     }
   }
 
-  /** Before anything is deployed over half of one. One that cannot be finished now keeps its stack held back. */
-  async #finishRestores(): Promise<void> {
-    const left = unfinishedRestores(this.#house);
-    if (left.length === 0) return;
+  /**
+   * Resumes interrupted restores, so that nothing is deployed over a partial one. If that fails, the stack stays held.
+   */
+  async #resumeRestores(): Promise<void> {
+    const unfinished = unfinishedRestores(this.#deps);
+    if (unfinished.length === 0) return;
     const { restoreOptions } = await import('../operations/trust/request-work.ts');
-    const { signal } = this.#now;
-    for (const { id, plan } of left.filter(
-      (one) => !isRunningHere(this.#house, one.id) && !this.#finishing.has(one.plan.target),
+    const { signal } = this.#abort;
+    for (const { id, plan } of unfinished.filter(
+      (restore) => !isRunningHere(this.#deps, restore.id) && !this.#recovering.has(restore.plan.target),
     ))
       try {
-        this.#options.log(`${plan.target}: the interrupted restore ${id} is taken up`);
-        await resumeRestore(this.#bench, id, restoreOptions(this.#bench, { signal }, `restore ${id}`));
+        this.#options.log(`${plan.target}: resuming the interrupted restore ${id}`);
+        await resumeRestore(this.#ctx, id, restoreOptions(this.#ctx, { signal }, `restore ${id}`));
       } catch (error) {
         const fault = asFault(error, 'RESTORE_FAILED');
-        this.#options.log(`error ${plan.target}: ${this.#house.redact(fault.message)}`);
+        this.#options.log(`error ${plan.target}: ${this.#deps.redact(fault.message)}`);
       }
   }
 
-  /** Before anything is staged anew or taken away: a helper keeps its volume in use. */
-  async #sweepHelpers(): Promise<void> {
-    const { payloads, settings } = this.#house;
+  /** Must run before volumes are staged or removed, because a leftover helper container keeps its volume in use. */
+  async #removeStaleHelpers(): Promise<void> {
+    const { payloads, settings } = this.#deps;
     try {
       for (const name of (await payloads?.sweepHelpers(settings.hasEnded, this.#stop.signal)) ?? [])
-        this.#options.log(`removed the helper ${name} of a process that is gone`);
+        this.#options.log(`removed the helper container ${name} of a crashed process`);
     } catch (error) {
-      this.#troubled('removing helpers', error);
+      this.#logInternalError('removing helper containers', error);
     }
   }
 
-  async #sweepKept(): Promise<void> {
+  async #removeExpiredData(): Promise<void> {
     try {
-      for (const name of await sweepKept(this.#bench, this.#stop.signal))
-        this.#say(FLEET, 'info', 'KeptDataRemoved', `${name}: what was live before a restore was kept long enough`);
+      for (const name of await sweepKept(this.#ctx, this.#stop.signal))
+        this.#emit(
+          FLEET,
+          'info',
+          'KeptDataRemoved',
+          `removed the pre-restore data ${name}: its retention period ended`,
+        );
     } catch (error) {
-      this.#troubled('removing data of before a restore', error);
+      this.#logInternalError('removing expired pre-restore data', error);
     }
   }
 
-  async #sweepJobs(): Promise<void> {
+  async #removeExpiredJobs(): Promise<void> {
     const signal = this.#stop.signal;
-    for (const name of await sweepHookJobs(this.#bench, signal)) this.#options.log(`removed the job container ${name}`);
+    for (const name of await sweepHookJobs(this.#ctx, signal)) this.#options.log(`removed the job container ${name}`);
   }
 
-  async #watchNudges(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#house;
+  async #watchTriggers(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps;
     while (!signal.aborted) {
       try {
-        await clock.sleep(NUDGE_POLL_MS, signal, true);
+        await clock.sleep(TRIGGER_POLL_MS, signal, true);
       } catch {
         return;
       }
-      let nudges: ReturnType<Nudges['take']> = [];
+      let triggers: ReturnType<Nudges['take']> = [];
       try {
-        nudges = this.#nudges.take();
+        triggers = this.#triggers.take();
       } catch (error) {
-        this.#troubled('hearing people', error);
+        this.#logInternalError('reading reconcile triggers', error);
       }
-      for (const nudge of nudges) {
-        if (nudge.fetch) await this.refresh('nudge');
-        const all = [...(this.#at?.fleet.stacks.keys() ?? []), ...this.#byRequest()];
-        for (const name of nudge.stack === '' ? all : [nudge.stack]) {
+      for (const trigger of triggers) {
+        if (trigger.fetch) await this.refresh('nudge');
+        const declared = [...(this.#snapshot?.fleet.stacks.keys() ?? []), ...this.#listRequestStacks()];
+        for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
           this.#queue.forget(name);
           this.#queue.add(name, 'nudge');
         }
-        this.#nudges.done(nudge, clock.nowMs());
+        this.#triggers.done(trigger, clock.nowMs());
       }
     }
   }

@@ -1,9 +1,9 @@
-// Nudges: how another process asks the controller to look now, through the store; the asker waits for the stack's conditions to move on.
+// Reconcile triggers: other processes store them to ask the running controller to reconcile now.
 import type { Store } from '../ports/store.ts';
 
 export interface Nudge {
   readonly id: string;
-  /** '' = all. */
+  /** The stack to reconcile, or '' for all stacks. */
   readonly stack: string;
   readonly fetch: boolean;
   readonly atMs: number;
@@ -11,31 +11,31 @@ export interface Nudge {
 
 export class Nudges {
   readonly #store: Store;
-  #seen = -1;
+  #lastChangeCounter = -1;
 
   constructor(store: Store) {
     this.#store = store;
   }
 
-  add(nudge: Nudge): void {
-    this.#store.putValue(`nudge/${nudge.id}`, nudge);
+  add(trigger: Nudge): void {
+    this.#store.putValue(`nudge/${trigger.id}`, trigger);
   }
 
-  /** Those that wait; cheap when nobody wrote since the last call. */
+  /** Returns the pending triggers. It reads nothing unless another process has written since the last call. */
   take(): readonly Nudge[] {
     const counter = this.#store.changeCounter();
-    if (counter === this.#seen) return [];
-    this.#seen = counter;
+    if (counter === this.#lastChangeCounter) return [];
+    this.#lastChangeCounter = counter;
     return [...this.#store.values('nudge/').values()] as Nudge[];
   }
 
-  /** The asker sees that it was heard. */
-  done(nudge: Nudge, atMs: number): void {
-    this.#store.deleteValue(`nudge/${nudge.id}`);
-    this.#store.putValue(`nudged/${nudge.stack}`, { id: nudge.id, atMs });
+  /** Deletes the trigger, which tells the waiting process that the controller received it. */
+  done(trigger: Nudge, atMs: number): void {
+    this.#store.deleteValue(`nudge/${trigger.id}`);
+    this.#store.putValue(`nudged/${trigger.stack}`, { id: trigger.id, atMs });
   }
 
-  heard(nudge: Nudge): boolean {
-    return this.#store.value(`nudge/${nudge.id}`) === undefined;
+  heard(trigger: Nudge): boolean {
+    return this.#store.value(`nudge/${trigger.id}`) === undefined;
   }
 }

@@ -1,18 +1,18 @@
-// Queue: keys only. A key that is added while it is worked on is worked on once more afterwards; one run per key at a time; failures
-// come back with backoff. What to do with a key is found by looking, never carried along.
+// A work queue of keys. Each key has at most one worker, and a key added during its work runs once more afterwards.
+// The queue carries no payload: the worker reads the current state. Failed keys are retried with backoff.
 import type { Clock } from '../ports/clock.ts';
 
 export type Answer =
-  /** Forget the failures. */
+  /** Resets the key's failure count. */
   | { readonly kind: 'done' }
-  /** Come again after this time, failures forgotten. */
+  /** Resets the failure count and requeues the key after `ms`. */
   | { readonly kind: 'after'; readonly ms: number }
-  /** Come again with growing delays. */
+  /** Counts a failure and requeues the key with backoff. */
   | { readonly kind: 'backoff' };
 
 export interface QueueOptions {
   readonly clock: Clock;
-  /** Keys in work at once. */
+  /** The most keys processed at once. */
   readonly concurrency: number;
   readonly delayMs: (failures: number, random: number) => number;
   readonly work: (key: string, triggers: ReadonlySet<string>) => Promise<Answer>;
@@ -21,20 +21,20 @@ export interface QueueOptions {
   readonly onIdle?: (key: string) => void;
 }
 
-interface Waiting {
+interface QueuedKey {
   readonly triggers: Set<string>;
-  /** Only hinted at: a failure's pause is not cut short by it. */
-  weak: boolean;
+  /** True if only `hint` queued the key. A hint does not shorten a backoff. */
+  isHint: boolean;
 }
 
 export class Queue {
   readonly #options: QueueOptions;
-  /** Insertion order is the order of work; the value holds who asked, for the history only. */
-  readonly #dirty = new Map<string, Waiting>();
+  /** Keys are processed in insertion order. Their triggers are kept for the run history. */
+  readonly #dirty = new Map<string, QueuedKey>();
   readonly #processing = new Set<string>();
   readonly #failures = new Map<string, number>();
-  readonly #later = new Map<string, AbortController>();
-  #idle: (() => void)[] = [];
+  readonly #timers = new Map<string, AbortController>();
+  #idleListeners: (() => void)[] = [];
   #closed = false;
 
   constructor(options: QueueOptions) {
@@ -43,39 +43,39 @@ export class Queue {
 
   add(key: string, trigger: string): void {
     if (this.#closed) return;
-    this.#later.get(key)?.abort();
-    this.#later.delete(key);
+    this.#timers.get(key)?.abort();
+    this.#timers.delete(key);
     this.#enqueue(key, trigger, false);
   }
 
-  /** Something moved. A key that pauses after a failure keeps its pause: what moved may be the failure itself. */
+  /** Queues a key unless it is in backoff, because the failure itself may have caused the event. */
   hint(key: string, trigger: string): void {
     if (this.#closed || (this.failures(key) > 0 && !this.#processing.has(key))) return;
     this.#enqueue(key, trigger, true);
   }
 
-  #enqueue(key: string, trigger: string, weak: boolean): void {
-    const waiting = this.#dirty.get(key) ?? { triggers: new Set(), weak: true };
-    waiting.triggers.add(trigger);
-    waiting.weak &&= weak;
-    this.#dirty.set(key, waiting);
-    this.#pump();
+  #enqueue(key: string, trigger: string, isHint: boolean): void {
+    const queued = this.#dirty.get(key) ?? { triggers: new Set(), isHint: true };
+    queued.triggers.add(trigger);
+    queued.isHint &&= isHint;
+    this.#dirty.set(key, queued);
+    this.#startWorkers();
   }
 
   addAfter(key: string, ms: number, trigger: string): void {
     if (this.#closed) return;
-    this.#later.get(key)?.abort();
+    this.#timers.get(key)?.abort();
     const timer = new AbortController();
-    this.#later.set(key, timer);
+    this.#timers.set(key, timer);
     this.#options.clock.sleep(ms, timer.signal, true).then(
       () => {
-        if (this.#later.get(key) === timer) this.add(key, trigger);
+        if (this.#timers.get(key) === timer) this.add(key, trigger);
       },
       () => {},
     );
   }
 
-  /** A person or a new revision asks: try at once, and count failures anew. */
+  /** Resets the backoff, so that a manual trigger or a new revision is processed immediately. */
   forget(key: string): void {
     this.#failures.delete(key);
   }
@@ -88,55 +88,55 @@ export class Queue {
     return this.#processing.has(key) || this.#dirty.has(key);
   }
 
-  /** Resolves when nothing is in work and nothing waits to be (delayed keys do not count). */
+  /** Resolves when no key is running or queued. Delayed keys do not count. */
   idle(): Promise<void> {
     if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) return Promise.resolve();
-    return new Promise((resolve) => this.#idle.push(resolve));
+    return new Promise((resolve) => this.#idleListeners.push(resolve));
   }
 
-  /** No new work starts; resolves when what runs has ended. */
+  /** Starts no new work, and resolves when the running work has ended. */
   close(): Promise<void> {
     this.#closed = true;
-    for (const timer of this.#later.values()) timer.abort();
-    this.#later.clear();
+    for (const timer of this.#timers.values()) timer.abort();
+    this.#timers.clear();
     this.#dirty.clear();
     return this.idle();
   }
 
-  #pump(): void {
+  #startWorkers(): void {
     for (const [key, { triggers }] of this.#dirty) {
       if (this.#closed || this.#processing.size >= this.#options.concurrency) return;
       if (this.#processing.has(key)) continue;
       this.#dirty.delete(key);
       this.#processing.add(key);
-      void this.#work(key, triggers);
+      void this.#process(key, triggers);
     }
   }
 
-  async #work(key: string, triggers: ReadonlySet<string>): Promise<void> {
-    let answer: Answer;
+  async #process(key: string, triggers: ReadonlySet<string>): Promise<void> {
+    let result: Answer;
     try {
-      answer = await this.#options.work(key, triggers);
+      result = await this.#options.work(key, triggers);
     } catch (error) {
       this.#options.onError(key, error);
-      answer = { kind: 'backoff' };
+      result = { kind: 'backoff' };
     }
     this.#processing.delete(key);
-    if (answer.kind === 'backoff') {
+    if (result.kind === 'backoff') {
       const failures = this.failures(key) + 1;
       this.#failures.set(key, failures);
-      if (this.#dirty.get(key)?.weak) this.#dirty.delete(key);
+      if (this.#dirty.get(key)?.isHint) this.#dirty.delete(key);
       if (!this.#dirty.has(key))
         this.addAfter(key, this.#options.delayMs(failures, this.#options.clock.random()), 'retry');
     } else {
       this.#failures.delete(key);
-      if (answer.kind === 'after' && !this.#dirty.has(key)) this.addAfter(key, answer.ms, 'schedule');
+      if (result.kind === 'after' && !this.#dirty.has(key)) this.addAfter(key, result.ms, 'schedule');
     }
     if (!this.busy(key)) this.#options.onIdle?.(key);
-    this.#pump();
+    this.#startWorkers();
     if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) {
-      for (const resolve of this.#idle) resolve();
-      this.#idle = [];
+      for (const resolve of this.#idleListeners) resolve();
+      this.#idleListeners = [];
     }
   }
 }

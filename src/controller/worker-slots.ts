@@ -1,4 +1,4 @@
-// Worker slots: how many stacks may change the engine at once. A stack that only waits (settle) holds none.
+// A semaphore that limits how many stacks change the engine at once. A stack that is settling holds no slot.
 
 export class WorkerSlots {
   readonly #size: number;
@@ -9,7 +9,7 @@ export class WorkerSlots {
     this.#size = size;
   }
 
-  /** Resolves to the release, which may be called more than once. Rejects with the signal's reason. */
+  /** Resolves to an idempotent function that releases the slot. Rejects with the signal's reason. */
   async acquire(signal: AbortSignal): Promise<() => void> {
     signal.throwIfAborted();
     while (this.#taken >= this.#size) {

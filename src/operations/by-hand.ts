@@ -1,4 +1,5 @@
-// By hand: start, stop and restart of a whole stack by a person. Operations without hooks; the lease keeps the controller out meanwhile.
+// Starts, stops or restarts a whole stack on the operator's command. No Windlass hooks run, and the lease keeps the
+// controller out.
 
 import { hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
@@ -18,110 +19,124 @@ import type { Workbench } from './workbench.ts';
 export type ByHand = 'start' | 'stop' | 'restart';
 
 export interface DoneByHand {
-  /** Names of the containers it acted on. */
+  /** The names of the affected containers. */
   readonly containers: readonly string[];
-  /** Why what Compose runs after a start and before a stop of them was not run; null = it was, or none is declared. */
+  /** Why Compose's `post_start` and `pre_stop` hooks were skipped. Null if they ran or none are declared. */
   readonly unhooked: string | null;
 }
 
-/** One-shots that completed are not started again. A stop is remembered before its first container stops, so that nothing heals it, and
- * forgotten when all were started. Each service has as many containers afterwards as before, also where that is not what git says. */
-export async function byHand(bench: Workbench, stack: string, act: ByHand, signal: AbortSignal): Promise<DoneByHand> {
-  const { house, look } = bench;
-  const restoring = unfinishedRestores(house).find(({ plan }) => plan.target === stack);
+/**
+ * Completed one-shot services are not started again, and replica counts stay as they are even if git declares others.
+ * The `stopped` hold is stored before the first container stops, so that nothing heals the stack, and is deleted once
+ * all containers have started.
+ */
+export async function byHand(ctx: Workbench, stack: string, action: ByHand, signal: AbortSignal): Promise<DoneByHand> {
+  const { house: deps, look: observer } = ctx;
+  const restoring = unfinishedRestores(deps).find(({ plan }) => plan.target === stack);
   if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
-  // A project of that name may be somebody else's.
-  if (!isOnRecord(house.store, stack)) throw neverDeployed(stack);
-  const leases = holdLeases(house, [stack], undefined, { first: true });
+  // A Compose project of this name may exist without being managed by Windlass.
+  if (!isOnRecord(deps.store, stack)) throw neverDeployed(stack);
+  const leases = holdLeases(deps, [stack], undefined, { first: true });
   try {
-    await takeUpHooks(bench, [stack], { signal });
-    await wake(bench, stack, signal);
-    const applied = house.store.applied(stack);
-    const index = await look.fresh('known');
-    const containers = ordered(projectContainers(index, applied?.project ?? stack), applied, act);
+    await takeUpHooks(ctx, [stack], { signal });
+    await wake(ctx, stack, signal);
+    const applied = deps.store.applied(stack);
+    const index = await observer.fresh('known');
+    const containers = orderContainers(projectContainers(index, applied?.project ?? stack), applied, action);
     if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
-    const compose = await composeOf(bench, applied, signal);
-    if (act === 'stop')
-      house.store.putHold(stack, {
+    const compose = await loadComposeHookInput(ctx, applied, signal);
+    if (action === 'stop')
+      deps.store.putHold(stack, {
         kind: 'stopped',
-        reason: 'stopped by a person',
-        sinceMs: house.clock.nowMs(),
+        reason: 'requested with `windlass stop`',
+        sinceMs: deps.clock.nowMs(),
         untilMs: 0,
         service: '',
       });
-    const done: string[] = [];
-    const hooked = new Set<string>();
-    for (const one of containers) {
-      if (!concerns(act, one, applied?.roles[one.service] === 'completed')) continue;
+    const affected: string[] = [];
+    const handledByCompose = new Set<string>();
+    for (const container of containers) {
+      if (!isAffected(action, container, applied?.roles[container.service] === 'completed')) continue;
       signal.throwIfAborted();
-      if (compose.up === null || !compose.hooked.has(one.service)) await house.runtime[act](one.id, signal);
-      else if (!hooked.has(one.service)) {
-        hooked.add(one.service);
-        // What Compose did not make it does not count.
-        const all = containers.filter(({ service, configHash }) => service === one.service && configHash !== '');
-        const model = withCounts(compose.up.model, new Map([[one.service, all.length]]));
-        const up = { ...compose.up, model, services: [one.service] };
-        const start = () => house.runtime.up({ ...up, forceRecreate: false, noRecreate: true });
-        const restart = () => house.runtime.stopServices(up).then(start);
-        if (act === 'stop') await house.runtime.stopServices(up);
-        else if (act === 'start') await start();
+      if (compose.up === null || !compose.hooked.has(container.service))
+        await deps.runtime[action](container.id, signal);
+      else if (!handledByCompose.has(container.service)) {
+        handledByCompose.add(container.service);
+        // Compose does not count containers that it did not create.
+        const replicas = containers.filter(
+          ({ service, configHash }) => service === container.service && configHash !== '',
+        );
+        const model = withCounts(compose.up.model, new Map([[container.service, replicas.length]]));
+        const up = { ...compose.up, model, services: [container.service] };
+        const start = () => deps.runtime.up({ ...up, forceRecreate: false, noRecreate: true });
+        const restart = () => deps.runtime.stopServices(up).then(start);
+        if (action === 'stop') await deps.runtime.stopServices(up);
+        else if (action === 'start') await start();
         else {
-          const running = all.filter((each) => concerns(act, each, false)).map(({ id }) => id);
-          await throughRest(bench, stack, running, restart);
+          const running = replicas.filter((replica) => isAffected(action, replica, false)).map(({ id }) => id);
+          await throughRest(ctx, stack, running, restart);
         }
       }
-      done.push(one.name);
+      affected.push(container.name);
     }
-    if (act === 'start') house.store.deleteHold(stack, 'stopped', '');
-    const unhooked = containers.some((one) => done.includes(one.name) && compose.hooked.has(one.service));
-    return { containers: done, unhooked: unhooked ? compose.unread : null };
+    if (action === 'start') deps.store.deleteHold(stack, 'stopped', '');
+    const hasHooks = containers.some(
+      (container) => affected.includes(container.name) && compose.hooked.has(container.service),
+    );
+    return { containers: affected, unhooked: hasHooks ? compose.loadError : null };
   } finally {
     leases.release();
   }
 }
 
-/** What shares the namespaces of another one can only start after it, and is stopped before it. */
-function ordered(
+/** A container that shares another's namespaces must start after it and stop before it. */
+function orderContainers(
   containers: readonly ObservedContainer[],
   applied: Applied | null,
-  act: ByHand,
+  action: ByHand,
 ): readonly ObservedContainer[] {
   const names = inStartOrder(applied?.desired.services ?? []).map((service) => service.name);
   const sorted = [...containers].sort((a, b) => names.indexOf(a.service) - names.indexOf(b.service));
-  return act === 'stop' ? sorted.reverse() : sorted;
+  return action === 'stop' ? sorted.reverse() : sorted;
 }
 
-interface ThroughCompose {
-  /** Services in which Compose runs what they declare after a start and before a stop. */
+interface ComposeHookInput {
+  /** The services with `post_start` or `pre_stop` hooks, which only Compose can run. */
   readonly hooked: ReadonlySet<string>;
-  /** Null where nothing is to go through Compose, or cannot. */
+  /** The input for Compose. Null if no service has such hooks, or if the deployed model cannot be loaded. */
   readonly up: Omit<UpInput, 'services' | 'forceRecreate'> | null;
-  /** Why it cannot. A person can stop and start a stack all the same, without that. */
-  readonly unread: string | null;
+  /** Why the deployed model cannot be loaded. The stack can still be stopped and started, without the hooks. */
+  readonly loadError: string | null;
 }
 
-async function composeOf(bench: Workbench, applied: Applied | null, signal: AbortSignal): Promise<ThroughCompose> {
+async function loadComposeHookInput(
+  ctx: Workbench,
+  applied: Applied | null,
+  signal: AbortSignal,
+): Promise<ComposeHookInput> {
   const hooked = new Set(applied?.desired.services.filter(hasComposeHooks).map((service) => service.name));
-  if (!applied || hooked.size === 0) return { hooked, up: null, unread: null };
-  const unread = (why: string): ThroughCompose => ({ hooked, up: null, unread: why });
+  if (!applied || hooked.size === 0) return { hooked, up: null, loadError: null };
+  const skipHooks = (reason: string): ComposeHookInput => ({ hooked, up: null, loadError: reason });
   const commit = applied.revision.slice(0, 12);
   try {
-    const at = await bench.reader.read(applied.revision);
-    const loaded = at.fleet.stacks.get(applied.stack);
-    if (!loaded) return unread(`commit ${commit}, which was deployed, holds no readable stack ${applied.stack}`);
-    const resolved = await bench.resolver.resolve(loaded, at, signal);
+    const snapshot = await ctx.reader.read(applied.revision);
+    const loaded = snapshot.fleet.stacks.get(applied.stack);
+    if (!loaded) return skipHooks(`the deployed commit ${commit} has no valid stack ${applied.stack}`);
+    const resolved = await ctx.resolver.resolve(loaded, snapshot, signal);
     if (resolved.desired.digest !== applied.desired.digest)
-      return unread(`commit ${commit} is read otherwise now than when it was deployed; the next deploy mends that`);
+      return skipHooks(
+        `commit ${commit} now resolves differently than when it was deployed; the next deploy fixes this`,
+      );
     const { project, projectDir } = resolved.desired;
-    return { hooked, up: { project, projectDir, model: await resolved.model(signal), signal }, unread: null };
+    return { hooked, up: { project, projectDir, model: await resolved.model(signal), signal }, loadError: null };
   } catch (error) {
     signal.throwIfAborted();
-    const said = bench.house.redact(asFault(error, 'COMPOSE_FAILED').message);
-    return unread(`what was deployed cannot be read any more: ${said}`);
+    const message = ctx.house.redact(asFault(error, 'COMPOSE_FAILED').message);
+    return skipHooks(`cannot load the deployed revision: ${message}`);
   }
 }
 
-function concerns(act: ByHand, one: ObservedContainer, completed: boolean): boolean {
-  if (act === 'start') return (one.state === 'exited' || one.state === 'created') && !completed;
-  return one.state === 'running' || one.state === 'restarting';
+function isAffected(action: ByHand, container: ObservedContainer, completed: boolean): boolean {
+  if (action === 'start') return (container.state === 'exited' || container.state === 'created') && !completed;
+  return container.state === 'running' || container.state === 'restarting';
 }

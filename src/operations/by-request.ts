@@ -1,5 +1,5 @@
-// By request: stacks that live although git declares none of that name, since a restore, clone, move or recover made them under it. What is
-// wanted of them is the commit that was made of their archive. Of the engine nothing is changed here.
+// Tracks the stacks that a restore, clone, move or recover request created and that git does not declare.
+// Their desired state is a synthetic commit built from their archive.
 import type { LoadedFleet } from '../core/spec/loaded.ts';
 import type { Applied, Hold } from '../core/state/applied.ts';
 import type { Store } from '../ports/store.ts';
@@ -7,7 +7,7 @@ import { forgetMade, madeCommit, releaseMadePins } from './archive/archive-sourc
 import { forgetVolumes } from './archive/generations.ts';
 import { forgetInstalling, leftOf } from './gone.ts';
 
-const held = (because: Hold['because'] & string, reason: string, sinceMs: number): Hold => ({
+const createHold = (because: Hold['because'] & string, reason: string, sinceMs: number): Hold => ({
   kind: 'held',
   reason,
   sinceMs,
@@ -16,54 +16,60 @@ const held = (because: Hold['because'] & string, reason: string, sinceMs: number
   because,
 });
 
-/** What a restore that has ended leaves on its stack. */
+/** The hold that a finished restore puts on its stack. */
 export const restoredHold = (archive: string, sinceMs: number): Hold =>
-  held('restored', `restored from archive ${archive.slice(0, 12)}`, sinceMs);
+  createHold('restored', `restored from archive ${archive.slice(0, 12)}`, sinceMs);
 
-/** It keeps what git declares from what was restored. Where git declares nothing, there is nothing to keep from. */
+/**
+ * Whether the hold protects a restored stack from being redeployed from git. It has no effect on an undeclared stack.
+ */
 export const isAgainstGit = ({ because }: Hold): boolean => because === 'restored';
 
-/** Nothing is made empty in the place of what was to come back until a person says so. */
+/** The hold that keeps a stack from starting with empty volumes after its restore did not happen. */
 export const unrestoredHold = (request: string, stack: string, sinceMs: number): Hold =>
-  held(
+  createHold(
     'unrestored',
-    `the request ${request} did not bring it back from its archive; \`windlass resume ${stack}\` deploys it without that data`,
+    `request ${request} did not restore the stack from its archive; run \`windlass resume ${stack}\` to deploy it without that data`,
     sinceMs,
   );
 
 export const isUnrestored = ({ because }: Hold): boolean => because === 'unrestored';
 
-/** What a move leaves on its source, which has another name then. */
+/** The hold that a move puts on the stack's old name. */
 export const movingHold = (target: string, request: string, sinceMs: number): Hold =>
-  held('moved', `it is being moved to ${target} by the request ${request}`, sinceMs);
+  createHold('moved', `request ${request} is moving the stack to ${target}`, sinceMs);
 
-export const movedHold = (target: string, cure: string, sinceMs: number): Hold =>
-  held('moved', `it was moved to ${target}${cure === '' ? '' : `: ${cure}`}`, sinceMs);
+export const movedHold = (target: string, help: string, sinceMs: number): Hold =>
+  createHold('moved', `the stack was moved to ${target}${help === '' ? '' : `: ${help}`}`, sinceMs);
 
 export const isMoved = ({ because }: Hold): boolean => because === 'moved';
 
-/** After the last of it was taken away: neither what it was made of nor where its data lay is needed by anybody. `isDataGone` false: its volumes
- * are still there, under names that a stack of this name is to find. */
-export function forgetByRequest(store: Store, stack: string, isDataGone: boolean): void {
-  if (isDataGone) forgetVolumes(store, stack);
+/**
+ * Deletes the records of an uninstalled stack, including its synthetic commit. Unless `isDataRemoved` is set, the names
+ * of its volumes stay stored, so that a later stack of this name finds them.
+ */
+export function forgetByRequest(store: Store, stack: string, isDataRemoved: boolean): void {
+  if (isDataRemoved) forgetVolumes(store, stack);
   forgetMade(store, stack, new Set());
   releaseMadePins(store);
-  for (const about of ['refused', 'previous']) store.deleteValue(`${about}/${stack}`);
+  for (const prefix of ['refused', 'previous']) store.deleteValue(`${prefix}/${stack}`);
   forgetInstalling(store, stack);
   store.forget(stack);
 }
 
-/** Deployed at a made commit, not declared, and not to be taken away for that. One that left git is not among them, be its volumes restored
- * ones; nor is a first boot or a drill, which belongs to who made it until that takes it away. */
+/**
+ * Lists the undeclared stacks that run a synthetic commit and must not be pruned. This excludes a restored stack that
+ * was removed from git, and the temporary stack of a first boot or drill, which that operation removes itself.
+ */
 export const livesByRequest = (store: Store, fleet: LoadedFleet): readonly Applied[] =>
-  leftOf(fleet, store.allApplied()).filter((one) => wasMade(store, one));
+  leftOf(fleet, store.allApplied()).filter((applied) => wasMade(store, applied));
 
-/** The same but for what git declares by now. */
-export const wasMade = (store: Store, one: Applied): boolean =>
-  !one.prune && madeCommit(store, one.revision) !== null && !isOnItsWay(store, one);
+/** Whether a request created the stack, even if git has declared it since. */
+export const wasMade = (store: Store, applied: Applied): boolean =>
+  !applied.prune && madeCommit(store, applied.revision) !== null && !isOnItsWay(store, applied);
 
-/** A first boot or a drill. */
+/** Whether this is the temporary stack of a drill or of a restore's first boot. */
 export function isOnItsWay(store: Store, { revision }: Applied): boolean {
-  const made = madeCommit(store, revision);
-  return made !== null && (made.isolated === true || made.enclosed !== undefined);
+  const commit = madeCommit(store, revision);
+  return commit !== null && (commit.isolated === true || commit.enclosed !== undefined);
 }

@@ -1,4 +1,4 @@
-// What the steps of one deploy share: the house, how to look again, and what each stack was judged to be.
+// The state that the steps of one deploy share, including the latest evaluation of each stack.
 
 import { Fault } from '../core/fault.ts';
 import type { HookRecord } from '../core/status/event.ts';
@@ -8,13 +8,13 @@ import type { House } from './house.ts';
 import type { Judged } from './survey.ts';
 import type { Workbench } from './workbench.ts';
 
-/** Payload of a deploy target: plain JSON, so that a plan can be stored and printed. */
+/** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
 export interface DeployTarget {
   readonly stack: string;
   readonly revision: string;
-  /** Digest of what is desired. */
+  /** The digest of the desired state. */
   readonly desired: string;
-  /** Digest of what was observed when the plan was made. */
+  /** The digest of the state that was observed at planning time. */
   readonly observed: string;
 }
 
@@ -22,46 +22,55 @@ export interface DeployRun {
   readonly id: string;
   readonly house: House;
   readonly bench: Workbench;
-  /** As planned, then as its secrets were minted. */
+  /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
   readonly judged: Map<string, Judged>;
-  /** Taken while a stack changes the engine, given back while it settles: a wait never holds a worker that another stack needs. */
+  /**
+   * A stack holds a slot while it changes the engine but not while it settles, so that waiting never blocks another
+   * stack.
+   */
   readonly worker: { acquire(signal: AbortSignal): Promise<() => void> } | null;
-  /** Stack → aborted when a newer revision takes the place of this one. */
+  /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
   readonly superseded?: ReadonlyMap<string, AbortSignal>;
-  /** Stack → what this very deploy failed with when the controller died in one of its hooks: it ends so, and begins nothing. */
+  /**
+   * For each stack, the error of a hook of this deploy that a crash interrupted. The deploy fails with it before
+   * changing anything.
+   */
   readonly cut?: ReadonlyMap<string, Fault>;
-  /** Takes away what leaves the fleet and has a port that this stack takes over: last thing before its containers are made. */
-  readonly makeRoom?: (judged: Judged, ctx: Pick<StepContext, 'signal' | 'note'>) => Promise<void>;
-  /** A hook phase ended, well or not: into the record of the run. */
+  /**
+   * Uninstalls the pruned stacks whose port or container name this stack takes over, just before its containers are
+   * created.
+   */
+  readonly makeRoom?: (evaluated: Judged, ctx: Pick<StepContext, 'signal' | 'note'>) => Promise<void>;
+  /** Adds a finished hook phase, successful or not, to the run's record. */
   hookEnded(stack: string, hook: HookRecord): void;
 }
 
-/** The Fault of a run that a newer revision took the place of, or that a person wanted to stop. */
-export const supersededFault = (why = 'a newer revision arrived'): Fault =>
-  new Fault('CANCELLED', why, { data: { outcome: 'superseded' } });
+/** The error of a run that was superseded by a newer revision or stopped by the operator. */
+export const supersededFault = (message = 'superseded by a newer revision'): Fault =>
+  new Fault('CANCELLED', message, { data: { outcome: 'superseded' } });
 
-const judgedNow = planKey<Judged>('judged');
+const evaluationKey = planKey<Judged>('judged');
 
-/** From now on the run works on this. */
-export function setJudged(run: DeployRun, ctx: Pick<StepContext, 'cache'>, judged: Judged): void {
-  run.judged.set(judged.name, judged);
-  ctx.cache.set(judgedNow.at(judged.name), judged);
+/** Replaces the stack's evaluation for the rest of the run. */
+export function setJudged(run: DeployRun, ctx: Pick<StepContext, 'cache'>, evaluated: Judged): void {
+  run.judged.set(evaluated.name, evaluated);
+  ctx.cache.set(evaluationKey.at(evaluated.name), evaluated);
 }
 
-/** The stack as last seen in this run; looks again when the context is fresh. */
+/** Returns the stack's latest evaluation in this run. With `ctx.fresh` it observes the engine again. */
 export async function judgedOf(
   run: DeployRun,
   ctx: Pick<StepContext, 'cache' | 'fresh'>,
   stack: string,
 ): Promise<Judged> {
   const planned = run.judged.get(stack);
-  if (!planned) throw new Fault('NOT_FOUND', `there is no stack ${stack} in this plan`);
-  const key = judgedNow.at(stack);
+  if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
+  const key = evaluationKey.at(stack);
   if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
-  const judged = await run.bench.surveyor.again(
+  const evaluated = await run.bench.surveyor.again(
     planned,
     await run.bench.look.fresh([planned.resolved.desired.project]),
   );
-  ctx.cache.set(key, judged);
-  return judged;
+  ctx.cache.set(key, evaluated);
+  return evaluated;
 }

@@ -1,4 +1,4 @@
-// Deploy: the one verb. Makes what runs equal to what is desired, for one stack or many, and never touches data.
+// Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
 import { createHash } from 'node:crypto';
 import { asFault, Fault } from '../core/fault.ts';
@@ -27,7 +27,9 @@ import type { Workbench } from './workbench.ts';
 
 export interface DeployPlan {
   readonly data: PlanData<DeployTarget>;
-  /** Of desired, observed and steps: what a saved plan is refused by when it moved. */
+  /**
+   * Covers the desired state, the observed state and the steps. A saved plan is rejected when this digest has changed.
+   */
   readonly digest: string;
 }
 
@@ -44,13 +46,13 @@ export const DEPLOY_STEPS = [
   'record',
 ] as const;
 
-/** Pure: targets = stacks, phases = layers of the integration graph that hold any of them. */
+/** Builds a plan with one target per stack and one phase per non-empty dependency layer. It has no side effects. */
 export function planDeploy(
-  judged: readonly Judged[],
+  stacks: readonly Judged[],
   layers: readonly (readonly string[])[],
   concurrency: number,
 ): DeployPlan {
-  const byName = new Map(judged.map((one) => [one.name, one]));
+  const byName = new Map(stacks.map((evaluated) => [evaluated.name, evaluated]));
   const phases = layers
     .map((layer) => layer.filter((name) => byName.has(name)))
     .filter((layer) => layer.length > 0)
@@ -59,15 +61,15 @@ export function planDeploy(
       steps: [...DEPLOY_STEPS],
       concurrency,
       targets: layer.map((name) => {
-        const one = byName.get(name)!;
+        const evaluated = byName.get(name)!;
         return {
           id: name,
           payload: {
             stack: name,
-            revision: one.at.revision.commit,
-            desired: one.resolved.planDigest,
-            observed: one.diff.observedDigest,
-            ...hooksDigest(one),
+            revision: evaluated.at.revision.commit,
+            desired: evaluated.resolved.planDigest,
+            observed: evaluated.diff.observedDigest,
+            ...digestHooks(evaluated),
           },
         };
       }),
@@ -84,10 +86,10 @@ export function planDeploy(
   };
 }
 
-/** Hooks are no part of what is desired, but of what a plan does. */
-function hooksDigest(judged: Judged): { hooks?: string } {
-  const { before, after } = dueOf(judged, judged.attempt);
-  const hooks = [...before, ...after].map((phase) => [phase, actionsOf(judged.stack, judged.at, phase).actions]);
+/** Hooks are not part of the desired state, but they change what a plan does, so its digest covers them. */
+function digestHooks(evaluated: Judged): { hooks?: string } {
+  const { before, after } = dueOf(evaluated, evaluated.attempt);
+  const hooks = [...before, ...after].map((phase) => [phase, actionsOf(evaluated.stack, evaluated.at, phase).actions]);
   if (hooks.every(([, actions]) => actions?.length === 0)) return {};
   return { hooks: createHash('sha256').update(JSON.stringify(hooks)).digest('hex') };
 }
@@ -96,12 +98,15 @@ export interface DeployOptions {
   readonly bench: Workbench;
   readonly judged: readonly Judged[];
   readonly layers: readonly (readonly string[])[];
-  /** Who asked: `cli`, `push`, `drift`, `schedule`, … for the history. */
+  /** What started the deploy, for the run history: `cli`, `push`, `schedule` and so on. */
   readonly trigger: string;
-  /** What the history calls it; its hooks are those of the attempt on record. Default: what the diff says. */
+  /**
+   * Overrides the operation name in the history, which otherwise follows from the diff. The stored attempt still
+   * selects the hooks.
+   */
   readonly operation?: 'restore';
   readonly signal?: AbortSignal;
-  /** Drains: running cells finish, nothing new starts. */
+  /** Requests a graceful stop: running steps finish, and no new ones start. */
   readonly stop?: AbortSignal;
   readonly progress?: Observer;
   readonly confirm?: () => Promise<boolean> | boolean;
@@ -110,48 +115,50 @@ export interface DeployOptions {
   readonly worker?: DeployRun['worker'];
   readonly superseded?: DeployRun['superseded'];
   readonly cut?: DeployRun['cut'];
-  /** What leaves the fleet with this deploy: whoever of them has a port that a stack takes over is uninstalled right before that comes. */
+  /** The stacks to be pruned. One whose port or name is taken over is uninstalled just before its successor starts. */
   readonly leaving?: readonly Applied[];
 }
 
 export interface DeployOutcome {
   readonly digest: string;
   readonly runs: readonly RunRecord[];
-  /** Stack → what went wrong. */
+  /** The error of each stack that failed. */
   readonly failures: ReadonlyMap<string, Fault>;
-  /** After a stop, or a failure in an earlier layer. */
+  /** The stacks that were skipped after a stop or a failure in an earlier layer. */
   readonly notBegun: readonly string[];
-  /** Uninstalls of `leaving` that made room. */
+  /** The uninstalls that freed a port or container name for this deploy. */
   readonly removed: readonly RunRecord[];
 }
 
-/** Runs the deploy of `judged`. Throws DeclinedError, Fault LOCK_HELD; what fails or is cancelled per stack is in the outcome. */
+/** Throws DeclinedError or LOCK_HELD. Failures and cancellations of single stacks are returned in the outcome. */
 export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
-  const { bench, judged } = options;
-  const { house } = bench;
-  const { store, clock } = house;
-  const plan = planDeploy(judged, options.layers, house.settings.concurrency);
+  const { bench: ctx, judged: stacks } = options;
+  const { house: deps } = ctx;
+  const { store, clock } = deps;
+  const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
   const removed: RunRecord[] = [];
   const removing = new Map<string, Promise<void>>();
   const id = clock.id();
   const run: DeployRun = {
     id,
-    house,
-    bench,
-    judged: new Map(judged.map((one) => [one.name, one])),
+    house: deps,
+    bench: ctx,
+    judged: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
     worker: options.worker ?? null,
     ...(options.superseded ? { superseded: options.superseded } : {}),
     ...(options.cut ? { cut: options.cut } : {}),
-    async makeRoom(one, ctx) {
-      // Several may take over from the same one: it goes once.
-      for (const { leaver, what } of successionsOf([one], one.index, options.leaving ?? [])) {
-        let going = removing.get(leaver.stack);
-        if (!going && isOnRecord(store, leaver.stack)) {
-          ctx.note(`uninstall ${leaver.stack}, which left the fleet and has the ${what}`);
-          going = uninstall(bench, leaver, options.trigger, ctx.signal).then((record) => void removed.push(record));
-          removing.set(leaver.stack, going);
+    async makeRoom(evaluated, step) {
+      // Several stacks may take over from the same one, which must be uninstalled only once.
+      for (const { leaver: predecessor, what } of successionsOf([evaluated], evaluated.index, options.leaving ?? [])) {
+        let removal = removing.get(predecessor.stack);
+        if (!removal && isOnRecord(store, predecessor.stack)) {
+          step.note(`uninstall ${predecessor.stack}: it was removed from git and still uses ${what}`);
+          removal = uninstall(ctx, predecessor, options.trigger, step.signal).then(
+            (record) => void removed.push(record),
+          );
+          removing.set(predecessor.stack, removal);
         }
-        await going;
+        await removal;
       }
     },
     hookEnded(stack, hook) {
@@ -173,12 +180,12 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
     putEnd(store, after);
   };
   const ended = new Set<string>();
-  let isCut = false;
-  const watch: Observer = {
+  let wasCancelled = false;
+  const recorder: Observer = {
     onTargetEnd(_phase, stack, _slot, error) {
       ended.add(stack);
       if (!error) return finish(stack, 'succeeded', '');
-      const failed = faultOf(error);
+      const failed = toDeployFault(error);
       const { data } = failed;
       const superseded = data['outcome'] === 'superseded';
       const cancelled =
@@ -186,12 +193,12 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
       const fault = cancelled
         ? superseded
           ? supersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
-          : new Fault('CANCELLED', 'stopped before it was done', { cause: error })
+          : new Fault('CANCELLED', 'cancelled before the deploy finished', { cause: error })
         : failed;
       failures.set(stack, fault);
       const attempt = store.attempt(stack);
-      const message = house.redact(fault.message);
-      // A full disk may take one of them, or neither.
+      const message = deps.redact(fault.message);
+      // On a full disk either write may fail, so try both.
       try {
         if (attempt && !cancelled) store.putAttempt({ ...attempt, lastFault: { code: fault.code, message } });
       } finally {
@@ -202,10 +209,10 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const leases = options.dryRun
     ? null
     : holdLeases(
-        house,
-        judged.map((one) => one.name),
+        deps,
+        stacks.map((evaluated) => evaluated.name),
         undefined,
-        // Only a restore deploys inside of its own lease.
+        // Only a restore deploys under a lease that it already holds.
         { first: options.operation !== 'restore' },
       );
   try {
@@ -216,12 +223,12 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
       ...(options.stop ? { stop: options.stop } : {}),
       ...(options.confirm ? { confirm: options.confirm } : {}),
       ...(options.preview ? { out: { write: options.preview } } : {}),
-      progress: multiplex(watch, options.progress),
+      progress: multiplex(recorder, options.progress),
       journal: {
         record: (entry) => {
-          // The attempt and the run are on disk before the first cell of a stack changes anything.
-          const one = run.judged.get(entry.target);
-          if (one && !runs.has(entry.target)) runs.set(entry.target, begin(run, one, options));
+          // Store the attempt and the run before the stack's first step changes anything.
+          const evaluated = run.judged.get(entry.target);
+          if (evaluated && !runs.has(entry.target)) runs.set(entry.target, recordStart(run, evaluated, options));
           store.journal({
             run: id,
             phase: entry.phase,
@@ -235,102 +242,111 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
       },
     });
   } catch (error) {
-    // What failed per stack is told per stack; only what concerns the run as a whole goes up.
-    isCut = error instanceof CancelledError && !options.dryRun;
-    if (error instanceof DeclinedError || (failures.size === 0 && !isCut)) throw error;
+    // Failures of single stacks are returned. Only errors of the whole run are thrown.
+    wasCancelled = error instanceof CancelledError && !options.dryRun;
+    if (error instanceof DeclinedError || (failures.size === 0 && !wasCancelled)) throw error;
   } finally {
     try {
-      // A restore goes back by itself, to other folders.
-      const isOver = options.dryRun || options.operation === 'restore';
-      if (!isOver) for (const stack of failures.keys()) await putFilesBack(run, stack);
+      // A restore uses other folders and does its own rollback.
+      const keepsFiles = options.dryRun || options.operation === 'restore';
+      if (!keepsFiles) for (const stack of failures.keys()) await putFilesBack(run, stack);
     } finally {
       leases?.release();
     }
   }
-  const notBegun = options.dryRun ? [] : judged.map((one) => one.name).filter((name) => !ended.has(name));
-  if (isCut) for (const name of notBegun) failures.set(name, new Fault('CANCELLED', 'stopped before it was begun'));
+  const notBegun = options.dryRun ? [] : stacks.map((evaluated) => evaluated.name).filter((name) => !ended.has(name));
+  if (wasCancelled)
+    for (const name of notBegun) failures.set(name, new Fault('CANCELLED', 'cancelled before the deploy started'));
   return { digest: plan.digest, runs: [...runs.values()], failures, notBegun, removed };
 }
 
-/** A journal that takes nothing, as on a full disk, is no engine that refuses: who mends it is told to look at the disk. */
-function faultOf(error: unknown): Fault {
+/** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
+function toDeployFault(error: unknown): Fault {
   if (!(error instanceof JournalError && error.cause instanceof Fault)) return asFault(error, 'ENGINE_REFUSED');
   const { code, data } = error.cause;
   return new Fault(code, error.message, { data, cause: error });
 }
 
 /**
- * As `deploy`, but only what builds on a stack that failed is left out: a layer that fails ends its plan, and those of later layers that do not
- * need it go on in one of their own.
+ * Like `deploy`, but skips only the stacks that depend on a failed one. A failed layer ends its plan, so the
+ * independent stacks of later layers are deployed in a new plan.
  */
 export async function deployWhatCan(options: DeployOptions): Promise<DeployOutcome> {
-  let whole = await deploy(options);
+  let combined = await deploy(options);
   for (;;) {
-    const able = whole.failures.size === 0 ? [] : notBlocked(options.judged, whole);
-    if (able.length === 0 || options.stop?.aborted || options.signal?.aborted) return whole;
-    const names = new Set(able.map((one) => one.name));
+    const unblocked = combined.failures.size === 0 ? [] : listUnblocked(options.judged, combined);
+    if (unblocked.length === 0 || options.stop?.aborted || options.signal?.aborted) return combined;
+    const names = new Set(unblocked.map((evaluated) => evaluated.name));
     let next: DeployOutcome;
     try {
-      next = await deploy({ ...options, judged: able });
+      next = await deploy({ ...options, judged: unblocked });
     } catch (error) {
-      // What was done already is told all the same.
-      const fault = faultOf(error);
-      return { ...whole, failures: new Map([...whole.failures, ...able.map((one) => [one.name, fault] as const)]) };
+      // Still report the deploys that have completed.
+      const fault = toDeployFault(error);
+      return {
+        ...combined,
+        failures: new Map([...combined.failures, ...unblocked.map((evaluated) => [evaluated.name, fault] as const)]),
+      };
     }
-    whole = {
-      digest: whole.digest,
-      runs: [...whole.runs, ...next.runs],
-      failures: new Map([...whole.failures, ...next.failures]),
-      notBegun: [...whole.notBegun.filter((name) => !names.has(name)), ...next.notBegun],
-      removed: [...whole.removed, ...next.removed],
+    combined = {
+      digest: combined.digest,
+      runs: [...combined.runs, ...next.runs],
+      failures: new Map([...combined.failures, ...next.failures]),
+      notBegun: [...combined.notBegun.filter((name) => !names.has(name)), ...next.notBegun],
+      removed: [...combined.removed, ...next.removed],
     };
   }
 }
 
-/** Of what was not begun, what needs nothing that failed, and nothing that waits for that. */
-function notBlocked(judged: readonly Judged[], { failures, notBegun }: DeployOutcome): readonly Judged[] {
+/** Lists the skipped stacks that do not depend, directly or indirectly, on a failed stack. */
+function listUnblocked(stacks: readonly Judged[], { failures, notBegun }: DeployOutcome): readonly Judged[] {
   const blocked = new Set(failures.keys());
-  const waiting = judged.filter((one) => notBegun.includes(one.name) && !blocked.has(one.name));
-  // Each round adds at least one, so this many are enough.
+  const waiting = stacks.filter((evaluated) => notBegun.includes(evaluated.name) && !blocked.has(evaluated.name));
+  // A dependency chain is no longer than the list, so this many rounds reach all of it.
   for (const _round of waiting)
-    for (const one of waiting)
-      if (requiredStacks(one.dependencies).some((name) => blocked.has(name))) blocked.add(one.name);
-  return waiting.filter((one) => !blocked.has(one.name));
+    for (const evaluated of waiting)
+      if (requiredStacks(evaluated.dependencies).some((name) => blocked.has(name))) blocked.add(evaluated.name);
+  return waiting.filter((evaluated) => !blocked.has(evaluated.name));
 }
 
-/** Intent is on disk before the first mutation. */
-function begin(run: DeployRun, one: Judged, options: Pick<DeployOptions, 'trigger' | 'operation'>): RunRecord {
+/** Stores the attempt and the run record, so that the intent is on disk before the first mutation. */
+function recordStart(
+  run: DeployRun,
+  evaluated: Judged,
+  options: Pick<DeployOptions, 'trigger' | 'operation'>,
+): RunRecord {
   const { store, clock } = run.house;
-  const digest = one.resolved.desired.digest;
-  const before = store.attempt(one.name);
-  const same = before?.digest === digest;
-  const operation = operationOf(one, before);
-  if (one.applied === null) noteInstalling(store, appliedOf(run, one, {}));
+  const digest = evaluated.resolved.desired.digest;
+  const before = store.attempt(evaluated.name);
+  const isRetry = before?.digest === digest;
+  const operation = operationOf(evaluated, before);
+  if (evaluated.applied === null) noteInstalling(store, appliedOf(run, evaluated, {}));
   store.putAttempt({
-    stack: one.name,
+    stack: evaluated.name,
     digest,
-    revision: one.at.revision.commit,
-    count: same ? before.count + 1 : 1,
-    startedAtMs: same ? before.startedAtMs : clock.nowMs(),
+    revision: evaluated.at.revision.commit,
+    count: isRetry ? before.count + 1 : 1,
+    startedAtMs: isRetry ? before.startedAtMs : clock.nowMs(),
     operation,
-    completedPhases: same ? before.completedPhases : [],
+    completedPhases: isRetry ? before.completedPhases : [],
     converged: false,
     ...(before?.touched ? { touched: true } : {}),
     lastFault: null,
   });
   const record: RunRecord = {
-    id: `${run.id.slice(0, 12)}-${one.name}`,
-    stack: one.name,
+    id: `${run.id.slice(0, 12)}-${evaluated.name}`,
+    stack: evaluated.name,
     operation:
-      options.operation ?? (operation === 'rollback' ? 'rollback' : one.diff.situation === 'drift' ? 'heal' : 'deploy'),
+      options.operation ??
+      (operation === 'rollback' ? 'rollback' : evaluated.diff.situation === 'drift' ? 'heal' : 'deploy'),
     trigger: options.trigger,
-    revision: one.at.revision.commit,
+    revision: evaluated.at.revision.commit,
     digest,
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     outcome: 'running',
     message: '',
-    changes: one.diff.changes.map((change) => run.house.redact(formatChange(change))),
+    changes: evaluated.diff.changes.map((change) => run.house.redact(formatChange(change))),
   };
   store.putRun(record);
   return record;

@@ -8,10 +8,10 @@ import { ComposeQueries } from './load/compose-queries.ts';
 import { RequestReader } from './load/request-reader.ts';
 import { listDeployedStacks, readNameRecords, repositoryNameOf, storeNameRecords } from './load/stack-names.ts';
 
-/** Specs larger than this are refused. Source: SPEC 2. */
+/** The size limit for a declaration file. */
 export const SPEC_BYTES = 1024 * 1024;
 
-const REVISIONS_KEPT = 3;
+const MAX_CACHED_SNAPSHOTS = 3;
 
 export interface FleetAt {
   readonly revision: Revision;
@@ -20,20 +20,20 @@ export interface FleetAt {
 }
 
 export class FleetReader {
-  readonly #house: House;
+  readonly #deps: House;
   readonly #compose: ComposeQueries;
   readonly #cache: LoadCache = new Map();
-  readonly #kept = new Map<string, FleetAt>();
+  readonly #snapshots = new Map<string, FleetAt>();
   readonly #readers = new WeakMap<FleetAt, RequestReader>();
 
-  constructor(house: House) {
-    this.#house = house;
-    this.#compose = new ComposeQueries(house);
+  constructor(deps: House) {
+    this.#deps = deps;
+    this.#compose = new ComposeQueries(deps);
   }
 
   async read(commit: string): Promise<FleetAt> {
-    const known = this.#kept.get(commit);
-    return known && (await this.#readers.get(known)?.isCurrent()) ? known : this.#load(commit);
+    const cached = this.#snapshots.get(commit);
+    return cached && (await this.#readers.get(cached)?.isCurrent()) ? cached : this.#load(commit);
   }
 
   /** Whether the same commit now declares something else, for example because an untracked `.env` selects other profiles. */
@@ -45,10 +45,10 @@ export class FleetReader {
   }
 
   async #load(commit: string): Promise<FleetAt> {
-    const { source, store, settings, hostFiles } = this.#house;
+    const { source, store, settings, hostFiles } = this.#deps;
     const facts = await source.commit(commit);
     const listing = await source.list(commit);
-    const reader = new RequestReader(this.#house, hostFiles, this.#compose, listing);
+    const reader = new RequestReader(this.#deps, hostFiles, this.#compose, listing);
     const input: LoadInput = {
       listing,
       bundled: settings.bundled,
@@ -66,7 +66,7 @@ export class FleetReader {
       step = loading.next(texts);
     }
     storeNameRecords(store, step.value);
-    const at: FleetAt = {
+    const snapshot: FleetAt = {
       revision: {
         source: source.spec.name,
         ref: source.spec.ref.startsWith('refs/') ? source.spec.ref : `refs/heads/${source.spec.ref}`,
@@ -80,11 +80,11 @@ export class FleetReader {
       listing,
       fleet: step.value,
     };
-    this.#readers.set(at, reader);
-    this.#kept.set(commit, at);
-    const [oldest] = this.#kept.keys();
-    if (this.#kept.size > REVISIONS_KEPT && oldest !== undefined) this.#kept.delete(oldest);
-    return at;
+    this.#readers.set(snapshot, reader);
+    this.#snapshots.set(commit, snapshot);
+    const [oldest] = this.#snapshots.keys();
+    if (this.#snapshots.size > MAX_CACHED_SNAPSHOTS && oldest !== undefined) this.#snapshots.delete(oldest);
+    return snapshot;
   }
 }
 

@@ -1,4 +1,4 @@
-// What left the fleet: stacks that are on record but no longer declared, and whether they may be removed without asking. Pure.
+// Finds the deployed stacks that git no longer declares, and decides whether pruning them needs confirmation.
 import { createHash } from 'node:crypto';
 import { Fault } from '../core/fault.ts';
 import type { LoadedFleet } from '../core/spec/loaded.ts';
@@ -6,69 +6,75 @@ import type { Applied } from '../core/state/applied.ts';
 import type { Store } from '../ports/store.ts';
 
 export interface Gone {
-  /** To be removed: containers and networks, volumes never. */
+  /** The stacks whose containers and networks are to be removed. Volumes are never pruned. */
   readonly removable: readonly Applied[];
-  /** Left alone because their own prune flag is false. */
+  /** The stacks that are kept because they set `prune: false`. */
   readonly kept: readonly Applied[];
-  /** Why nothing is removed without a person's word; null = the guard is content. */
+  /** Why the operator must confirm the prune, or null if it may run unattended. */
   readonly guard: string | null;
-  /** Names the list, for `windlass prune --confirm`. */
+  /** Identifies the list for `windlass prune --confirm`. */
   readonly digest: string;
 }
 
 const installingKey = (stack: string): string => `installing/${stack}`;
 
-/** A first deploy that begins: should the stack leave the fleet before it ends well, what is there of it is still to be taken away. */
-export const noteInstalling = (store: Store, about: Applied): void =>
-  store.putValue(installingKey(about.stack), { ...about, hooks: '' });
+/** Records the start of a first deploy, so that the stack can be pruned even if that deploy never succeeds. */
+export const noteInstalling = (store: Store, applied: Applied): void =>
+  store.putValue(installingKey(applied.stack), { ...applied, hooks: '' });
 
 export const forgetInstalling = (store: Store, stack: string): void => store.deleteValue(installingKey(stack));
 
-/** What is deployed, and what was begun and never ended well. */
+/** Lists the deployed stacks, and those whose first deploy started but has not succeeded. */
 export function everDeployed(store: Store): readonly Applied[] {
   const applied = store.allApplied();
-  const begun = [...store.values('installing/').values()] as readonly Applied[];
-  return [...applied, ...begun.filter((one) => !applied.some((other) => other.stack === one.stack))];
+  const installing = [...store.values('installing/').values()] as readonly Applied[];
+  return [...applied, ...installing.filter((record) => !applied.some((other) => other.stack === record.stack))];
 }
 
-/** Something of it may be there: it was deployed, or its first deploy has begun. */
+/** Whether the stack may have resources on the engine: it was deployed, or its first deploy has started. */
 export const isOnRecord = (store: Store, stack: string): boolean =>
-  everDeployed(store).some((one) => one.stack === stack);
+  everDeployed(store).some((record) => record.stack === stack);
 
-/** On record, and no longer declared. A document that cannot be read is never "gone": its stack is in `fleet.broken`. */
+/**
+ * Lists the stacks that are no longer declared. A stack with an unreadable file is in `fleet.broken` and still counts
+ * as declared.
+ */
 export const leftOf = (fleet: LoadedFleet, applied: readonly Applied[]): readonly Applied[] =>
-  applied.filter((one) => !fleet.stacks.has(one.stack) && !fleet.broken.has(one.stack));
+  applied.filter((record) => !fleet.stacks.has(record.stack) && !fleet.broken.has(record.stack));
 
-/** An error of the fleet as a whole freezes everything. */
+/** The guard blocks the prune if too many stacks disappear at once, or if the fleet has a load error. */
 export function goneOf(fleet: LoadedFleet, applied: readonly Applied[], pruneLimit: number): Gone {
-  const left = leftOf(fleet, applied);
-  const removable = left.filter((one) => one.prune);
-  const kept = left.filter((one) => !one.prune);
+  const undeclared = leftOf(fleet, applied);
+  const removable = undeclared.filter((record) => record.prune);
+  const kept = undeclared.filter((record) => !record.prune);
   const allowed = Math.max(1, Math.floor(applied.length * pruneLimit));
-  const error = fleet.diagnostics.find((one) => one.severity === 'error');
+  const error = fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
   const guard = error
-    ? `the fleet cannot be read as a whole: ${error.summary}`
+    ? `cannot load the fleet: ${error.summary}`
     : removable.length > allowed
-      ? `${removable.length} of ${applied.length} stacks left the fleet at once; ${allowed} may go without asking`
+      ? `${removable.length} of ${applied.length} stacks were removed from git at once; pruning more than ${allowed} needs confirmation`
       : null;
-  return { removable, kept, guard, digest: digestOf(removable) };
+  return { removable, kept, guard, digest: digestPruneList(removable) };
 }
 
-/** Of what left the fleet those that a person names, also where they stay by themselves. Throws USAGE for what git declares, and NOT_FOUND. */
+/**
+ * Plans to prune the named stacks, even with `prune: false`. Throws USAGE for a declared stack and NOT_FOUND for an
+ * unknown one.
+ */
 export function goneNamed(fleet: LoadedFleet, applied: readonly Applied[], names: readonly string[]): Gone {
-  const left = leftOf(fleet, applied);
+  const undeclared = leftOf(fleet, applied);
   const removable = [...new Set(names)].sort().map((name) => {
-    const found = left.find((one) => one.stack === name);
+    const found = undeclared.find((record) => record.stack === name);
     if (found) return found;
     if (fleet.stacks.has(name) || fleet.broken.has(name))
-      throw new Fault('USAGE', `git declares stack ${name}: take it out of git, and it is removed`);
-    throw new Fault('NOT_FOUND', `nothing is on record of a stack ${name} that git does not declare`);
+      throw new Fault('USAGE', `cannot prune stack ${name}: git still declares it; remove it from git first`);
+    throw new Fault('NOT_FOUND', `cannot prune stack ${name}: no such stack is deployed`);
   });
-  return { removable, kept: [], guard: null, digest: digestOf(removable) };
+  return { removable, kept: [], guard: null, digest: digestPruneList(removable) };
 }
 
-const digestOf = (removable: readonly Applied[]): string =>
+const digestPruneList = (removable: readonly Applied[]): string =>
   createHash('sha256')
-    .update(JSON.stringify(removable.map((one) => [one.stack, one.desired.digest]).sort()))
+    .update(JSON.stringify(removable.map((record) => [record.stack, record.desired.digest]).sort()))
     .digest('hex')
     .slice(0, 16);

@@ -1,5 +1,4 @@
-// Hold now: why a stack is left as it is, if it is: what people and its own file say, a restore of it that is not finished, and
-// data that a request has yet to bring.
+// Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
 import { type RestoreRecord, unfinishedRestores } from './archive/restore.ts';
@@ -9,13 +8,13 @@ import type { House } from './house.ts';
 import { acceptedKey } from './lineage.ts';
 import { holdOf, isInTime } from './survey.ts';
 
-/** `unfinished`: asked once by who looks at many stacks. */
+/** A caller that checks many stacks can load `unfinished` once and pass it in. */
 export function holdNow(
-  house: House,
+  deps: House,
   stack: LoadedStack,
-  unfinished: readonly RestoreRecord[] = unfinishedRestores(house),
+  unfinished: readonly RestoreRecord[] = unfinishedRestores(deps),
 ): Hold | null {
-  const { store, clock } = house;
+  const { store, clock } = deps;
   const restoring = unfinished.find(({ plan }) => plan.target === stack.name);
   if (restoring)
     return {
@@ -28,10 +27,13 @@ export function holdNow(
   return holdOf(stack, store.holds(stack.name), clock.nowMs());
 }
 
-/** Of an accepted fleet: a hold that a commit has ended is over for good, also when that commit is taken back. One of a stack that git did not
- * declare when it was restored lasts against the declaration that comes first: data that was brought back is no surprise's to overwrite. */
+/**
+ * Deletes the holds that the accepted commit ends, so that reverting the commit does not bring them back. If a stack
+ * was undeclared when it was restored, its hold is bound to its first declaration, so that declaring it does not deploy
+ * over the restored data.
+ */
 export function settleHolds({ store, source }: House, { fleet, revision }: FleetAt): void {
-  // Against another than the accepted one nothing was held, and nothing has ended.
+  // Only the accepted commit may bind or end a hold.
   if (store.value(acceptedKey(source.spec.name)) !== revision.commit) return;
   for (const [name, holds] of store.allHolds()) {
     const declared = fleet.stacks.get(name)?.sourceDigest;
@@ -39,45 +41,49 @@ export function settleHolds({ store, source }: House, { fleet, revision }: Fleet
     for (const hold of holds)
       if (hold.whileDeclared === undefined) {
         if (!isAgainstGit(hold)) continue;
-        const reason = `${hold.reason}; a later commit to it or \`windlass resume ${name}\` deploys what git declares`;
+        const reason = `${hold.reason}; to deploy the version in git, commit a change to the stack or run \`windlass resume ${name}\``;
         store.putHold(name, { ...hold, reason, whileDeclared: declared });
       } else if (hold.whileDeclared !== declared) store.deleteHold(name, hold.kind, hold.service);
   }
 }
 
-/** Those that still hold a stack, told from what is on record alone. */
+/** Lists the holds that are in effect, using only the stored state. */
 export function holdsShown({ store, clock }: House, stack: string): readonly Hold[] {
   const applied = store.applied(stack);
   return store.holds(stack).filter(
     (hold) =>
       isInTime(hold, clock.nowMs()) &&
-      // Where git declares nothing there is nothing to keep from.
+      // A restore hold has no effect on a stack that git does not declare.
       !(hold.whileDeclared === undefined && isAgainstGit(hold) && applied !== null && wasMade(store, applied)),
   );
 }
 
-/** Stacks that authorised requests are about to bring back from an archive. */
+/** The stacks that approved requests are about to restore from an archive. */
 export interface Awaited {
-  /** Stack → the request that waits for nothing but its turn, its time or its end. */
+  /** For each stack, the ID of the request that is queued, scheduled or running. */
   readonly stacks: ReadonlyMap<string, string>;
-  /** Stack → the request that was to bring it back and no longer will: it expired, was rejected, withdrawn, changed or taken out of git. */
+  /**
+   * For each stack, the ID of a request that will no longer restore it: it expired or was rejected, withdrawn, changed
+   * or deleted.
+   */
   readonly lost: ReadonlyMap<string, string>;
-  /** Why it cannot be told which they are; null = it can. */
+  /** Why the pending restores could not be determined, or null if they could. */
   readonly unknown: string | null;
 }
 
 export const NONE_AWAITED: Awaited = { stacks: new Map(), lost: new Map(), unknown: null };
 
-/** Why a stack of which nothing is deployed yet is not made now; null = nothing speaks against it. */
+/** Returns the hold that delays a stack's first deploy until its data is restored, or null if it may be deployed. */
 export function awaitsArchive({ store, clock }: House, { stacks, lost, unknown }: Awaited, stack: string): Hold | null {
   if (store.applied(stack) !== null || store.attempt(stack) !== null) return null;
   const request = stacks.get(stack);
-  const gone = lost.get(stack);
-  if (request === undefined && gone === undefined && unknown === null) return null;
-  if (request === undefined && gone !== undefined) return unrestoredHold(gone, stack, clock.nowMs());
+  const abandonedRequest = lost.get(stack);
+  if (request === undefined && abandonedRequest === undefined && unknown === null) return null;
+  if (request === undefined && abandonedRequest !== undefined)
+    return unrestoredHold(abandonedRequest, stack, clock.nowMs());
   const reason =
     request !== undefined
-      ? `the request ${request} brings it back from an archive first`
-      : `whether a request brings it back from an archive first cannot be told: ${unknown}`;
+      ? `waiting for request ${request} to restore the stack from an archive`
+      : `cannot determine whether a restore of the stack is pending: ${unknown}`;
   return { kind: 'held', reason, sinceMs: clock.nowMs(), untilMs: 0, service: '' };
 }

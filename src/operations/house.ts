@@ -1,4 +1,4 @@
-// House: the ports and settings that every operation is handed. Made once, in wire.ts.
+// The ports and settings that every operation receives. They are created once, at startup.
 import type { Window } from '../core/status/window.ts';
 import type { ArchiveHouse } from '../ports/archive-house.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -16,31 +16,31 @@ import type { TrustHouse } from '../ports/trust-house.ts';
 import type { Envelope, Vault } from '../ports/vault.ts';
 
 export interface Settings {
-  /** Absolute. */
+  /** The absolute path of the state directory. */
   readonly stateDir: string;
-  /** How long a stack must stay well before a deploy counts, and how often it is looked at in that time. */
+  /** A deploy succeeds once the stack has stayed healthy for this long and for `settleSamples` checks. */
   readonly settleMs: number;
   readonly settleSamples: number;
-  /** Share of the stacks, 0–1, that may vanish at once before prune waits for a person. */
+  /** The fraction of the stacks, from 0 to 1, that may be pruned at once without confirmation. */
   readonly pruneLimit: number;
   readonly concurrency: number;
-  /** Of a deploy, where its stack names none. */
+  /** The deploy timeout for stacks that set none. */
   readonly timeoutMs: number;
-  /** When changes may be made to stacks that name no windows; empty = always. */
+  /** The deploy windows for stacks that declare none. An empty list allows deploys at any time. */
   readonly windows: readonly Window[];
-  /** Of Windlass itself. */
+  /** The Windlass version. */
   readonly version: string;
-  /** By name; `local` is always there. */
+  /** The nodes by name. `local` is always present. */
   readonly nodes: Readonly<Record<string, NodeFacts>>;
-  /** Bundled apps: path below `apps/` → text. */
+  /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;
-  /** Told to people as the writer of leases: host and process. */
+  /** Identifies this host and process as the owner of a lease. Lock errors show it. */
   readonly owner: string;
-  /** Is the writer of a lease known to have ended? False when it cannot be told (another host). */
+  /** Whether the process that owns a lease is known to have exited. This is always false for another host. */
   readonly hasEnded: (owner: string) => boolean;
 }
 
-/** What is known of an engine; for runtime refs. */
+/** The properties of a node that runtime references can read. */
 export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'internal-ip' | 'hostname', string>>>;
 
 export interface House {
@@ -49,23 +49,23 @@ export interface House {
   readonly plaintextFiles: PlaintextFiles;
   readonly hostFiles: HostFiles;
   readonly runtime: Runtime;
-  /** Jobs of hooks. */
+  /** Runs the job containers of hooks. */
   readonly oneShots: OneShots;
   readonly net: Net;
   readonly store: Store;
-  /** Volumes as streams; null where they cannot be reached. */
+  /** Reads and writes volumes as streams. Null if volumes are not accessible. */
   readonly payloads: Payloads | null;
   readonly archives: ArchiveHouse | null;
   readonly trust: TrustHouse | null;
   readonly vault: Vault | null;
-  /** Where other secret refs than the vault's are read. */
+  /** Resolve the secret references that do not point to the vault. */
   readonly providers?: SecretProviders;
-  /** Seals secrets that leave and opens those that come. */
+  /** Encrypts exported secrets and decrypts imported ones. */
   readonly envelope?: Envelope;
   readonly source: Source;
   readonly settings: Settings;
-  /** Removes secrets by value from anything that goes out. */
+  /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;
-  /** From now on `redact` removes this value. */
+  /** Registers a secret value for `redact`. */
   readonly hide: (value: string) => void;
 }

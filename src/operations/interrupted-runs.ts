@@ -1,10 +1,10 @@
-// Interrupted runs: history of a process that was killed still says `running`. Whoever knows that it is dead says so here.
+// Closes the history records that a crashed process left as `running`.
 import type { RunRecord } from '../core/status/event.ts';
 import type { House } from './house.ts';
 import { putEnd, unwrittenEnd } from './unwritten-ends.ts';
 
-/** What holds the lease of its stack from before its record to after it. */
-const UNDER_LEASE: ReadonlySet<string> = new Set([
+/** The operations that hold the stack's lease for as long as their record is `running`. */
+const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
   'deploy',
   'heal',
   'rollback',
@@ -14,37 +14,39 @@ const UNDER_LEASE: ReadonlySet<string> = new Set([
   'test',
   'backup',
 ]);
-// The work of a request begins before it has the lease.
+// A request's run is recorded before it takes the lease.
 const isUnderLease = ({ operation, trigger }: RunRecord): boolean =>
-  UNDER_LEASE.has(operation) && !trigger.startsWith('request ');
+  LEASED_OPERATIONS.has(operation) && !trigger.startsWith('request ');
 
-/** With the lease of the stack just taken: whatever ran under it is over. */
-export function endRunsUnderLease(house: Pick<House, 'store' | 'clock'>, stack: string): void {
-  for (const run of house.store.runs({ stack, outcome: 'running' })) if (isUnderLease(run)) interrupt(house, run);
+/** Call this right after acquiring the stack's lease, when no earlier run under that lease can still be active. */
+export function endRunsUnderLease(deps: Pick<House, 'store' | 'clock'>, stack: string): void {
+  for (const run of deps.store.runs({ stack, outcome: 'running' })) if (isUnderLease(run)) closeRun(deps, run);
 }
 
-/** For a controller that begins: all, but what another process does now under its lease. */
-export function endRunsOfTheDead(house: Pick<House, 'store' | 'clock'>, isHeld: (stack: string) => boolean): void {
-  for (const run of house.store.runs({ outcome: 'running' }))
-    if (!isUnderLease(run) || !isHeld(run.stack)) interrupt(house, run);
+/** At controller startup, closes all open runs except those whose lease another process still holds. */
+export function endRunsOfTheDead(deps: Pick<House, 'store' | 'clock'>, isLocked: (stack: string) => boolean): void {
+  for (const run of deps.store.runs({ outcome: 'running' }))
+    if (!isUnderLease(run) || !isLocked(run.stack)) closeRun(deps, run);
 }
 
-/** While others work: what ran under a lease that nobody holds any more. It is read again after the lease was looked at, since it may have
- * come to its own end before. */
-export function endRunsLeft(house: Pick<House, 'store' | 'clock'>, isHeld: (stack: string) => boolean): void {
-  for (const { id, stack } of house.store.runs({ outcome: 'running' }).filter(isUnderLease)) {
-    if (isHeld(stack)) continue;
-    const now = house.store.runs({ stack, outcome: 'running' }).find((run) => run.id === id);
-    if (now) interrupt(house, now);
+/**
+ * Closes the runs whose lease is no longer held, and is safe while other processes work. Each run is read again after
+ * the lease check, because it may have just finished normally.
+ */
+export function endRunsLeft(deps: Pick<House, 'store' | 'clock'>, isLocked: (stack: string) => boolean): void {
+  for (const { id, stack } of deps.store.runs({ outcome: 'running' }).filter(isUnderLease)) {
+    if (isLocked(stack)) continue;
+    const current = deps.store.runs({ stack, outcome: 'running' }).find((run) => run.id === id);
+    if (current) closeRun(deps, current);
   }
 }
 
-function interrupt({ store, clock }: Pick<House, 'store' | 'clock'>, run: RunRecord): void {
-  const known = unwrittenEnd(store, run.id);
-  if (known) {
-    putEnd(store, known);
+function closeRun({ store, clock }: Pick<House, 'store' | 'clock'>, run: RunRecord): void {
+  const unsaved = unwrittenEnd(store, run.id);
+  if (unsaved) {
+    putEnd(store, unsaved);
     return;
   }
-  const message = 'the process ended before the run did, or could not write down how it ended';
+  const message = 'the process exited during the run, or could not record its result';
   store.putRun({ ...run, outcome: 'interrupted', endedAtMs: clock.nowMs(), message });
 }

@@ -1,18 +1,18 @@
-// The last log lines of a container, bounded and redacted: what a failure shows. Never fails itself.
+// Reads the end of a container's log for an error report. The lines are truncated and redacted.
 import type { House } from './house.ts';
 
-const LINES = 20;
-const LINE_LENGTH = 500;
+const MAX_LINES = 20;
+const MAX_LINE_LENGTH = 500;
 
-export async function lastLines(house: Pick<House, 'runtime' | 'redact'>, id: string): Promise<string[]> {
+export async function lastLines(deps: Pick<House, 'runtime' | 'redact'>, id: string): Promise<string[]> {
   const lines: string[] = [];
   try {
-    for await (const line of house.runtime.logs(id, { tail: LINES, signal: AbortSignal.timeout(5_000) })) {
-      lines.push(house.redact(line.text).slice(0, LINE_LENGTH));
-      if (lines.length >= LINES) break;
+    for await (const line of deps.runtime.logs(id, { tail: MAX_LINES, signal: AbortSignal.timeout(5_000) })) {
+      lines.push(deps.redact(line.text).slice(0, MAX_LINE_LENGTH));
+      if (lines.length >= MAX_LINES) break;
     }
   } catch {
-    // the log of a container that is gone helps nobody; the failure itself is what counts
+    // The container may have been removed. A missing log must not hide the error that is being reported.
   }
   return lines;
 }

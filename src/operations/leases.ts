@@ -1,6 +1,4 @@
-// Leases: one writer per stack and engine. Held with a heartbeat while an operation runs; expire by themselves after a crash.
-// An operation may run another inside of itself: the lease is let go with the last of them. One that stands alone shares it with nobody;
-// one that is to be the first joins none that is under way.
+// Leases allow one writer per stack. A heartbeat renews them during an operation, and they expire after a crash.
 import { Fault } from '../core/fault.ts';
 import type { Store } from '../ports/store.ts';
 import type { House } from './house.ts';
@@ -14,79 +12,85 @@ export interface HeldLeases {
   release(): void;
 }
 
-/** What this process holds: the store knows processes only. */
-const heldHere = new WeakMap<Store, Map<string, { holders: number; readonly isAlone: boolean }>>();
+/** Counts the holders within this process, because the store only distinguishes between processes. */
+const localLeases = new WeakMap<Store, Map<string, { holders: number; readonly isExclusive: boolean }>>();
 
-/** Does a process that may be alive hold it? */
+/** Whether a process that may still be running holds the stack's lease. */
 export function isHeld({ store, clock, settings }: House, stack: string): boolean {
-  if (heldHere.get(store)?.has(stack)) return true;
-  const lease = store.leases().find((one) => one.name === leaseName(stack));
+  if (localLeases.get(store)?.has(stack)) return true;
+  const lease = store.leases().find((candidate) => candidate.name === leaseName(stack));
   return lease !== undefined && lease.expiresAtMs > clock.nowMs() && !settings.hasEnded(lease.owner);
 }
 
-/** Would this process be refused it now, also for work inside of its own? */
-export function isShut(house: House, stack: string): boolean {
-  const here = heldHere.get(house.store)?.get(stack);
-  return here ? here.isAlone : isHeld(house, stack);
+/** Whether even a nested operation of this process would be refused the lease. */
+export function isShut(deps: House, stack: string): boolean {
+  const local = localLeases.get(deps.store)?.get(stack);
+  return local ? local.isExclusive : isHeld(deps, stack);
 }
 
-/** All or nothing, in name order. Throws LOCK_HELD naming the owner. `lost` is called when a heartbeat finds the lease gone. */
+/**
+ * Acquires all leases in name order, or none. Throws LOCK_HELD with the owner's name. `onLost` is called when a
+ * heartbeat cannot renew a lease.
+ *
+ * Nested operations share a lease, which is released when the last one ends. With `outermost`, the call does not join a
+ * lease that this process holds. With `exclusive`, no later call can join this one either.
+ */
 export function holdLeases(
-  house: House,
+  deps: House,
   stacks: readonly string[],
-  lost: (stack: string) => void = () => {},
+  onLost: (stack: string) => void = () => {},
   options: { readonly alone?: boolean; readonly first?: boolean } = {},
 ): HeldLeases {
-  const { store, clock, settings } = house;
-  const { alone: isAlone = false, first: isFirst = false } = options;
-  const here = heldHere.get(store) ?? new Map<string, { holders: number; readonly isAlone: boolean }>();
-  heldHere.set(store, here);
+  const { store, clock, settings } = deps;
+  const { alone: isExclusive = false, first: isOutermost = false } = options;
+  const local = localLeases.get(store) ?? new Map<string, { holders: number; readonly isExclusive: boolean }>();
+  localLeases.set(store, local);
   const held: string[] = [];
   const release = (): void => {
     clearInterval(timer);
     for (const stack of held.splice(0)) {
-      const known = here.get(stack);
-      if (known && --known.holders > 0) continue;
-      here.delete(stack);
+      const existing = local.get(stack);
+      if (existing && --existing.holders > 0) continue;
+      local.delete(stack);
       store.release(leaseName(stack), settings.owner);
     }
   };
   const timer = setInterval(() => {
     for (const stack of held)
       try {
-        if (!store.renew(leaseName(stack), settings.owner, LEASE_MS, clock.nowMs())) lost(stack);
+        if (!store.renew(leaseName(stack), settings.owner, LEASE_MS, clock.nowMs())) onLost(stack);
       } catch {
-        // a busy database: the next heartbeat comes well before the lease ends
+        // The database is busy. The next heartbeat comes long before the lease expires.
       }
   }, LEASE_MS / 5);
   timer.unref();
   try {
     for (const stack of [...stacks].sort()) {
-      const known = here.get(stack);
-      if (known && (isAlone || isFirst || known.isAlone))
-        throw new Fault('LOCK_HELD', `stack ${stack} is being worked on by another operation of this process`, {
+      const existing = local.get(stack);
+      if (existing && (isExclusive || isOutermost || existing.isExclusive))
+        throw new Fault('LOCK_HELD', `stack ${stack} is locked by another operation of this process`, {
           data: { stack, owner: settings.owner },
         });
       const acquire = () => store.acquire(leaseName(stack), settings.owner, LEASE_MS, clock.nowMs());
-      const holder = () => store.leases().find((lease) => lease.name === leaseName(stack));
-      let got = acquire();
-      const dead = got ? undefined : holder();
-      if (dead && settings.hasEnded(dead.owner)) {
-        // Its process was killed on this very host: no need to wait for the lease to run out.
-        store.release(leaseName(stack), dead.owner);
-        got = acquire();
+      const findLease = () => store.leases().find((lease) => lease.name === leaseName(stack));
+      let acquired = acquire();
+      const blocking = acquired ? undefined : findLease();
+      if (blocking && settings.hasEnded(blocking.owner)) {
+        // The owner ran on this host and has exited, so there is no need to wait for the lease to expire.
+        store.release(leaseName(stack), blocking.owner);
+        acquired = acquire();
       }
-      if (!got) {
-        const other = holder();
-        throw new Fault('LOCK_HELD', `stack ${stack} is being worked on by ${other?.owner ?? 'another process'}`, {
+      if (!acquired) {
+        const other = findLease();
+        throw new Fault('LOCK_HELD', `stack ${stack} is locked by ${other?.owner ?? 'another process'}`, {
           data: { stack, owner: other?.owner ?? '' },
         });
       }
       held.push(stack);
-      if (known) known.holders++;
+      if (existing) existing.holders++;
       else {
-        here.set(stack, { holders: 1, isAlone });
-        endRunsUnderLease(house, stack);
+        local.set(stack, { holders: 1, isExclusive });
+        endRunsUnderLease(deps, stack);
       }
     }
   } catch (error) {

@@ -1,7 +1,5 @@
-// Published ports and container names: two that want the same one, or a container outside the fleet that has it. Found before anything is
-// touched.
-// What a stack has that leaves the fleet in the same plan is free: it goes right before who takes it over comes. Of one that only rests
-// meanwhile the ports are.
+// Detects conflicts over published ports and container names before a deploy changes anything.
+// A stack that the same plan prunes frees both its ports and its names. A quiesced stack frees only its ports.
 import { containerName } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { Fault } from '../core/fault.ts';
@@ -16,236 +14,262 @@ interface Claimant {
   readonly dependencies?: readonly Dependency[];
 }
 
-interface Claim {
+interface PortClaim {
   readonly hostIp: string;
   readonly holder: string;
   readonly project: string;
 }
 
-/** Stacks that are gone from the fleet: those that this plan takes away, and all of which something may still be there. */
+/**
+ * The deployed stacks that git no longer declares (`undeclared`), and those of them that this plan removes (`pruned`).
+ */
 export interface Leaving {
   readonly now: readonly Applied[];
   readonly all: readonly Applied[];
-  /** Stacks that do not run while this is deployed, and are there all the same. */
+  /** The stacks whose containers exist but are stopped during this deploy. */
   readonly resting?: readonly Applied[];
 }
 
 export const NONE_LEAVING: Leaving = { now: [], all: [] };
 
-/** Without an address a port is that of all addresses of both kinds. */
-const holds = (all: string, one: string): boolean =>
-  all === '' || (all === '0.0.0.0' && !one.includes(':')) || (all === '::' && one.includes(':'));
-const overlap = (a: string, b: string): boolean => a === b || holds(a, b) || holds(b, a);
-const keyOf = ({ published, protocol }: Pick<Port, 'published' | 'protocol'>): string => `${published}/${protocol}`;
+/** A port without a host address is bound to all IPv4 and IPv6 addresses. */
+const coversAddress = (wildcard: string, address: string): boolean =>
+  wildcard === '' || (wildcard === '0.0.0.0' && !address.includes(':')) || (wildcard === '::' && address.includes(':'));
+const addressesOverlap = (a: string, b: string): boolean => a === b || coversAddress(a, b) || coversAddress(b, a);
+const formatPort = ({ published, protocol }: Pick<Port, 'published' | 'protocol'>): string =>
+  `${published}/${protocol}`;
 
-function wantedPorts({ services }: Desired): readonly { readonly port: Port; readonly service: string }[] {
+function listDeclaredPorts({ services }: Desired): readonly { readonly port: Port; readonly service: string }[] {
   return services
     .filter(({ replicas }) => replicas > 0)
     .flatMap(({ name, ports }) => ports.map((port) => ({ port, service: name })))
     .filter(({ port }) => port.published !== 0);
 }
 
-function claimsOf(index: ObservedIndex, holderOf: (project: string, container: string) => string) {
-  const taken = new Map<string, Claim[]>();
+function indexPortClaims(index: ObservedIndex, describeHolder: (project: string, container: string) => string) {
+  const taken = new Map<string, PortClaim[]>();
   for (const { state, ports, project, name } of index.observed.containers) {
     if (state !== 'running' && state !== 'paused') continue;
     for (const port of ports)
       if (port.published !== 0) {
-        const key = keyOf(port);
-        const claim = { hostIp: port.hostIp, holder: holderOf(project, name), project };
+        const key = formatPort(port);
+        const claim = { hostIp: port.hostIp, holder: describeHolder(project, name), project };
         (taken.get(key) ?? taken.set(key, []).get(key)!).push(claim);
       }
   }
   return taken;
 }
 
-/** What no engine can give: a port for each of several replicas, or for two services at once. */
+/** Finds a conflict within one stack: a fixed port for several replicas, or the same port for two services. */
 export function ownClash({ name, resolved: { desired } }: Claimant): Fault | null {
   const taken: { readonly key: string; readonly hostIp: string; readonly service: string }[] = [];
   for (const { name: service, ports, replicas, networks, oneShot } of desired.services) {
-    // In the network of the host or of another container nothing is published, and what ends gives its port back.
+    // A service on the host's or another container's network publishes nothing, and a one-shot frees its port on exit.
     if (replicas === 0 || networks.length === 0 || oneShot === true) continue;
     for (const port of ports) {
       if (port.published === 0) continue;
       const { published, protocol } = port;
-      const refuse = (why: string): Fault =>
-        new Fault('PORT_TAKEN', `stack ${name} wants port ${keyOf(port)} ${why}`, {
+      const refuse = (detail: string): Fault =>
+        new Fault('PORT_TAKEN', `stack ${name} cannot publish port ${formatPort(port)} ${detail}`, {
           data: { stack: name, port: published, protocol, service, holder: `stack ${name}` },
         });
       if (replicas > 1) return refuse(`for each of ${replicas} replicas of ${service}`);
-      const key = keyOf(port);
-      const other = taken.find((one) => one.key === key && one.service !== service && overlap(one.hostIp, port.hostIp));
-      if (other) return refuse(`for ${other.service} and for ${service}`);
+      const key = formatPort(port);
+      const other = taken.find(
+        (claim) => claim.key === key && claim.service !== service && addressesOverlap(claim.hostIp, port.hostIp),
+      );
+      if (other) return refuse(`for both ${other.service} and ${service}`);
       taken.push({ key, hostIp: port.hostIp, service });
     }
   }
   return null;
 }
 
-const wantedNames = ({ services }: Desired): readonly { readonly name: string; readonly service: string }[] =>
+const listDeclaredNames = ({ services }: Desired): readonly { readonly name: string; readonly service: string }[] =>
   services.flatMap(({ replicas, containerName, name }) =>
     replicas > 0 && containerName !== null ? [{ name: containerName, service: name }] : [],
   );
 
-/** Names that Compose gives containers of the stack by itself. */
-const givenNames = (desired: Desired): readonly string[] =>
+/** Lists the names that Compose generates for services without `container_name`. */
+const listGeneratedNames = (desired: Desired): readonly string[] =>
   desired.services.flatMap((service) =>
     service.containerName === null
-      ? Array.from({ length: service.replicas }, (_, at) => containerName(desired, service, at + 1))
+      ? Array.from({ length: service.replicas }, (_, index) => containerName(desired, service, index + 1))
       : [],
   );
 
-/** Is it to have on the name that it bears? */
+/** Whether the container will still have its current name after the deploy. */
 function keepsName(desired: Desired, { name, service, number, project }: ObservedContainer, index: ObservedIndex) {
-  if (wantedNames(desired).some((one) => one.name === name)) return true;
-  const spec = desired.services.find((one) => one.name === service);
+  if (listDeclaredNames(desired).some((entry) => entry.name === name)) return true;
+  const spec = desired.services.find((candidate) => candidate.name === service);
   if (!spec || containerName(desired, spec, number) !== name) return false;
-  const all = (index.containers.get(project) ?? []).filter((one) => one.service === service && !one.oneOff);
-  return number <= spec.replicas || all.length <= spec.replicas;
+  const replicas = (index.containers.get(project) ?? []).filter(
+    (container) => container.service === service && !container.oneOff,
+  );
+  return number <= spec.replicas || replicas.length <= spec.replicas;
 }
 
-/** Whose it is where only some stacks are looked at: of another stack, or of a project that is none. */
-const strangerOf = (container: string, project: string): string =>
+/** Describes a container outside the checked stacks. It may belong to another stack or to an unmanaged project. */
+const describeExternalContainer = (container: string, project: string): string =>
   `container ${container}${project === '' ? '' : ` of project ${project}`}`;
 
-/** Who has what another stack asks for. */
-interface Clash {
+/** The current owner of a port or name that another stack needs. */
+interface Conflict {
   readonly holder: string;
   readonly project: string;
-  /** The stack that has it now and asks for it no more. */
-  readonly givenUpBy: string | null;
+  /** The owning stack if its new revision no longer uses the port or name, otherwise null. */
+  readonly releasedBy: string | null;
 }
 
-interface NameClash extends Clash {
+interface NameConflict extends Conflict {
   readonly name: string;
   readonly service: string;
 }
 
-/** Stack → who else has or wants the `container_name` of a service of it. Whoever has it keeps it. */
-function nameClashes(stacks: readonly Claimant[], index: ObservedIndex, leaving: Leaving): Map<string, NameClash> {
-  if (stacks.every((stack) => wantedNames(stack.resolved.desired).length === 0)) return new Map();
+/** Finds each stack's first `container_name` conflict. The current owner of a name keeps it. */
+function findNameConflicts(
+  stacks: readonly Claimant[],
+  index: ObservedIndex,
+  outgoing: Leaving,
+): Map<string, NameConflict> {
+  if (stacks.every((stack) => listDeclaredNames(stack.resolved.desired).length === 0)) return new Map();
   const byProject = new Map(stacks.map((stack) => [stack.resolved.desired.project, stack]));
-  const known = new Set([...leaving.all, ...(leaving.resting ?? [])].map((one) => one.project));
-  const goes = new Set(leaving.now.map((one) => one.project));
-  const holders = new Map<string, Clash>();
+  const known = new Set([...outgoing.all, ...(outgoing.resting ?? [])].map((applied) => applied.project));
+  const released = new Set(outgoing.now.map((applied) => applied.project));
+  const holders = new Map<string, Conflict>();
   for (const container of index.observed.containers) {
     const { name, project } = container;
-    if (goes.has(project)) continue;
+    if (released.has(project)) continue;
     const stack = byProject.get(project);
-    const isGivenUp = stack && !keepsName(stack.resolved.desired, container, index);
-    const holder = stack || known.has(project) ? `stack ${stack?.name ?? project}` : strangerOf(name, project);
-    holders.set(name, { project, holder, givenUpBy: isGivenUp ? stack.name : null });
+    const isReleased = stack && !keepsName(stack.resolved.desired, container, index);
+    const holder =
+      stack || known.has(project) ? `stack ${stack?.name ?? project}` : describeExternalContainer(name, project);
+    holders.set(name, { project, holder, releasedBy: isReleased ? stack.name : null });
   }
   for (const stack of stacks)
-    for (const name of givenNames(stack.resolved.desired))
+    for (const name of listGeneratedNames(stack.resolved.desired))
       if (!holders.has(name))
         holders.set(name, {
           project: stack.resolved.desired.project,
           holder: `stack ${stack.name}`,
-          givenUpBy: null,
+          releasedBy: null,
         });
-  const clashes = new Map<string, NameClash>();
-  for (const stack of inOrder(stacks)) {
+  const conflicts = new Map<string, NameConflict>();
+  for (const stack of sortByName(stacks)) {
     const { project } = stack.resolved.desired;
-    for (const { name, service } of wantedNames(stack.resolved.desired)) {
+    for (const { name, service } of listDeclaredNames(stack.resolved.desired)) {
       const other = holders.get(name);
-      if (other === undefined) holders.set(name, { project, holder: `stack ${stack.name}`, givenUpBy: null });
-      else if (other.project !== project && !clashes.has(stack.name))
-        clashes.set(stack.name, { name, service, ...other });
+      if (other === undefined) holders.set(name, { project, holder: `stack ${stack.name}`, releasedBy: null });
+      else if (other.project !== project && !conflicts.has(stack.name))
+        conflicts.set(stack.name, { name, service, ...other });
     }
   }
-  return clashes;
+  return conflicts;
 }
 
-interface PortClash extends Clash {
+interface PortConflict extends Conflict {
   readonly key: string;
   readonly service: string;
   readonly port: Port;
 }
 
-/** Stack → who else has or wants a port of it. The stack that already runs with it keeps it; else the first by name. */
-function portClashes(stacks: readonly Claimant[], index: ObservedIndex, leaving: Leaving): Map<string, PortClash> {
+/**
+ * Finds each stack's first port conflict. The stack that already publishes the port wins, or else the first by name.
+ */
+function findPortConflicts(
+  stacks: readonly Claimant[],
+  index: ObservedIndex,
+  outgoing: Leaving,
+): Map<string, PortConflict> {
   const byProject = new Map(stacks.map((stack) => [stack.resolved.desired.project, stack]));
-  const known = new Set([...leaving.all, ...(leaving.resting ?? [])].map((one) => one.project));
-  const goes = new Set([...leaving.now, ...(leaving.resting ?? [])].map((one) => one.project));
-  const taken = claimsOf(index, (project, container) =>
-    byProject.has(project) || known.has(project) ? `stack ${project}` : strangerOf(container, project),
+  const known = new Set([...outgoing.all, ...(outgoing.resting ?? [])].map((applied) => applied.project));
+  const released = new Set([...outgoing.now, ...(outgoing.resting ?? [])].map((applied) => applied.project));
+  const taken = indexPortClaims(index, (project, container) =>
+    byProject.has(project) || known.has(project) ? `stack ${project}` : describeExternalContainer(container, project),
   );
-  const clashes = new Map<string, PortClash>();
-  for (const stack of inOrder(stacks)) {
+  const conflicts = new Map<string, PortConflict>();
+  for (const stack of sortByName(stacks)) {
     const { desired } = stack.resolved;
-    for (const { port, service } of wantedPorts(desired)) {
-      const key = keyOf(port);
+    for (const { port, service } of listDeclaredPorts(desired)) {
+      const key = formatPort(port);
       const claims = taken.get(key) ?? taken.set(key, []).get(key)!;
       const other = claims.find(
-        (claim) => claim.project !== desired.project && !goes.has(claim.project) && overlap(claim.hostIp, port.hostIp),
+        (claim) =>
+          claim.project !== desired.project &&
+          !released.has(claim.project) &&
+          addressesOverlap(claim.hostIp, port.hostIp),
       );
-      if (other && !clashes.has(stack.name)) {
+      if (other && !conflicts.has(stack.name)) {
         const { holder, project } = other;
-        const giver = byProject.get(project);
-        const isGivenUp = giver && !wantedPorts(giver.resolved.desired).some((one) => keyOf(one.port) === key);
-        clashes.set(stack.name, { key, service, port, holder, project, givenUpBy: isGivenUp ? giver.name : null });
+        const owner = byProject.get(project);
+        const isReleased =
+          owner && !listDeclaredPorts(owner.resolved.desired).some((entry) => formatPort(entry.port) === key);
+        conflicts.set(stack.name, { key, service, port, holder, project, releasedBy: isReleased ? owner.name : null });
       }
       if (!other) claims.push({ hostIp: port.hostIp, holder: `stack ${stack.name}`, project: desired.project });
     }
   }
-  return clashes;
+  return conflicts;
 }
 
-const inOrder = (stacks: readonly Claimant[]): readonly Claimant[] =>
+const sortByName = (stacks: readonly Claimant[]): readonly Claimant[] =>
   [...stacks].sort((a, b) => (a.name < b.name ? -1 : 1));
 
-/** Whether `from` is reached from `to` by going from each stack to those that it waits for. */
+/** Whether `from` waits for `to`, directly or through other stacks. */
 function waitsFor(from: string, to: string, next: (stack: string) => readonly string[]): boolean {
   const seen = new Set([from]);
-  for (const one of seen) for (const other of next(one)) seen.add(other);
+  for (const name of seen) for (const other of next(name)) seen.add(other);
   return seen.has(to);
 }
 
-/** Stack → the fault that names both sides. */
+/** Returns, for each stack with a conflict, an error that names both parties. */
 export function clashesOf(
   stacks: readonly Claimant[],
   index: ObservedIndex,
-  leaving: Leaving = NONE_LEAVING,
+  outgoing: Leaving = NONE_LEAVING,
 ): ReadonlyMap<string, Fault> {
-  const names = nameClashes(stacks, index, leaving);
-  const ports = portClashes(stacks, index, leaving);
-  const left = new Set(leaving.all.map((one) => one.project));
-  const resting = new Set(leaving.resting?.map((one) => one.project));
+  const names = findNameConflicts(stacks, index, outgoing);
+  const ports = findPortConflicts(stacks, index, outgoing);
+  const undeclared = new Set(outgoing.all.map((applied) => applied.project));
+  const quiesced = new Set(outgoing.resting?.map((applied) => applied.project));
   const byName = new Map(stacks.map((stack) => [stack.name, stack]));
-  const givers = (stack: string): readonly string[] =>
-    [names.get(stack)?.givenUpBy, ports.get(stack)?.givenUpBy].filter((one) => typeof one === 'string');
-  const providers = (stack: string): readonly string[] =>
-    requiredStacks(byName.get(stack)?.dependencies ?? []).filter((one) => byName.has(one));
-  const isCircle = (giver: string, stack: string): boolean => waitsFor(giver, stack, givers);
-  const isCaught = (giver: string, stack: string): boolean =>
-    waitsFor(giver, stack, (one) => [...givers(one), ...providers(one)]);
+  const listReleasers = (stack: string): readonly string[] =>
+    [names.get(stack)?.releasedBy, ports.get(stack)?.releasedBy].filter((name) => typeof name === 'string');
+  const listProviders = (stack: string): readonly string[] =>
+    requiredStacks(byName.get(stack)?.dependencies ?? []).filter((name) => byName.has(name));
+  const isSwap = (owner: string, stack: string): boolean => waitsFor(owner, stack, listReleasers);
+  const isDeadlocked = (owner: string, stack: string): boolean =>
+    waitsFor(owner, stack, (name) => [...listReleasers(name), ...listProviders(name)]);
 
-  /** When the stack can have what another one has: after that was deployed, or never while each waits for the next, and the last for the first.
-   * Who has it now keeps it until then: Compose would take the containers of the stack away before it finds that it cannot make the new ones. */
-  const why = (stack: string, { givenUpBy: giver, project }: Clash, firstStep: string): string => {
-    if (giver === null) return left.has(project) ? '; that stack left the fleet and is not taken away yet' : '';
-    if (isCircle(giver, stack))
-      return `; ${giver} waits in its turn for what ${stack} has: let one of them ${firstStep} in a commit of its own first, then swap`;
-    if (isCaught(giver, stack))
-      return `; ${giver} gives it up in this commit, but waits in its turn for ${stack}: let ${giver} give it up in a commit of its own first`;
-    return `; ${giver} gives it up in this commit: ${stack} can be deployed after it`;
+  /**
+   * Explains when the port or name becomes free: after its owner is deployed, or never if the stacks wait for each
+   * other. The deploy must not start earlier, because Compose would remove the old containers before it fails to create
+   * the new ones.
+   */
+  const explainConflict = (stack: string, { releasedBy: owner, project }: Conflict, firstStep: string): string => {
+    if (owner === null)
+      return undeclared.has(project) ? '; that stack was removed from git but has not been pruned yet' : '';
+    if (isSwap(owner, stack))
+      return `; ${owner} also needs a port or name that ${stack} uses: make one of them ${firstStep} in a separate commit first, then swap`;
+    if (isDeadlocked(owner, stack))
+      return `; ${owner} releases it in this commit, but must itself wait for ${stack}: release it from ${owner} in a separate commit first`;
+    return `; ${owner} releases it in this commit, so ${stack} can be deployed after ${owner}`;
   };
 
   const faults = new Map<string, Fault>();
-  for (const [stack, clash] of ports) {
-    const { key, service, port, holder } = clash;
-    const message = `stack ${stack} wants port ${key}, which ${holder} has${why(stack, clash, 'publish a free port')}`;
+  for (const [stack, conflict] of ports) {
+    const { key, service, port, holder } = conflict;
+    const message = `stack ${stack} needs port ${key}, which is used by ${holder}${explainConflict(stack, conflict, 'publish a free port')}`;
     const data = { stack, port: port.published, protocol: port.protocol, service, holder };
     faults.set(stack, new Fault('PORT_TAKEN', message, { data }));
   }
-  for (const [stack, clash] of names) {
+  for (const [stack, conflict] of names) {
     if (faults.has(stack)) continue;
-    const { name, service, holder, project } = clash;
-    const until = resting.has(project)
-      ? '; a container keeps its name while it only rests: take that `container_name` out of it first'
-      : why(stack, clash, 'take another container name');
-    const message = `stack ${stack} wants the container name ${name}, which ${holder} has${until}`;
+    const { name, service, holder, project } = conflict;
+    const explanation = quiesced.has(project)
+      ? '; a stopped container keeps its name: remove `container_name` from that stack first'
+      : explainConflict(stack, conflict, 'use another container name');
+    const message = `stack ${stack} needs the container name ${name}, which is used by ${holder}${explanation}`;
     faults.set(stack, new Fault('NAME_TAKEN', message, { data: { name, service, holder } }));
   }
   for (const stack of stacks) {
@@ -255,14 +279,14 @@ export function clashesOf(
   return faults;
 }
 
-/** Whoever rests while it is archived publishes nothing, and is to find its ports when it wakes. */
-export function restingClash({ name, resolved }: Claimant, resting: readonly Claimant[]): Fault | null {
-  for (const { port, service } of wantedPorts(resolved.desired))
-    for (const { name: holder, resolved: its } of resting)
-      for (const { port: theirs } of holder === name ? [] : wantedPorts(its.desired))
-        if (keyOf(port) === keyOf(theirs) && overlap(port.hostIp, theirs.hostIp)) {
+/** A stack that is quiesced for a backup publishes no ports, but needs them again when it restarts. */
+export function restingClash({ name, resolved }: Claimant, quiesced: readonly Claimant[]): Fault | null {
+  for (const { port, service } of listDeclaredPorts(resolved.desired))
+    for (const { name: holder, resolved: other } of quiesced)
+      for (const { port: otherPort } of holder === name ? [] : listDeclaredPorts(other.desired))
+        if (formatPort(port) === formatPort(otherPort) && addressesOverlap(port.hostIp, otherPort.hostIp)) {
           const { published, protocol } = port;
-          const message = `stack ${name} wants port ${keyOf(port)}, which stack ${holder} has, that rests for its backup`;
+          const message = `stack ${name} needs port ${formatPort(port)}, which belongs to stack ${holder}; that stack is only stopped for its backup`;
           return new Fault('PORT_TAKEN', message, {
             data: { stack: name, port: published, protocol, service, holder: `stack ${holder}` },
           });
@@ -271,31 +295,36 @@ export function restingClash({ name, resolved }: Claimant, resting: readonly Cla
 }
 
 export interface Succession {
-  /** Who leaves. */
+  /** The stack that is being pruned. */
   readonly leaver: Applied;
-  /** What `by` takes over of it: `port 8080/tcp`, `container name proxy`. */
+  /** The resource that the successor takes over, such as `port 8080/tcp` or `container name proxy`. */
   readonly what: string;
   readonly by: string;
 }
 
-/** Which of those that leave have ports or container names of which these stacks: they go right before those come, and stay when those cannot. */
+/**
+ * Finds the pruned stacks whose port or container name one of `stacks` needs. Each is removed just before its successor
+ * starts, and keeps running if the successor cannot be deployed.
+ */
 export function successionsOf(
   stacks: readonly Claimant[],
   index: ObservedIndex,
-  leaving: readonly Applied[],
+  outgoing: readonly Applied[],
 ): readonly Succession[] {
-  if (leaving.length === 0) return [];
-  const taken = claimsOf(index, (project) => project);
-  return leaving.flatMap((leaver) => {
-    const names = new Set((index.containers.get(leaver.project) ?? []).map((one) => one.name));
+  if (outgoing.length === 0) return [];
+  const taken = indexPortClaims(index, (project) => project);
+  return outgoing.flatMap((predecessor) => {
+    const names = new Set((index.containers.get(predecessor.project) ?? []).map((container) => container.name));
     for (const { name, resolved } of stacks) {
-      for (const { port } of wantedPorts(resolved.desired)) {
-        const claims = taken.get(keyOf(port)) ?? [];
-        if (claims.some((claim) => claim.project === leaver.project && overlap(claim.hostIp, port.hostIp)))
-          return [{ leaver, what: `port ${keyOf(port)}`, by: name }];
+      for (const { port } of listDeclaredPorts(resolved.desired)) {
+        const claims = taken.get(formatPort(port)) ?? [];
+        if (
+          claims.some((claim) => claim.project === predecessor.project && addressesOverlap(claim.hostIp, port.hostIp))
+        )
+          return [{ leaver: predecessor, what: `port ${formatPort(port)}`, by: name }];
       }
-      const wanted = wantedNames(resolved.desired).find((one) => names.has(one.name));
-      if (wanted) return [{ leaver, what: `container name ${wanted.name}`, by: name }];
+      const wanted = listDeclaredNames(resolved.desired).find((entry) => names.has(entry.name));
+      if (wanted) return [{ leaver: predecessor, what: `container name ${wanted.name}`, by: name }];
     }
     return [];
   });

@@ -1,4 +1,4 @@
-// Preview of a rollback by a person: which commit it goes back to, and what that would change. Reads only.
+// Previews a manual rollback: its target commit and the changes that it would make.
 import { Fault } from '../core/fault.ts';
 import { neverDeployed } from '../core/spec/unknown-stack.ts';
 import type { FleetAt } from './fleet-at.ts';
@@ -10,38 +10,40 @@ import type { Judged, Surveyed } from './survey.ts';
 import type { Workbench } from './workbench.ts';
 
 export interface RollbackPreview {
-  /** The newest commit, that is refused from then on. */
+  /** The newest commit, whose version of the stack the rollback rejects. */
   readonly from: FleetAt;
-  /** What it asks for was not deployed: the stack stays what it was before. */
+  /** True if the newest version was never deployed successfully, so the target is the applied revision. */
   readonly isUndeployed: boolean;
   readonly at: FleetAt;
   readonly one: Surveyed;
-  /** What it runs around that. */
+  /** The hooks that the rollback would run. */
   readonly hooks: readonly HookPreview[];
 }
 
-/** Throws NOT_FOUND when there is nothing to go back to. */
-export async function previewRollback(
-  bench: Workbench,
-  stack: string,
-  to: string | undefined,
-): Promise<RollbackPreview> {
-  const { store, source } = bench.house;
-  const from = await bench.reader.read(await source.fetch());
-  const target = to ?? (await rollbackTarget(bench, stack, from));
+/** Throws NOT_FOUND if there is no revision to roll back to. */
+export async function previewRollback(ctx: Workbench, stack: string, to: string | undefined): Promise<RollbackPreview> {
+  const { store, source } = ctx.house;
+  const from = await ctx.reader.read(await source.fetch());
+  const target = to ?? (await rollbackTarget(ctx, stack, from));
   if (target === undefined && !isOnRecord(store, stack)) throw neverDeployed(stack);
   if (target === undefined)
-    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; name a commit with --to`);
-  const { at } = await stackAt(bench, (await source.commit(target)).id, stack);
-  const [one] = await bench.surveyor.survey([stack], at, await bench.look.fresh([stack]));
-  if (!one) throw new Error(`no verdict on ${stack}`);
-  const isUndeployed = at.revision.commit === store.applied(stack)?.revision;
-  return { from, isUndeployed, at, one, hooks: one.kind === 'judged' ? hooksOf(one, from) : [] };
+    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
+  const { at: snapshot } = await stackAt(ctx, (await source.commit(target)).id, stack);
+  const [evaluation] = await ctx.surveyor.survey([stack], snapshot, await ctx.look.fresh([stack]));
+  if (!evaluation) throw new Error(`stack ${stack} was not evaluated`);
+  const isUndeployed = snapshot.revision.commit === store.applied(stack)?.revision;
+  return {
+    from,
+    isUndeployed,
+    at: snapshot,
+    one: evaluation,
+    hooks: evaluation.kind === 'judged' ? previewRollbackHooks(evaluation, from) : [],
+  };
 }
 
-/** As it will be judged once what `from` asks for is refused. */
-function hooksOf(one: Judged, from: FleetAt): readonly HookPreview[] {
+/** Previews the hooks as if the rollback were already recorded. */
+function previewRollbackHooks(evaluated: Judged, from: FleetAt): readonly HookPreview[] {
   const { commit } = from.revision;
-  const { sourceDigest } = from.fleet.stacks.get(one.name) ?? one.stack;
-  return previewHooks({ ...one, insteadOf: { revision: commit, sourceDigest, reason: 'rolled back by a person' } });
+  const { sourceDigest } = from.fleet.stacks.get(evaluated.name) ?? evaluated.stack;
+  return previewHooks({ ...evaluated, insteadOf: { revision: commit, sourceDigest, reason: 'manual rollback' } });
 }

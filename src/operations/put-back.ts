@@ -1,56 +1,60 @@
-// Put back: a deploy that failed before it touched a container leaves the project folder as that container knows it. A mounted file is seen
-// at once, also by who was never made anew.
+// Reverts the project folder after a deploy that failed before it changed any container.
+// Otherwise the old containers would see the failed revision's files through their bind mounts.
 import { asFault } from '../core/fault.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { areWritten } from './mounted-files/tracked-files.ts';
 import { writeFilesBack } from './steps/materialize.ts';
 import type { Judged } from './survey.ts';
 
-/** Files in the way that one event names. */
-const MOST_TOLD = 5;
+/** The most conflicting files that one event lists. */
+const MAX_FILES_SHOWN = 5;
 
-/** Writes the files of what is deployed again. What cannot be put back is told as an event; it throws nothing. */
+/** Writes the applied revision's files again. It never throws: a failure is reported as an event. */
 export async function putFilesBack(run: DeployRun, name: string): Promise<void> {
-  const judged = run.judged.get(name);
-  if (!judged) return;
+  const evaluated = run.judged.get(name);
+  if (!evaluated) return;
   try {
-    await putBack(run, name, judged);
+    await revertOrWarn(run, name, evaluated);
   } catch {
-    // Not even an event could be written: the disk is full, and what the deploy failed with is what has to be told.
+    // Even the event could not be stored, as on a full disk. This must not hide the deploy's own error.
   }
 }
 
-async function putBack(run: DeployRun, name: string, judged: Judged): Promise<void> {
-  const { bench, house } = run;
-  const { store, clock, redact } = house;
-  const { commit } = judged.at.revision;
+async function revertOrWarn(run: DeployRun, name: string, evaluated: Judged): Promise<void> {
+  const { bench: ctx, house: deps } = run;
+  const { store, clock, redact } = deps;
+  const { commit } = evaluated.at.revision;
   const applied = store.applied(name);
   // Once converge has begun, some containers may be of the new revision.
   if (!applied || store.attempt(name)?.touched) return;
-  const [failed, runs] = [`${commit.slice(0, 7)}, which failed`, `${applied.revision.slice(0, 7)}, which runs`];
-  const tell = (what: string): void => {
+  const [failed, running] = [
+    `the failed revision ${commit.slice(0, 7)}`,
+    `the running revision ${applied.revision.slice(0, 7)}`,
+  ];
+  const emitWarning = (message: string): void => {
     store.appendEvent({
       atMs: clock.nowMs(),
       stack: name,
       level: 'warning',
       reason: 'FilesAhead',
-      message: redact(what),
+      message: redact(message),
       revision: commit,
     });
   };
   try {
-    const at = await bench.reader.read(applied.revision);
-    const stack = at.fleet.stacks.get(name);
+    const snapshot = await ctx.reader.read(applied.revision);
+    const stack = snapshot.fleet.stacks.get(name);
     if (stack && areWritten(store, stack)) return;
-    const before = await bench.surveyor.one(name, at, judged.index);
-    if (before.kind !== 'judged') throw before.kind === 'refused' ? before.fault : new Error(`it is broken there`);
-    const left = await writeFilesBack(run, before);
-    if (left.length === 0) return;
-    const more = left.length > MOST_TOLD ? [`and ${left.length - MOST_TOLD} more`] : [];
-    tell(
-      `some of its files could not be put back to ${runs}, from ${failed}: ${[...left.slice(0, MOST_TOLD), ...more].join('; ')}`,
+    const before = await ctx.surveyor.one(name, snapshot, evaluated.index);
+    if (before.kind !== 'judged')
+      throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
+    const conflicts = await writeFilesBack(run, before);
+    if (conflicts.length === 0) return;
+    const more = conflicts.length > MAX_FILES_SHOWN ? [`and ${conflicts.length - MAX_FILES_SHOWN} more`] : [];
+    emitWarning(
+      `cannot revert some files from ${failed} to ${running}: ${[...conflicts.slice(0, MAX_FILES_SHOWN), ...more].join('; ')}`,
     );
   } catch (error) {
-    tell(`its files are those of ${failed}, and not of ${runs}: ${asFault(error, 'FILES_FAILED').message}`);
+    emitWarning(`cannot revert the files from ${failed} to ${running}: ${asFault(error, 'FILES_FAILED').message}`);
   }
 }

@@ -51,16 +51,16 @@ export interface ResolveOptions {
 
 export class Resolver {
   readonly hostWatch: HostWatch;
-  readonly #house: House;
+  readonly #deps: House;
   readonly #cache: ResolveCache;
   #running = 0;
   readonly #waiting: (() => void)[] = [];
   #composeVersion = '';
 
-  constructor(house: House) {
-    this.#house = house;
-    this.hostWatch = new HostWatch(house.hostFiles);
-    this.#cache = new ResolveCache(house);
+  constructor(deps: House) {
+    this.#deps = deps;
+    this.hostWatch = new HostWatch(deps.hostFiles);
+    this.#cache = new ResolveCache(deps);
   }
 
   /** Throws InvalidStack for an error in the declaration, and Fault when something else fails. */
@@ -71,7 +71,7 @@ export class Resolver {
     { mint = false, closed = false, allowBlocked = false }: ResolveOptions = {},
   ): Promise<Resolved> {
     assertLocalCompose(stack);
-    this.#composeVersion ||= (await this.#house.runtime.info()).composeVersion;
+    this.#composeVersion ||= (await this.#deps.runtime.info()).composeVersion;
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
     const request: ResolveRequest = { stack, snapshot, variant: this.#findVariant(stack, snapshot), secretUse, signal };
     const inputDigest = this.#cache.digestInput(request, this.#composeVersion);
@@ -105,7 +105,7 @@ export class Resolver {
         if (unminted.length > 0)
           throw new Fault(
             'VAULT_SECRET_MISSING',
-            `stack ${stack.name} has secrets that its first deploy makes: ${unminted.map(({ key }) => key).join(', ')}`,
+            `stack ${stack.name} has secrets that are not generated until it is deployed: ${unminted.map(({ key }) => key).join(', ')}`,
           );
         return loadModel(signal);
       },
@@ -114,7 +114,7 @@ export class Resolver {
   }
 
   #findVariant(stack: LoadedStack, snapshot: FleetAt): Variant {
-    const { source, store } = this.#house;
+    const { source, store } = this.#deps;
     const variant = source.variant?.(snapshot.revision.commit);
     const generation = variant?.generation ?? generationOf(store, stack.name);
     return { ...variant, ...(generation === null ? {} : { generation }) };
@@ -122,7 +122,7 @@ export class Resolver {
 
   async #run(request: ResolveRequest, inputDigest: string): Promise<{ result: ResolveResult; model: Model }> {
     while (this.#running >= MAX_PARALLEL_RESOLVES) await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    const resolution = new Resolution(this.#house, request);
+    const resolution = new Resolution(this.#deps, request);
     this.#running++;
     try {
       const identity = { inputDigest, composeVersion: this.#composeVersion, salt: this.#cache.salt() };

@@ -1,5 +1,5 @@
-// Rollback: go back to the last deployed revision's render and remember which desired state was refused, so that the loop does not try
-// it again until it changes.
+// Records a rollback: the revision to run instead, and the rejected desired state, which is not retried until it
+// changes.
 import { Fault } from '../core/fault.ts';
 import type { Applied } from '../core/state/applied.ts';
 import { isSilent } from '../core/status/fault-reason.ts';
@@ -9,95 +9,104 @@ import { InvalidStack } from './resolve.ts';
 import type { Judged } from './survey.ts';
 import { type Refused, refusedKey, type Workbench } from './workbench.ts';
 
-/** False when there is nothing to go back to, or when the fault says nothing against the revision. */
-export async function rollBack(bench: Workbench, judged: Judged, fault: Fault): Promise<boolean> {
-  const { store, redact, clock } = bench.house;
-  const { applied } = judged;
-  if (isSilent(fault.code) || !applied || applied.desired.digest === judged.resolved.desired.digest) return false;
-  const instead = await bench.reader.read(applied.revision);
-  if (!instead.fleet.stacks.has(judged.name)) return false;
-  store.putValue(refusedKey(judged.name), {
-    digest: judged.resolved.desired.digest,
-    revision: judged.at.revision.commit,
+/** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */
+export async function rollBack(ctx: Workbench, evaluated: Judged, fault: Fault): Promise<boolean> {
+  const { store, redact, clock } = ctx.house;
+  const { applied } = evaluated;
+  if (isSilent(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest) return false;
+  const target = await ctx.reader.read(applied.revision);
+  if (!target.fleet.stacks.has(evaluated.name)) return false;
+  store.putValue(refusedKey(evaluated.name), {
+    digest: evaluated.resolved.desired.digest,
+    revision: evaluated.at.revision.commit,
     instead: applied.revision,
     reason: redact(fault.message),
   } satisfies Refused);
   store.appendEvent({
     atMs: clock.nowMs(),
-    stack: judged.name,
+    stack: evaluated.name,
     level: 'warning',
     reason: 'RolledBack',
-    message: `${judged.at.revision.commit.slice(0, 7)} failed; going back to ${applied.revision.slice(0, 7)}`,
-    revision: judged.at.revision.commit,
+    message: `revision ${evaluated.at.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
+    revision: evaluated.at.revision.commit,
   });
   return true;
 }
 
-/** Where a person goes back to who names no commit: to what was deployed last, where something else is asked for now that did not come
- * about; else to what was deployed before it. Undefined when there is no such commit. */
-export async function rollbackTarget(bench: Workbench, stack: string, at: FleetAt): Promise<string | undefined> {
-  const { store } = bench.house;
+/**
+ * Returns the default target of a manual rollback: the applied revision if a newer change has not been deployed, or
+ * else the revision before it. Returns undefined if there is none.
+ */
+export async function rollbackTarget(ctx: Workbench, stack: string, snapshot: FleetAt): Promise<string | undefined> {
+  const { store } = ctx.house;
   const applied = store.applied(stack);
-  if (applied && (await asksForOther(bench, stack, at, applied))) return applied.revision;
+  if (applied && (await hasUndeployedChange(ctx, stack, snapshot, applied))) return applied.revision;
   return (store.value(`previous/${stack}`) as { readonly revision: string } | undefined)?.revision;
 }
 
-async function asksForOther(bench: Workbench, stack: string, at: FleetAt, applied: Applied): Promise<boolean> {
-  // After a rollback that is what it went back to.
-  const now = await bench.effective(stack, at);
-  const wanted = now.fleet.stacks.get(stack);
-  if (!wanted || now.revision.commit === applied.revision) return false;
+async function hasUndeployedChange(
+  ctx: Workbench,
+  stack: string,
+  snapshot: FleetAt,
+  applied: Applied,
+): Promise<boolean> {
+  // After an earlier rollback, the effective revision is that rollback's target.
+  const effective = await ctx.effective(stack, snapshot);
+  const wanted = effective.fleet.stacks.get(stack);
+  if (!wanted || effective.revision.commit === applied.revision) return false;
   try {
-    const before = (await bench.reader.read(applied.revision)).fleet.stacks.get(stack);
+    const before = (await ctx.reader.read(applied.revision)).fleet.stacks.get(stack);
     if (before?.sourceDigest === wanted.sourceDigest) return false;
   } catch (error) {
-    // Lost from the repository, as after a forced push: there is no way back to it.
+    // The applied commit is no longer in the repository, for example after a force push, so it cannot be the target.
     if (isLost(error, applied.revision)) return false;
     throw error;
   }
   try {
-    return (await bench.resolver.resolve(wanted, now)).desired.digest !== applied.desired.digest;
+    return (await ctx.resolver.resolve(wanted, effective)).desired.digest !== applied.desired.digest;
   } catch (error) {
     if (error instanceof InvalidStack) return true;
     throw error;
   }
 }
 
-/** A person goes back: the present desired state is refused until it changes, and the stack is judged at `to` (default: `rollbackTarget`).
- * Throws NOT_FOUND when there is nothing to go back to. */
+/**
+ * Rejects the current desired state until it changes, and pins the stack to `to` or to the default target. Throws
+ * NOT_FOUND if there is no revision to roll back to.
+ */
 export async function manualRollback(
-  bench: Workbench,
+  ctx: Workbench,
   stack: string,
-  at: FleetAt,
+  snapshot: FleetAt,
   to: string | undefined,
 ): Promise<{ readonly from: string; readonly to: string }> {
-  const { store, source, clock } = bench.house;
-  const spec = at.fleet.stacks.get(stack);
-  if (!spec) throw new Fault('NOT_FOUND', `there is no readable stack ${stack} in the fleet`);
-  const target = to ?? (await rollbackTarget(bench, stack, at));
+  const { store, source, clock } = ctx.house;
+  const spec = snapshot.fleet.stacks.get(stack);
+  if (!spec) throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is invalid or not declared`);
+  const target = to ?? (await rollbackTarget(ctx, stack, snapshot));
   if (target === undefined)
-    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; name a commit with --to`);
+    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
   const commit = (await source.commit(target)).id;
-  // Where signatures count, a commit that the accepted one does not go back to was vouched for by nobody.
-  const { trust } = bench.house;
-  if (trust && trust.deploy !== 'none' && !(await source.descends(at.revision.commit, commit)))
-    throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is no part of what was accepted`);
-  await stackAt(bench, commit, stack);
-  const { desired } = await bench.resolver.resolve(spec, at);
+  // When signatures are required, only the ancestors of the accepted commit are covered by one.
+  const { trust } = ctx.house;
+  if (trust && trust.deploy !== 'none' && !(await source.descends(snapshot.revision.commit, commit)))
+    throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
+  await stackAt(ctx, commit, stack);
+  const { desired } = await ctx.resolver.resolve(spec, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
   store.putValue(refusedKey(stack), {
     digest: desired.digest,
-    revision: at.revision.commit,
+    revision: snapshot.revision.commit,
     instead: commit,
-    reason: 'rolled back by a person',
+    reason: 'manual rollback',
   } satisfies Refused);
   store.appendEvent({
     atMs: clock.nowMs(),
     stack,
     level: 'warning',
     reason: 'RolledBack',
-    message: `a person went back to ${commit.slice(0, 7)}`,
-    revision: at.revision.commit,
+    message: `manually rolled back to ${commit.slice(0, 7)}`,
+    revision: snapshot.revision.commit,
   });
-  return { from: at.revision.commit, to: commit };
+  return { from: snapshot.revision.commit, to: commit };
 }

@@ -1,5 +1,5 @@
-// Scale by hand: another number of containers of a suspended stack's services, as an operator needs it in an emergency. The declared
-// count comes back when the stack is resumed. It deploys nothing: a service that differs from git in more than its count is refused.
+// Scales the services of a suspended stack manually. Resuming the stack restores the declared replica counts.
+// Scaling deploys nothing, so it refuses a service that differs from git in any other way.
 import type { Cause } from '../core/diff/change.ts';
 import { hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
@@ -16,7 +16,7 @@ import { holdOf, type Judged } from './survey.ts';
 import { withCounts } from './with-counts.ts';
 import type { Workbench } from './workbench.ts';
 
-const COUNTS = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
+const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 
 export interface Scaled {
   readonly service: string;
@@ -24,36 +24,36 @@ export interface Scaled {
   readonly after: number;
 }
 
-/** Throws USAGE for what may not be scaled and NOT_FOUND where nothing is deployed, before anything is touched. */
+/** Before changing anything, throws USAGE if a service cannot be scaled and NOT_FOUND if the stack is not deployed. */
 export async function scaleStack(
-  bench: Workbench,
-  judged: Judged,
-  wanted: ReadonlyMap<string, number>,
+  ctx: Workbench,
+  evaluated: Judged,
+  replicas: ReadonlyMap<string, number>,
   signal: AbortSignal,
 ): Promise<readonly Scaled[]> {
-  const { house, look } = bench;
-  const { desired } = judged.resolved;
-  // A project of that name may be somebody else's.
-  if (!isOnRecord(house.store, judged.name)) throw neverDeployed(judged.name);
-  for (const service of wanted.keys()) specOf(desired, judged.name, service);
-  const hold = holdOf(judged.stack, house.store.holds(judged.name), house.clock.nowMs());
+  const { house: deps, look: observer } = ctx;
+  const { desired } = evaluated.resolved;
+  // A Compose project of this name may exist without being managed by Windlass.
+  if (!isOnRecord(deps.store, evaluated.name)) throw neverDeployed(evaluated.name);
+  for (const service of replicas.keys()) requireService(desired, evaluated.name, service);
+  const hold = holdOf(evaluated.stack, deps.store.holds(evaluated.name), deps.clock.nowMs());
   if (hold?.kind !== 'suspended')
     throw new Fault(
       'USAGE',
-      `stack ${judged.name} follows git, and any other count is healed at once: set \`replicas\` in its stack.yaml (or deploy.replicas in its Compose file) and push, or \`windlass suspend ${judged.name}\` first`,
+      `cannot scale stack ${evaluated.name}: the controller would revert the change. Commit \`replicas\` in its stack.yaml (or deploy.replicas in its Compose file), or run \`windlass suspend ${evaluated.name}\` first`,
     );
-  for (const [service, count] of wanted) refuseUnfit(judged, service, count);
+  for (const [service, count] of replicas) assertScalable(evaluated, service, count);
 
-  const leases = holdLeases(house, [judged.name], undefined, { first: true });
-  const { store, clock } = house;
-  const revision = judged.at.revision.commit;
-  const done: Scaled[] = [];
+  const leases = holdLeases(deps, [evaluated.name], undefined, { first: true });
+  const { store, clock } = deps;
+  const revision = evaluated.at.revision.commit;
+  const scaled: Scaled[] = [];
   const hooks: HookRecord[] = [];
-  /** Whether or not that can be written down. */
+  // Once this is set, an error in storing the result must not mark the run as failed.
   let isDone = false;
   const record: RunRecord = {
     id: clock.id(),
-    stack: judged.name,
+    stack: evaluated.name,
     operation: 'scale',
     trigger: 'cli',
     revision,
@@ -64,87 +64,85 @@ export async function scaleStack(
     message: '',
     changes: [],
   };
-  const recordNow = (end: Partial<RunRecord> = {}): void =>
-    store.putRun({ ...record, hooks, changes: done.map(lineOf), ...end });
+  const saveRun = (end: Partial<RunRecord> = {}): void =>
+    store.putRun({ ...record, hooks, changes: scaled.map(formatScaled), ...end });
   try {
-    recordNow();
-    await takeUpHooks(bench, [judged.name], { signal });
+    saveRun();
+    await takeUpHooks(ctx, [evaluated.name], { signal });
     const ended = (hook: HookRecord): void => {
       hooks.push(hook);
-      recordNow();
+      saveRun();
     };
     const options = { signal, attempt: record.startedAtMs, ended };
-    await withHooks(bench, { ...judged, runs: 'this' }, 'scale', options, scaleAll);
+    await withHooks(ctx, { ...evaluated, runs: 'this' }, 'scale', options, scaleAll);
     isDone = true;
-    recordNow({ endedAtMs: clock.nowMs(), outcome: 'succeeded' });
+    saveRun({ endedAtMs: clock.nowMs(), outcome: 'succeeded' });
     store.appendEvent({
       atMs: clock.nowMs(),
-      stack: judged.name,
+      stack: evaluated.name,
       level: 'info',
       reason: 'ScaledByHand',
-      message: done.map(lineOf).join(', '),
+      message: scaled.map(formatScaled).join(', '),
       revision,
     });
-    return done;
+    return scaled;
 
     async function scaleAll(): Promise<void> {
-      // After the hooks: they may have left another count than there was.
-      const index = await look.fresh([judged.name]);
-      for (const [service, after] of wanted) {
+      // Observe after the pre hooks, because they may have changed the replica count.
+      const index = await observer.fresh([evaluated.name]);
+      for (const [service, after] of replicas) {
         signal.throwIfAborted();
         const containers = projectContainers(index, desired.project)
-          .filter((one) => one.service === service && !one.oneOff)
+          .filter((container) => container.service === service && !container.oneOff)
           .sort((a, b) => a.number - b.number);
-        // Only Compose knows what a service is to run before a stop; it takes the same ones away.
-        const isComposes = hasComposeHooks(specOf(desired, judged.name, service));
-        if (!isComposes) for (const extra of containers.slice(after)) await house.runtime.remove(extra.id, signal);
-        if (containers.length < after || (isComposes && containers.length > after))
-          await house.runtime.up({
+        // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
+        const needsCompose = hasComposeHooks(requireService(desired, evaluated.name, service));
+        if (!needsCompose) for (const extra of containers.slice(after)) await deps.runtime.remove(extra.id, signal);
+        if (containers.length < after || (needsCompose && containers.length > after))
+          await deps.runtime.up({
             project: desired.project,
             projectDir: desired.projectDir,
-            model: withCounts(await judged.resolved.model(signal), new Map([[service, after]])),
+            model: withCounts(await evaluated.resolved.model(signal), new Map([[service, after]])),
             services: [service],
             forceRecreate: false,
             signal,
           });
-        done.push({ service, before: containers.length, after });
+        scaled.push({ service, before: containers.length, after });
       }
     }
   } catch (error) {
     if (isDone) throw error;
     const { code, message } = asFault(error, 'ENGINE_REFUSED');
     const outcome = code === 'CANCELLED' || signal.aborted ? 'cancelled' : 'failed';
-    recordNow({ endedAtMs: clock.nowMs(), outcome, message: house.redact(message) });
+    saveRun({ endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
     throw error;
   } finally {
     leases.release();
   }
 }
 
-const lineOf = ({ service, before, after }: Scaled): string => `${service}: ${before} → ${after}`;
+const formatScaled = ({ service, before, after }: Scaled): string => `${service}: ${before} → ${after}`;
 
-function specOf({ services }: Desired, stack: string, service: string): DesiredService {
-  const spec = services.find((one) => one.name === service);
+function requireService({ services }: Desired, stack: string, service: string): DesiredService {
+  const spec = services.find((candidate) => candidate.name === service);
   if (spec) return spec;
   throw new Fault(
     'USAGE',
-    `stack ${stack} has no service ${service}; it has ${services.map((one) => one.name).join(', ')}`,
+    `stack ${stack} has no service ${service}; its services are ${services.map((candidate) => candidate.name).join(', ')}`,
   );
 }
 
-function refuseUnfit(judged: Judged, service: string, count: number): void {
-  const spec = specOf(judged.resolved.desired, judged.name, service);
+function assertScalable(evaluated: Judged, service: string, count: number): void {
+  const spec = requireService(evaluated.resolved.desired, evaluated.name, service);
   if (spec.containerName !== null && count > 1)
-    throw new Fault('USAGE', `service ${service} has a container_name, so there can be one of it only`);
-  if (count > 0 && isOneShot(service, judged.resolved.desired, judged.applied) === true)
-    throw new Fault('USAGE', `service ${service} runs to its end once; a scale would run it again`);
-  const others = judged.diff.changes.filter((one) => one.service === service && !COUNTS.has(one.cause));
+    throw new Fault('USAGE', `cannot scale service ${service} above 1: it sets container_name`);
+  if (count > 0 && isOneShot(service, evaluated.resolved.desired, evaluated.applied) === true)
+    throw new Fault('USAGE', `cannot scale service ${service}: it is a one-shot service and would run again`);
+  const others = evaluated.diff.changes.filter(
+    (change) => change.service === service && !REPLICA_CAUSES.has(change.cause),
+  );
   if (others.length > 0)
-    throw new Fault(
-      'USAGE',
-      `service ${service} differs from git in more than its count, and a scale deploys nothing`,
-      {
-        data: { stack: judged.name, differs: others.map(formatChange) },
-      },
-    );
+    throw new Fault('USAGE', `cannot scale service ${service}: it differs from git in more than its replica count`, {
+      data: { stack: evaluated.name, differs: others.map(formatChange) },
+    });
 }

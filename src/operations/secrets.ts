@@ -1,5 +1,5 @@
-// Opens the secret references of one stack, in memory, at the moment of a resolve. Makes a value only for who deploys: everybody else
-// is told what is still to be minted, and the reference stays closed.
+// Resolves a stack's secret references in memory. Only a deploy generates missing secrets; other callers get a list of
+// them.
 import { createHash } from 'node:crypto';
 import { Fault } from '../core/fault.ts';
 import type { SecretRef } from '../core/render/render.ts';
@@ -8,20 +8,23 @@ import type { SecretProvider } from '../ports/secret-providers.ts';
 import type { House } from './house.ts';
 
 export interface OpenedSecrets {
-  /** Ref → value. A ref that is still to be minted has none. */
+  /** The values by reference. A secret that has not been generated yet has no entry. */
   readonly values: ReadonlyMap<string, string>;
   readonly unminted: readonly SecretRef[];
 }
 
-/** Ref → what names its value without telling it; null = still to be minted. */
+/**
+ * For each reference, a fingerprint that identifies the value without revealing it. Null if it has not been generated
+ * yet.
+ */
 export type SecretMarks = Readonly<Record<string, string | null>>;
 
-type Vaults = Pick<House, 'vault' | 'providers'>;
+type SecretBackends = Pick<House, 'vault' | 'providers'>;
 
-/** Throws when a value cannot be had: a secret is never replaced by an empty string. */
+/** Throws if a value is unavailable. A secret is never replaced with an empty string. */
 export async function openSecrets(
-  house: Vaults,
-  at: Listing,
+  deps: SecretBackends,
+  listing: Listing,
   secrets: readonly SecretRef[],
   options: { readonly mint: boolean },
 ): Promise<OpenedSecrets> {
@@ -31,7 +34,7 @@ export async function openSecrets(
     const { ref, key, scopes, policy } = secret;
     let value: string | null;
     if (secret.scheme === 'vault') {
-      const vault = vaultOf(house);
+      const vault = requireVault(deps);
       value = await vault.find(key, scopes);
       if (value === null && policy !== null) {
         if (!options.mint) {
@@ -40,54 +43,55 @@ export async function openSecrets(
         }
         value = await vault.mint(key, scopes[0] ?? 'fleet', policy);
       }
-    } else value = await providerOf(house, secret).read(key, at);
-    if (value === null) throw missing(secret);
+    } else value = await requireProvider(deps, secret).read(key, listing);
+    if (value === null) throw createMissingFault(secret);
     values.set(ref, value);
   }
   return { values, unminted };
 }
 
-/** Throws like `openSecrets`, but opens nothing that has a mark. */
+/** Throws like `openSecrets`, but reads a value only if its provider cannot fingerprint it. */
 export async function markSecrets(
-  house: Vaults,
-  at: Listing,
+  deps: SecretBackends,
+  listing: Listing,
   secrets: readonly SecretRef[],
   salt: string,
 ): Promise<SecretMarks> {
   const marks: Record<string, string | null> = {};
   for (const secret of secrets) {
     const { ref, key, scopes } = secret;
-    if (secret.scheme === 'vault') marks[ref] = await vaultOf(house).mark(key, scopes);
+    if (secret.scheme === 'vault') marks[ref] = await requireVault(deps).mark(key, scopes);
     else {
-      const provider = providerOf(house, secret);
-      if (provider.mark) marks[ref] = await provider.mark(key, at);
+      const provider = requireProvider(deps, secret);
+      if (provider.mark) marks[ref] = await provider.mark(key, listing);
       else {
-        const value = await provider.read(key, at);
+        const value = await provider.read(key, listing);
         marks[ref] = value === null ? null : createHash('sha256').update(`${salt}\0${value}`).digest('hex');
       }
     }
-    if (marks[ref] === null && secret.policy === null) throw missing(secret);
+    if (marks[ref] === null && secret.policy === null) throw createMissingFault(secret);
   }
   return marks;
 }
 
-function vaultOf(house: Vaults): NonNullable<House['vault']> {
-  if (!house.vault) throw new Fault('VAULT_UNREACHABLE', 'there is no vault');
-  return house.vault;
+function requireVault(deps: SecretBackends): NonNullable<House['vault']> {
+  if (!deps.vault) throw new Fault('VAULT_UNREACHABLE', 'no vault is configured');
+  return deps.vault;
 }
 
-function providerOf(house: Vaults, { scheme, ref, stack }: SecretRef): SecretProvider {
-  const provider = house.providers?.[scheme as 'env'];
-  if (!provider) throw new Fault('USAGE', `there is no provider for the secret reference ${ref} of stack ${stack}`);
+function requireProvider(deps: SecretBackends, { scheme, ref, stack }: SecretRef): SecretProvider {
+  const provider = deps.providers?.[scheme as 'env'];
+  if (!provider)
+    throw new Fault('USAGE', `no provider is configured for the secret reference ${ref} of stack ${stack}`);
   return provider;
 }
 
-function missing({ scheme, ref, key, stack }: SecretRef): Fault {
+function createMissingFault({ scheme, ref, key, stack }: SecretRef): Fault {
   return new Fault(
     scheme === 'vault' ? 'VAULT_SECRET_MISSING' : 'SECRET_MISSING',
     scheme === 'vault'
-      ? `the vault holds no secret ${key} for stack ${stack}`
-      : `there is no value for the secret reference ${ref} of stack ${stack}`,
+      ? `the vault has no secret ${key} for stack ${stack}`
+      : `the secret reference ${ref} of stack ${stack} has no value`,
     { data: { key } },
   );
 }

@@ -1,4 +1,4 @@
-// Settle stack: the one place where the outcome of a pass over a stack becomes conditions and at most one event, whoever made the pass.
+// Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
 import type { Hold } from '../core/state/applied.ts';
 import type { StackEvent } from '../core/status/event.ts';
 import { isSilent } from '../core/status/fault-reason.ts';
@@ -15,7 +15,10 @@ export interface SettledStack {
 export const healsOf = ({ store }: House, stack: string): readonly number[] =>
   (store.value(`heals/${stack}`) as number[] | null) ?? [];
 
-/** What is to be said of a stack that nothing is done to: it is held, it has drifted and is left so, or it is in sync. */
+/**
+ * Returns the outcome for a stack that is not deployed in this reconcile: it is held, has unrepaired drift, or is in
+ * sync.
+ */
 export function untouchedOutcome({ stack, diff }: Judged, hold: Hold | null): Outcome {
   if (hold) return { kind: hold.kind, reason: hold.reason, untilMs: hold.untilMs };
   const changes = diff.changes.length;
@@ -23,45 +26,50 @@ export function untouchedOutcome({ stack, diff }: Judged, hold: Hold | null): Ou
   return { kind: 'in-sync' };
 }
 
-/** `newest`: the newest verified revision, for a stack that was not judged. The conditions speak of the commit that was judged, since a
- * newer one may have come meanwhile; a rolled back stack's speak of the one that was refused. */
+/**
+ * The conditions describe the evaluated commit, because a newer one may have arrived since. For a rolled back stack
+ * they describe the rejected commit. Without an evaluation they describe `newest`, the newest verified revision.
+ */
 export function settleStack(
-  house: House,
+  deps: House,
   stack: string,
-  pass: {
+  result: {
     readonly judged: Judged | null;
     readonly newest: string;
-    /** What is known of the newest commit's signatures; default: none is asked for. */
+    /** The verification result of the newest commit. The default is that verification is disabled. */
     readonly verified?: Verification;
     readonly outcome: Outcome;
     readonly failures: number;
   },
 ): SettledStack {
-  const { store, clock, redact } = house;
-  const { judged, outcome } = pass;
+  const { store, clock, redact } = deps;
+  const { judged: evaluated, outcome } = result;
   const nowMs = clock.nowMs();
-  const revision = judged?.insteadOf?.revision ?? judged?.at.revision.commit ?? pass.newest;
-  const settled = settle({
+  const revision = evaluated?.insteadOf?.revision ?? evaluated?.at.revision.commit ?? result.newest;
+  const status = settle({
     nowMs,
     previous: store.conditions(stack),
     revision,
     appliedRevision: store.applied(stack)?.revision ?? '',
-    rolledBack: judged?.insteadOf?.reason ?? null,
-    verified: pass.verified ?? { kind: 'disabled' },
-    // Without its secrets nothing is known of what a stack should be: it did not fail.
+    rolledBack: evaluated?.insteadOf?.reason ?? null,
+    verified: result.verified ?? { kind: 'disabled' },
+    // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isSilent(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
-    health: judged
-      ? { state: judged.health.state, detail: judged.health.problems.map((one) => one.message).join('; ') }
+    health: evaluated
+      ? {
+          state: evaluated.health.state,
+          detail: evaluated.health.problems.map((problem) => problem.message).join('; '),
+        }
       : null,
-    ...(judged?.diff.situation === 'drift' ? { drift: judged.diff.changes.length } : {}),
-    failures: pass.failures,
-    recentHeals: recentHeals(healsOf(house, stack), nowMs).length,
+    ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
+    failures: result.failures,
+    recentHeals: recentHeals(healsOf(deps, stack), nowMs).length,
   });
-  store.putConditions(stack, settled.conditions);
-  if (!settled.event) return { comeBack: settled.comeBack, event: null };
-  const message = redact(settled.event.message);
+  store.putConditions(stack, status.conditions);
+  if (!status.event) return { comeBack: status.comeBack, event: null };
+  const message = redact(status.event.message);
   return {
-    comeBack: settled.comeBack,
-    event: store.appendEvent({ ...settled.event, message, atMs: nowMs, stack, revision }),
+    comeBack: status.comeBack,
+    event: store.appendEvent({ ...status.event, message, atMs: nowMs, stack, revision }),
   };
 }

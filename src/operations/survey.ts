@@ -1,5 +1,4 @@
-// Survey: every stack's desired × observed × applied, judged. Reads only: `plan`, `get`, the controller's sweep and the deploy itself
-// all look at the world through it.
+// Evaluates stacks by comparing their desired, observed and applied state, without changing the engine.
 
 import type { StackDiff } from '../core/diff/change.ts';
 import { projectContainers } from '../core/diff/containers.ts';
@@ -50,7 +49,7 @@ export interface Judged {
   readonly attempt: Attempt | null;
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
-  /** Judged at an older revision, since what this one asks for was refused; null when it is the one that was asked for. */
+  /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
   readonly insteadOf: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
 }
 
@@ -66,47 +65,62 @@ export type Surveyed =
     };
 
 export class Surveyor {
-  readonly #house: House;
+  readonly #deps: House;
   readonly #resolver: Resolver;
   /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
   readonly #projects = new WeakMap<LoadedStack, Desired>();
 
-  constructor(house: House, resolver: Resolver) {
-    this.#house = house;
+  constructor(deps: House, resolver: Resolver) {
+    this.#deps = deps;
     this.#resolver = resolver;
   }
 
-  /** Judges `names` at their effective revision against one observation. What leaves the fleet with them has no claim on its ports, and
-   * what is not to come, as `absent` says, claims none. */
+  /**
+   * Evaluates the named stacks against one observation. Pruned stacks and those that `isAbsent` selects claim no ports
+   * or names.
+   */
   async survey(
     names: readonly string[],
-    at: FleetAt,
+    snapshot: FleetAt,
     index: ObservedIndex,
-    leaving: Leaving = NONE_LEAVING,
-    absent: (stack: LoadedStack) => boolean = () => false,
+    outgoing: Leaving = NONE_LEAVING,
+    isAbsent: (stack: LoadedStack) => boolean = () => false,
   ): Promise<readonly Surveyed[]> {
-    const judged = this.#addInferredDependencies(
-      await Promise.all(names.map((name) => this.one(name, at, index))),
-      at,
+    const evaluations = this.#addInferredDependencies(
+      await Promise.all(names.map((name) => this.one(name, snapshot, index))),
+      snapshot,
       index,
     );
-    const clashes = clashesOf(
-      judged.filter((one): one is Judged => one.kind === 'judged' && !absent(one.stack)),
+    const conflicts = clashesOf(
+      evaluations.filter(
+        (evaluation): evaluation is Judged => evaluation.kind === 'judged' && !isAbsent(evaluation.stack),
+      ),
       index,
-      leaving,
+      outgoing,
     );
-    const left = new Map<string, Fault>();
-    for (const one of judged) {
+    const dataFaults = new Map<string, Fault>();
+    for (const evaluation of evaluations) {
       const fault =
-        one.kind === 'judged' ? ((await leftBehind(this.#house, one)) ?? (await this.#findFileConflict(one))) : null;
-      if (fault) left.set(one.name, fault);
+        evaluation.kind === 'judged'
+          ? ((await leftBehind(this.#deps, evaluation)) ?? (await this.#findFileConflict(evaluation)))
+          : null;
+      if (fault) dataFaults.set(evaluation.name, fault);
     }
-    const unfit = new Set(judged.filter((one) => one.kind !== 'judged').map((one) => one.name));
-    for (const name of [...clashes.keys(), ...left.keys()]) unfit.add(name);
-    return judged.map((one) => {
-      if (one.kind !== 'judged' || (one.diff.changes.length === 0 && !left.has(one.name))) return one;
-      const fault = forbidden(one) ?? left.get(one.name) ?? clashes.get(one.name) ?? providerMissing(one, unfit);
-      return fault ? { kind: 'refused', name: one.name, stack: one.stack, fault, judged: one } : one;
+    const blocked = new Set(
+      evaluations.filter((evaluation) => evaluation.kind !== 'judged').map((evaluation) => evaluation.name),
+    );
+    for (const name of [...conflicts.keys(), ...dataFaults.keys()]) blocked.add(name);
+    return evaluations.map((evaluation) => {
+      if (evaluation.kind !== 'judged' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
+        return evaluation;
+      const fault =
+        forbidden(evaluation) ??
+        dataFaults.get(evaluation.name) ??
+        conflicts.get(evaluation.name) ??
+        checkDependencies(evaluation, blocked);
+      return fault
+        ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, judged: evaluation }
+        : evaluation;
     });
   }
 
@@ -131,50 +145,53 @@ export class Surveyor {
   async #findFileConflict(stack: Judged): Promise<Fault | null> {
     const { diff, attempt, applied, resolved } = stack;
     const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
-    return isInSync ? null : findConflictFault(this.#house, stack);
+    return isInSync ? null : findConflictFault(this.#deps, stack);
   }
 
-  async one(name: string, at: FleetAt, index: ObservedIndex, signal?: AbortSignal): Promise<Surveyed> {
-    const broken = at.fleet.broken.get(name);
+  async one(name: string, snapshot: FleetAt, index: ObservedIndex, signal?: AbortSignal): Promise<Surveyed> {
+    const broken = snapshot.fleet.broken.get(name);
     if (broken) return { kind: 'invalid', name, diagnostics: broken };
-    const stack = at.fleet.stacks.get(name);
+    const stack = snapshot.fleet.stacks.get(name);
     if (!stack)
       return {
         kind: 'refused',
         name,
         stack: null,
-        fault: new Fault('NOT_FOUND', `there is no stack ${name}`),
+        fault: new Fault('NOT_FOUND', `stack ${name} is not declared`),
         judged: null,
       };
     let resolved: Resolved;
     try {
-      recallGeneration(this.#house.store, name, treeDirOf(this.#house.settings.stateDir, name), index);
-      resolved = await this.#resolver.resolve(stack, at, signal);
-      const ofHooks = await hookDiagnostics(this.#house, stack, at, resolved.desired);
-      if (ofHooks.length > 0) return { kind: 'invalid', name, diagnostics: ofHooks };
+      recallGeneration(this.#deps.store, name, treeDirOf(this.#deps.settings.stateDir, name), index);
+      resolved = await this.#resolver.resolve(stack, snapshot, signal);
+      const hookErrors = await hookDiagnostics(this.#deps, stack, snapshot, resolved.desired);
+      if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {
       if (error instanceof InvalidStack) return { kind: 'invalid', name, diagnostics: error.diagnostics };
       return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), judged: null };
     }
-    return { ...(await this.#judge(stack, at, resolved, index)), name };
+    return { ...(await this.#compare(stack, snapshot, resolved, index)), name };
   }
 
-  /** The same stack against another observation. Resolved again only while it has secrets that were not there. */
-  async again(judged: Judged, index: ObservedIndex): Promise<Judged> {
-    const { stack, at } = judged;
-    const resolved = judged.resolved.unminted.length === 0 ? judged.resolved : await this.#resolver.resolve(stack, at);
-    return { ...(await this.#judge(stack, at, resolved, index)), insteadOf: judged.insteadOf };
+  /**
+   * Evaluates the stack against a new observation. It is resolved again only if it had secrets still to be generated.
+   */
+  async again(evaluated: Judged, index: ObservedIndex): Promise<Judged> {
+    const { stack, at: snapshot } = evaluated;
+    const resolved =
+      evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolver.resolve(stack, snapshot);
+    return { ...(await this.#compare(stack, snapshot, resolved, index)), insteadOf: evaluated.insteadOf };
   }
 
-  /** The same stack with every secret made that it asks for: only for a deploy that somebody said yes to. */
-  async mint(judged: Judged, signal: AbortSignal): Promise<Judged> {
-    const { stack, at } = judged;
-    const resolved = await this.#resolver.resolve(stack, at, signal, { mint: true });
-    return { ...(await this.#judge(stack, at, resolved, judged.index)), insteadOf: judged.insteadOf };
+  /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
+  async mint(evaluated: Judged, signal: AbortSignal): Promise<Judged> {
+    const { stack, at: snapshot } = evaluated;
+    const resolved = await this.#resolver.resolve(stack, snapshot, signal, { mint: true });
+    return { ...(await this.#compare(stack, snapshot, resolved, evaluated.index)), insteadOf: evaluated.insteadOf };
   }
 
-  async #judge(stack: LoadedStack, at: FleetAt, resolved: Resolved, index: ObservedIndex): Promise<Judged> {
-    const { store } = this.#house;
+  async #compare(stack: LoadedStack, snapshot: FleetAt, resolved: Resolved, index: ObservedIndex): Promise<Judged> {
+    const { store } = this.#deps;
     const { desired } = resolved;
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
@@ -184,14 +201,14 @@ export class Surveyor {
       applied,
       adopt: stack.adopt,
       attempted: attempt !== null,
-      edited: await this.edited({ stack, at, resolved }),
+      edited: await this.edited({ stack, at: snapshot, resolved }),
       reloaded: reloadedOf(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
     };
     return {
       kind: 'judged',
       name: stack.name,
       stack: withoutOmittedFiles(stack, desired),
-      at,
+      at: snapshot,
       resolved,
       index,
       diff: diffStack(input),
@@ -203,7 +220,7 @@ export class Surveyor {
     };
   }
 
-  /** Mounted files that somebody edited since Windlass wrote them. A file that is to be written anew anyway is no edit. */
+  /** Lists the mounted files that were edited since Windlass wrote them, except those that will be rewritten anyway. */
   async edited(subject: ResolvedStack): Promise<readonly string[]> {
     const stack = subject.stack.name;
     const { desired } = subject.resolved;
@@ -211,40 +228,41 @@ export class Surveyor {
       service.mounts.filter((mount) => mount.source.startsWith('/')).map((mount) => mount.source),
     );
     if (mounted.length === 0) return [];
-    const { files, settings, store } = this.#house;
-    const now = await files.edited({
+    const { files, settings, store } = this.#deps;
+    const current = await files.edited({
       directory: treeDirOf(settings.stateDir, stack),
       written: store.written(stack),
       mounted,
-      ownership: await loadOwnership(this.#house, subject),
+      ownership: await loadOwnership(this.#deps, subject),
     });
-    // Files that were written again already, but whose containers may still see the edit.
+    // These files are already repaired, but their containers may still see the edited version.
     const before = (store.value(editedKey(stack)) as readonly string[] | undefined) ?? [];
-    return [...new Set([...now, ...before, ...(await findDamagedPlaintext(this.#house, desired))])];
+    return [...new Set([...current, ...before, ...(await findDamagedPlaintext(this.#deps, desired))])];
   }
 }
 
-/** What a deploy would change, be it refused now. */
-export const comingOf = (surveyed: readonly Surveyed[]): readonly Judged[] =>
-  surveyed.flatMap((one) => {
-    const judged = one.kind === 'judged' ? one : one.kind === 'refused' ? one.judged : null;
-    return judged && judged.diff.changes.length > 0 ? [judged] : [];
+/** Lists the stacks that have changes, including those whose deploy is currently blocked. */
+export const comingOf = (evaluations: readonly Surveyed[]): readonly Judged[] =>
+  evaluations.flatMap((evaluation) => {
+    const evaluated =
+      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
+    return evaluated && evaluated.diff.changes.length > 0 ? [evaluated] : [];
   });
 
-/** A stack whose provider cannot be deployed is not begun: it would only fail at its network or its login. */
-function providerMissing(one: Judged, unfit: ReadonlySet<string>): Fault | null {
-  const provider = requiredStacks(one.dependencies).find((name) => unfit.has(name));
-  if (provider === undefined || one.diff.situation === 'drift') return null;
-  return new Fault('DEPENDENCY_NOT_READY', `stack ${one.name} waits for ${provider}, which cannot be deployed`, {
+/** Blocks a stack whose dependency cannot be deployed, because it would fail on a missing network or login. */
+function checkDependencies(evaluated: Judged, blocked: ReadonlySet<string>): Fault | null {
+  const provider = requiredStacks(evaluated.dependencies).find((name) => blocked.has(name));
+  if (provider === undefined || evaluated.diff.situation === 'drift') return null;
+  return new Fault('DEPENDENCY_NOT_READY', `stack ${evaluated.name} depends on ${provider}, which cannot be deployed`, {
     data: { provider },
   });
 }
 
-/** Its time, if it has one, is not over. */
+/** Whether the hold has no expiry or has not reached it. */
 export const isInTime = ({ untilMs }: Pick<Hold, 'untilMs'>, nowMs: number): boolean =>
   untilMs === 0 || untilMs > nowMs;
 
-/** Those of a whole stack that are not over. */
+/** Lists the holds that cover the whole stack and are still in effect. */
 export const inForce = (stack: LoadedStack, holds: readonly Hold[], nowMs: number): readonly Hold[] =>
   holds.filter(
     (hold) =>
@@ -253,7 +271,7 @@ export const inForce = (stack: LoadedStack, holds: readonly Hold[], nowMs: numbe
       (hold.whileDeclared === undefined || hold.whileDeclared === stack.sourceDigest),
   );
 
-/** Whether people or the file hold a stack: ordered, first that holds. */
+/** Returns the stored or declared hold with the highest precedence: suspended, then stopped, then held. */
 export function holdOf(stack: LoadedStack, holds: readonly Hold[], nowMs: number): Hold | null {
   const active = inForce(stack, holds, nowMs);
   const byKind = (kind: Hold['kind']) => active.find((hold) => hold.kind === kind);

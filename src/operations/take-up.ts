@@ -1,5 +1,5 @@
-// Take up: what dead processes left of a stack, its hooks that did not end and its services at rest, is brought to its end before anything
-// else is done to it. Decides nothing about what comes after that.
+// Recovers a stack after a crash, before any other work on it: resumes its interrupted hooks and restarts its quiesced
+// services.
 
 import { stacksAtRest, wake } from './archive/quiesce.ts';
 import { type TakenUp, takeUpHooks } from './hooks/resume-interrupted.ts';
@@ -7,28 +7,30 @@ import { stacksWithHooksLeft } from './hooks/unfinished-work.ts';
 import { holdLeases } from './leases.ts';
 import type { Workbench } from './workbench.ts';
 
-/** Also those that somebody who lives is working on. */
-export const stacksLeft = (bench: Workbench): readonly string[] => [
-  ...new Set([...stacksWithHooksLeft(bench), ...stacksAtRest(bench)]),
+/** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */
+export const stacksLeft = (ctx: Workbench): readonly string[] => [
+  ...new Set([...stacksWithHooksLeft(ctx), ...stacksAtRest(ctx)]),
 ];
 
 type Options = Omit<Parameters<typeof takeUpHooks>[2], 'ended'>;
 
-/** `told`: each phase that came to its end. Throws LOCK_HELD while somebody works on the stack, RESTORE_FAILED when its services are not
- * back. */
+/**
+ * Calls `onResumed` for each hook phase that it finishes. Throws LOCK_HELD if the stack is locked, and RESTORE_FAILED
+ * if its replica counts cannot be restored.
+ */
 export async function takeUp(
-  bench: Workbench,
+  ctx: Workbench,
   stack: string,
-  { told, ...options }: Options & { readonly told: (one: TakenUp) => void },
+  { told: onResumed, ...options }: Options & { readonly told: (phase: TakenUp) => void },
 ): Promise<void> {
-  const leases = holdLeases(bench.house, [stack], undefined, { first: true });
+  const leases = holdLeases(ctx.house, [stack], undefined, { first: true });
   try {
-    for (const one of await takeUpHooks(bench, [stack], options)) told(one);
-    await wake(bench, stack, options.signal);
+    for (const phase of await takeUpHooks(ctx, [stack], options)) onResumed(phase);
+    await wake(ctx, stack, options.signal);
   } finally {
     leases.release();
   }
 }
 
 export const formatTakenUp = ({ outcome, state }: TakenUp): string =>
-  `${state.run.phase} was interrupted and is ${outcome} now`;
+  `resumed the interrupted ${state.run.phase} hooks: ${outcome}`;

@@ -1,5 +1,6 @@
-// Uninstall: takes a stack's containers and networks away. Volumes stay and are listed as orphaned; files that others wrote stay too.
-// It works from what is on record. Only hooks need the commit that the stack was deployed from: where that is lost, this is said.
+// Removes a stack's containers and networks. Volumes are kept and recorded as orphaned, and files that services wrote
+// are kept too.
+// Only hooks need the deployed commit. If it is lost, the uninstall runs without them and emits a warning.
 
 import { projectContainers } from '../core/diff/containers.ts';
 import { asFault } from '../core/fault.ts';
@@ -23,17 +24,17 @@ export interface Orphan {
   readonly sinceMs: number;
 }
 
-/** Throws a Fault; a second call after a crash finishes what is left. */
+/** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(
-  bench: Workbench,
+  ctx: Workbench,
   applied: Applied,
   trigger: string,
   signal: AbortSignal,
 ): Promise<RunRecord> {
-  const { house, look } = bench;
-  const { runtime, store, clock } = house;
-  const leases = holdLeases(house, [applied.stack], undefined, { first: true });
-  const index = await look.fresh('known').catch((error) => {
+  const { house: deps, look: observer } = ctx;
+  const { runtime: engine, store, clock } = deps;
+  const leases = holdLeases(deps, [applied.stack], undefined, { first: true });
+  const index = await observer.fresh('known').catch((error) => {
     leases.release();
     throw error;
   });
@@ -50,15 +51,17 @@ export async function uninstall(
     endedAtMs: 0,
     outcome: 'running',
     message: '',
-    changes: projectContainers(index, applied.project).map((one) => `remove ${one.service} (${one.name})`),
+    changes: projectContainers(index, applied.project).map(
+      (container) => `remove ${container.service} (${container.name})`,
+    ),
   };
   try {
     store.putRun(record);
-    const taken = await takeUpHooks(bench, [applied.stack], { signal });
-    const cut = taken.map((one) => cutOf(one, applied.desired.digest, 'uninstall')).find(Boolean);
-    if (cut) throw cut;
+    const resumed = await takeUpHooks(ctx, [applied.stack], { signal });
+    const interrupted = resumed.map((phase) => cutOf(phase, applied.desired.digest, 'uninstall')).find(Boolean);
+    if (interrupted) throw interrupted;
     const completed = uninstallPhases(store, applied.stack);
-    const subject = applied.hooks ? await deployedOrLost(bench, applied, signal) : null;
+    const subject = applied.hooks ? await deployedOrLost(ctx, applied, signal) : null;
     const message = subject !== null && 'lost' in subject ? withoutHooks(subject.lost) : '';
     if (subject !== null && !('lost' in subject)) {
       const ended = (hook: HookRecord): void => {
@@ -66,33 +69,33 @@ export async function uninstall(
         store.putRun({ ...record, hooks });
       };
       const options = { signal, attempt: record.startedAtMs, ended, completed };
-      await withHooks(bench, subject, 'uninstall', options, takeAway);
-    } else await takeAway();
+      await withHooks(ctx, subject, 'uninstall', options, removeResources);
+    } else await removeResources();
     completed.clear();
-    if (message !== '') tell('HooksLost', message);
-    const done: RunRecord = { ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'succeeded', message };
+    if (message !== '') emitWarning('HooksLost', message);
+    const finished: RunRecord = { ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'succeeded', message };
     store.forget(applied.stack);
     if (Object.keys(serviceFiles).length > 0) store.putWritten(applied.stack, serviceFiles);
     forgetInstalling(store, applied.stack);
-    store.putRun(done);
-    return done;
+    store.putRun(finished);
+    return finished;
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
-    const message = house.redact(fault.message);
+    const message = deps.redact(fault.message);
     store.putRun({ ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'failed', message });
     throw fault;
   } finally {
     leases.release();
   }
 
-  function tell(reason: string, message: string): void {
+  function emitWarning(reason: string, message: string): void {
     const { stack, revision } = applied;
     store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason, message, revision });
   }
 
-  async function takeAway(): Promise<void> {
-    // After the hooks: a job may have made a volume.
-    const { observed } = await look.fresh('known');
+  async function removeResources(): Promise<void> {
+    // Observe after the pre hooks, because a job may have created a volume.
+    const { observed } = await observer.fresh('known');
     for (const volume of observed.volumes)
       if (volume.project === applied.project)
         store.putValue(`orphaned/${volume.name}`, {
@@ -100,14 +103,14 @@ export async function uninstall(
           stack: applied.stack,
           sinceMs: clock.nowMs(),
         } satisfies Orphan);
-    await runtime.down(applied.project, signal);
-    await removePlaintext(house, applied.stack);
-    serviceFiles = await removeTrackedFiles(house, applied.stack, signal);
+    await engine.down(applied.project, signal);
+    await removePlaintext(deps, applied.stack);
+    serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);
   }
 }
 
-export const withoutHooks = (lost: string): string => `its hooks cannot run: ${lost}`;
+export const withoutHooks = (reason: string): string => `cannot run the stack's hooks: ${reason}`;
 
-export function orphans(house: Pick<House, 'store'>): readonly Orphan[] {
-  return [...house.store.values('orphaned/').values()] as Orphan[];
+export function orphans(deps: Pick<House, 'store'>): readonly Orphan[] {
+  return [...deps.store.values('orphaned/').values()] as Orphan[];
 }

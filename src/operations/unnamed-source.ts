@@ -1,10 +1,10 @@
-// Source of a house without a named repository: whoever asks it for anything is told how to name one.
+// The Source that is used when no repository is configured. Its errors explain how to configure one.
 import { Fault } from '../core/fault.ts';
 import type { Source } from '../ports/source.ts';
 
-export const NO_SOURCE = 'no repository is named';
+export const NO_SOURCE = 'no repository is configured';
 export const NAME_A_SOURCE =
-  'give --source URL-OR-PATH (for example --source . in a clone), set WINDLASS_SOURCE, or write it into windlass.yaml';
+  'pass --source URL-OR-PATH (for example --source . in a clone), set WINDLASS_SOURCE, or add `sources` to windlass.yaml';
 
 export function unnamedSource(name: string): Source {
   const refuse = (): Promise<never> => Promise.reject(new Fault('USAGE', `${NO_SOURCE}: ${NAME_A_SOURCE}`));

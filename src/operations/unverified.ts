@@ -1,4 +1,4 @@
-// Unverified: why a commit may not be deployed, where signatures are asked for. Loads the judge of signatures only then.
+// Verifies a commit's signatures before it is deployed. The verifier is loaded only if signatures are required.
 import { Fault } from '../core/fault.ts';
 import type { Verification } from '../core/status/settle.ts';
 import type { FleetAt } from './fleet-at.ts';
@@ -8,25 +8,32 @@ import type { Workbench } from './workbench.ts';
 
 const signerKey = (source: string): string => `signer/${source}`;
 
-/** What was judged last and found good. */
-const judged = ({ store, source }: House): { readonly commit: string; readonly signer: string | null } | undefined =>
+/** Returns the last commit that passed verification. */
+const readLastVerified = ({
+  store,
+  source,
+}: House): { readonly commit: string; readonly signer: string | null } | undefined =>
   store.value(signerKey(source.spec.name)) as { commit: string; signer: string | null } | undefined;
 
-/** Null when it may. What was accepted last counts, which a person may have done meanwhile; `before`: what runs now, where nothing was. A
- * fault of the repository is thrown: it decides nothing. */
-export async function unverified(bench: Workbench, at: FleetAt, before?: FleetAt | null): Promise<Fault | null> {
-  const { house } = bench;
-  if (!house.trust || house.trust.deploy === 'none') return null;
-  const { name } = house.source.spec;
-  const accepted = house.store.value(acceptedKey(name));
+/**
+ * Returns NOT_VERIFIED, or null if the commit may be deployed. Verification starts from the stored accepted commit,
+ * which the operator may have changed, or from `before` if none is stored. Repository errors are thrown, because they
+ * say nothing about the signatures.
+ */
+export async function unverified(ctx: Workbench, snapshot: FleetAt, before?: FleetAt | null): Promise<Fault | null> {
+  const { house: deps } = ctx;
+  if (!deps.trust || deps.trust.deploy === 'none') return null;
+  const { name } = deps.source.spec;
+  const accepted = deps.store.value(acceptedKey(name));
   const isKnown = typeof accepted !== 'string' || before?.revision.commit === accepted;
-  const last = isKnown ? (before ?? null) : await bench.reader.read(accepted);
-  // What was accepted may never have been judged: signatures may be asked for only since.
-  if (last?.revision.commit === at.revision.commit && judged(house)?.commit === at.revision.commit) return null;
+  const last = isKnown ? (before ?? null) : await ctx.reader.read(accepted);
+  // The accepted commit may never have been verified, if verification was enabled after it was accepted.
+  if (last?.revision.commit === snapshot.revision.commit && readLastVerified(deps)?.commit === snapshot.revision.commit)
+    return null;
   const { verifyDeploy } = await import('./trust/deploy-gate.ts');
   try {
-    const { signer } = await verifyDeploy(house, at, last);
-    house.store.putValue(signerKey(name), { commit: at.revision.commit, signer });
+    const { signer } = await verifyDeploy(deps, snapshot, last);
+    deps.store.putValue(signerKey(name), { commit: snapshot.revision.commit, signer });
     return null;
   } catch (error) {
     if (error instanceof Fault && error.code === 'NOT_VERIFIED') return error;
@@ -34,12 +41,12 @@ export async function unverified(bench: Workbench, at: FleetAt, before?: FleetAt
   }
 }
 
-/** For the condition Verified of every stack. */
-export function verificationOf(house: House, denied: Fault | null, tip: string): Verification {
-  if (denied?.code === 'HISTORY_REWRITTEN')
-    return { kind: 'refused', reason: 'HistoryRewritten', message: denied.message, revision: tip };
-  if (denied) return { kind: 'refused', reason: 'NotVerified', message: denied.message, revision: tip };
-  if (!house.trust || house.trust.deploy === 'none') return { kind: 'disabled' };
-  const known = judged(house);
-  return { kind: 'ok', signer: known?.commit === tip ? known.signer : null };
+/** Returns the input for the Verified condition of every stack. */
+export function verificationOf(deps: House, rejection: Fault | null, tip: string): Verification {
+  if (rejection?.code === 'HISTORY_REWRITTEN')
+    return { kind: 'refused', reason: 'HistoryRewritten', message: rejection.message, revision: tip };
+  if (rejection) return { kind: 'refused', reason: 'NotVerified', message: rejection.message, revision: tip };
+  if (!deps.trust || deps.trust.deploy === 'none') return { kind: 'disabled' };
+  const lastVerified = readLastVerified(deps);
+  return { kind: 'ok', signer: lastVerified?.commit === tip ? lastVerified.signer : null };
 }

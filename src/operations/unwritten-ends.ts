@@ -1,17 +1,17 @@
-// Unwritten ends: how runs ended that the disk did not take. Who knows it keeps it, and writes it down before anybody guesses.
+// Keeps run results in memory when they cannot be stored, so that those runs are not later marked as interrupted.
 import type { RunRecord } from '../core/status/event.ts';
 import type { Store } from '../ports/store.ts';
 
-const ends = new WeakMap<Pick<Store, 'putRun'>, Map<string, RunRecord>>();
+const unsavedResults = new WeakMap<Pick<Store, 'putRun'>, Map<string, RunRecord>>();
 
-/** Throws what the store throws; then the end is remembered. */
+/** Stores a finished run. If the store throws, the result stays in memory and the error is passed on. */
 export function putEnd(store: Pick<Store, 'putRun'>, run: RunRecord): void {
-  const unwritten = ends.get(store) ?? new Map<string, RunRecord>();
-  ends.set(store, unwritten.set(run.id, run));
+  const unwritten = unsavedResults.get(store) ?? new Map<string, RunRecord>();
+  unsavedResults.set(store, unwritten.set(run.id, run));
   store.putRun(run);
   unwritten.delete(run.id);
 }
 
-/** Null when this process knows nothing of its end. */
+/** Returns the result that this process could not store, or null. */
 export const unwrittenEnd = (store: Pick<Store, 'putRun'>, id: string): RunRecord | null =>
-  ends.get(store)?.get(id) ?? null;
+  unsavedResults.get(store)?.get(id) ?? null;

@@ -1,4 +1,4 @@
-// Vault desk: what a person does with the vault by hand. Values come out of it in two ways only: revealed one by one, or sealed all together.
+// The operator's vault commands. A value leaves the vault only through `reveal` or an encrypted export.
 import { Fault } from '../core/fault.ts';
 import type { Envelope, Scope, Vault } from '../ports/vault.ts';
 import type { House } from './house.ts';
@@ -10,7 +10,7 @@ export interface SecretName {
 
 export interface SecretAbout extends SecretName {
   readonly updatedAtMs: number;
-  /** Not the length itself: it would tell a part of the value. */
+  /** A range such as `16 to 31 characters`. The exact length would help to guess the value. */
   readonly length: string;
 }
 
@@ -18,26 +18,26 @@ export interface Imported {
   readonly made: readonly SecretName[];
   readonly same: readonly SecretName[];
   readonly changed: readonly SecretName[];
-  /** There with another value, and left. */
+  /** The secrets that already had a different value and were not overwritten. */
   readonly kept: readonly SecretName[];
 }
 
-/** Inside the age file. */
-interface Exported {
+/** The plaintext of an export, before it is encrypted with age. */
+interface VaultExport {
   readonly windlass: 'vault';
   readonly version: 1;
   readonly exportedAtMs: number;
   readonly secrets: readonly (SecretName & { readonly value: string })[];
 }
 
-/** The pseudo stack of events that concern no stack alone. */
+/** The pseudo stack for events that concern the whole fleet. */
 const FLEET = '@fleet';
 
 export class VaultDesk {
-  readonly #house: House;
+  readonly #deps: House;
 
-  constructor(house: House) {
-    this.#house = house;
+  constructor(deps: House) {
+    this.#deps = deps;
   }
 
   list(): ReturnType<Vault['list']> {
@@ -46,15 +46,15 @@ export class VaultDesk {
 
   /** Throws VAULT_SECRET_MISSING. */
   async about({ key, scope }: SecretName): Promise<SecretAbout> {
-    const value = await this.#value({ key, scope });
-    const listed = (await this.#vault.list()).find((one) => one.key === key && one.scope === scope);
-    return { key, scope, updatedAtMs: listed?.updatedAtMs ?? 0, length: lengthClass(value) };
+    const value = await this.#readValue({ key, scope });
+    const listed = (await this.#vault.list()).find((secret) => secret.key === key && secret.scope === scope);
+    return { key, scope, updatedAtMs: listed?.updatedAtMs ?? 0, length: describeLength(value) };
   }
 
-  /** In clear, and on record that somebody looked. Throws VAULT_SECRET_MISSING. */
+  /** Returns the plaintext and records an audit event. Throws VAULT_SECRET_MISSING. */
   async reveal(name: SecretName): Promise<string> {
-    const value = await this.#value(name);
-    this.#record(name.scope, 'SecretRevealed', `${say(name)} was shown to a person`);
+    const value = await this.#readValue(name);
+    this.#emit(name.scope, 'SecretRevealed', `${describeSecret(name)} was revealed`);
     return value;
   }
 
@@ -62,40 +62,49 @@ export class VaultDesk {
     const before = await this.#vault.find(key, [scope]);
     if (before === value) return 'same';
     await this.#vault.put(key, scope, value);
-    const done = before === null ? 'made' : 'changed';
-    this.#record(scope, 'SecretSet', `${say({ key, scope })} was ${done} by a person`);
-    return done;
+    const result = before === null ? 'made' : 'changed';
+    this.#emit(
+      scope,
+      'SecretSet',
+      `${describeSecret({ key, scope })} was ${result === 'made' ? 'created' : 'changed'} manually`,
+    );
+    return result;
   }
 
   /** Throws VAULT_SECRET_MISSING. */
   async remove({ key, scope }: SecretName): Promise<void> {
-    if (!(await this.#vault.remove(key, scope))) throw missing({ key, scope });
-    this.#record(scope, 'SecretRemoved', `${say({ key, scope })} was removed by a person`);
+    if (!(await this.#vault.remove(key, scope))) throw createMissingFault({ key, scope });
+    this.#emit(scope, 'SecretRemoved', `${describeSecret({ key, scope })} was removed manually`);
   }
 
-  /** To seal something for this controller. */
+  /** Returns the age recipient for encrypting data to this controller. */
   recipient(): Promise<string> {
     return this.#envelope.recipient();
   }
 
-  /** All secrets, sealed to `recipients`; armored text. */
+  /** Encrypts all secrets to `recipients`, as armored text. */
   async export(recipients: readonly string[]): Promise<{ readonly sealed: string; readonly count: number }> {
     const secrets = [];
     for (const { key, scope } of await this.#vault.list())
-      secrets.push({ key, scope, value: await this.#value({ key, scope }) });
-    const text = { windlass: 'vault', version: 1, exportedAtMs: this.#house.clock.nowMs(), secrets } satisfies Exported;
-    const sealed = await this.#envelope.seal(recipients, JSON.stringify(text));
-    this.#record('fleet', 'SecretsExported', `${secrets.length} secrets were exported to ${recipients.join(', ')}`);
+      secrets.push({ key, scope, value: await this.#readValue({ key, scope }) });
+    const document = {
+      windlass: 'vault',
+      version: 1,
+      exportedAtMs: this.#deps.clock.nowMs(),
+      secrets,
+    } satisfies VaultExport;
+    const sealed = await this.#envelope.seal(recipients, JSON.stringify(document));
+    this.#emit('fleet', 'SecretsExported', `${secrets.length} secrets were exported to ${recipients.join(', ')}`);
     return { sealed, count: secrets.length };
   }
 
-  /** Makes what is not there. What is there with another value is left, unless `overwrite`. */
+  /** Creates the missing secrets. An existing secret with a different value is kept unless `overwrite` is set. */
   async import(
     sealed: string,
     options: { readonly identity?: string; readonly overwrite: boolean },
   ): Promise<Imported> {
-    const secrets = exportedIn(await this.#envelope.open(sealed, options.identity));
-    const done = {
+    const secrets = parseExport(await this.#envelope.open(sealed, options.identity));
+    const result = {
       made: [] as SecretName[],
       same: [] as SecretName[],
       changed: [] as SecretName[],
@@ -106,67 +115,66 @@ export class VaultDesk {
       const outcome =
         before === null ? 'made' : before === value ? 'same' : options.overwrite ? ('changed' as const) : 'kept';
       if (outcome === 'made' || outcome === 'changed') await this.#vault.put(key, scope, value);
-      done[outcome].push({ key, scope });
+      result[outcome].push({ key, scope });
     }
-    const { made, changed } = done;
+    const { made, changed } = result;
     if (made.length + changed.length > 0)
-      this.#record(
-        'fleet',
-        'SecretsImported',
-        `${made.length} secrets were made and ${changed.length} changed by an import`,
-      );
-    return done;
+      this.#emit('fleet', 'SecretsImported', `imported secrets: ${made.length} created, ${changed.length} changed`);
+    return result;
   }
 
   get #vault(): Vault {
-    const { vault } = this.#house;
-    if (!vault) throw new Fault('VAULT_UNREACHABLE', 'there is no vault');
+    const { vault } = this.#deps;
+    if (!vault) throw new Fault('VAULT_UNREACHABLE', 'no vault is configured');
     return vault;
   }
 
   get #envelope(): Envelope {
-    const { envelope } = this.#house;
-    if (!envelope) throw new Fault('VAULT_UNREACHABLE', 'there is no key to seal with');
+    const { envelope } = this.#deps;
+    if (!envelope) throw new Fault('VAULT_UNREACHABLE', 'no age key is configured');
     return envelope;
   }
 
-  async #value(name: SecretName): Promise<string> {
+  async #readValue(name: SecretName): Promise<string> {
     const value = await this.#vault.find(name.key, [name.scope]);
-    if (value === null) throw missing(name);
+    if (value === null) throw createMissingFault(name);
     return value;
   }
 
-  #record(scope: Scope, reason: string, message: string): void {
-    const { store, clock } = this.#house;
+  #emit(scope: Scope, reason: string, message: string): void {
+    const { store, clock } = this.#deps;
     const stack = scope.startsWith('stack/') ? scope.slice('stack/'.length) : FLEET;
     store.appendEvent({ atMs: clock.nowMs(), stack, level: 'info', reason, message, revision: '' });
   }
 }
 
-const say = ({ key, scope }: SecretName): string => `the secret ${key} of ${scope}`;
+const describeSecret = ({ key, scope }: SecretName): string => `the secret ${key} of ${scope}`;
 
-function missing({ key, scope }: SecretName): Fault {
-  return new Fault('VAULT_SECRET_MISSING', `the vault holds no secret ${key} of ${scope}`, { data: { key, scope } });
+function createMissingFault({ key, scope }: SecretName): Fault {
+  return new Fault('VAULT_SECRET_MISSING', `the vault has no secret ${key} of ${scope}`, { data: { key, scope } });
 }
 
-function lengthClass(value: string): string {
-  const from = [64, 32, 16, 8].find((least) => value.length >= least);
+function describeLength(value: string): string {
+  const from = [64, 32, 16, 8].find((minimum) => value.length >= minimum);
   if (from === undefined) return 'under 8 characters';
   return from === 64 ? '64 characters or more' : `${from} to ${from * 2 - 1} characters`;
 }
 
-/** Throws SECRET_REFUSED; nothing was written then. Never repeats what it read. */
-function exportedIn(text: string): Exported['secrets'] {
-  let read: Partial<Exported> | null = null;
+/** Throws SECRET_REFUSED for anything but a valid export. The error never quotes the input. */
+function parseExport(text: string): VaultExport['secrets'] {
+  let parsed: Partial<VaultExport> | null = null;
   try {
-    read = JSON.parse(text) as Partial<Exported> | null;
+    parsed = JSON.parse(text) as Partial<VaultExport> | null;
   } catch {
-    // said below
+    // The check below rejects invalid JSON, without the parser's message, which could quote a secret.
   }
-  const { secrets } = read ?? {};
-  const isOne = (one: Partial<Exported['secrets'][number]> | null): boolean =>
-    typeof one?.key === 'string' && typeof one.scope === 'string' && typeof one.value === 'string' && one.value !== '';
-  if (read?.windlass !== 'vault' || read.version !== 1 || !Array.isArray(secrets) || !secrets.every(isOne))
-    throw new Fault('SECRET_REFUSED', 'the file holds no export of `windlass vault export`');
+  const { secrets } = parsed ?? {};
+  const isValidSecret = (secret: Partial<VaultExport['secrets'][number]> | null): boolean =>
+    typeof secret?.key === 'string' &&
+    typeof secret.scope === 'string' &&
+    typeof secret.value === 'string' &&
+    secret.value !== '';
+  if (parsed?.windlass !== 'vault' || parsed.version !== 1 || !Array.isArray(secrets) || !secrets.every(isValidSecret))
+    throw new Fault('SECRET_REFUSED', 'the file was not created by `windlass vault export`');
   return secrets;
 }

@@ -1,7 +1,7 @@
-// With counts: a resolved project that asks for other numbers of containers than git, for what a person does to a stack by hand.
+// Overrides the replica counts of a resolved project, for manual scaling and restarts.
 import type { Model } from '../core/state/desired.ts';
 
-/** Both places in which Compose reads a count must agree. The hash of a service does not hold its count. */
+/** Compose requires `scale` and `deploy.replicas` to agree. Neither is part of a service's config hash. */
 export function withCounts(model: Model, counts: ReadonlyMap<string, number>): Model {
   const project = JSON.parse(model.text) as {
     services: Record<string, { scale?: number; deploy?: Record<string, unknown> }>;

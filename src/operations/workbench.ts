@@ -1,5 +1,5 @@
-// Workbench: the tools of every operation over one house: reader, resolver, surveyor, look. Also what "the stack at the revision that
-// counts for it" means: usually the fleet's, but the applied one after a refused (rolled back) try.
+// The context of every operation: the dependencies, fleet reader, resolver, evaluator and engine observer.
+// It also selects a stack's effective revision, which is the fleet's unless the stack was rolled back.
 
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault } from '../core/fault.ts';
@@ -17,7 +17,7 @@ import { Resolver } from './resolve.ts';
 import { holdOf, inForce, type Judged, type Surveyed, Surveyor } from './survey.ts';
 
 export interface Refused {
-  /** Desired digest that failed and was rolled back. */
+  /** The digest of the desired state that was rolled back. */
   readonly digest: string;
   readonly revision: string;
   /** The revision that runs instead. */
@@ -33,131 +33,151 @@ export class Workbench {
   readonly resolver: Resolver;
   readonly surveyor: Surveyor;
   readonly look: Look;
-  /** What the hook action `backup` does; handed in by who opens the bench. */
+  /** Implements the hook action `backup`. The creator of the context sets it. */
   makeArchive: ((stack: string, signal: AbortSignal) => Promise<void>) | null = null;
 
-  constructor(from: House) {
-    // A stack that was restored runs at a commit that only its archive knows.
-    const { archives, source, store, vault } = from;
+  constructor(base: House) {
+    // A restored stack runs a synthetic commit, which must be read from its archive.
+    const { archives, source, store, vault } = base;
     const isWrapped = source instanceof ArchiveSource;
     const restorable = {
-      ...from,
-      source: archives && !isWrapped ? new ArchiveSource(from, archives.store) : source,
+      ...base,
+      source: archives && !isWrapped ? new ArchiveSource(base, archives.store) : source,
     };
-    const house = archives && vault ? { ...restorable, vault: vaultOfStacks(vault, store) } : restorable;
-    this.house = house;
-    this.reader = new FleetReader(house);
-    this.resolver = new Resolver(house);
-    this.surveyor = new Surveyor(house, this.resolver);
-    this.look = new Look(house.runtime);
+    const deps = archives && vault ? { ...restorable, vault: vaultOfStacks(vault, store) } : restorable;
+    this.house = deps;
+    this.reader = new FleetReader(deps);
+    this.resolver = new Resolver(deps);
+    this.surveyor = new Surveyor(deps, this.resolver);
+    this.look = new Look(deps.runtime);
   }
 
   refused(stack: string): Refused | null {
     return (this.house.store.value(refusedKey(stack)) as Refused | null) ?? null;
   }
 
-  /** The old name of what is being moved, or was; and what is held while nothing of it is deployed, unless a request has yet to bring it back. */
+  /**
+   * Whether the stack will not run and so claims no ports: it is the old name of a move, or it is held and was never
+   * deployed. A stack that still needs its restore keeps its claim.
+   */
   #isAbsent(stack: LoadedStack): boolean {
     const { store, clock } = this.house;
     const holds = store.holds(stack.name);
-    // Also behind one of a person, which says nothing of what it is held for besides.
-    const all = inForce(stack, holds, clock.nowMs());
-    if (all.some(isMoved)) return true;
-    if (holdOf(stack, holds, clock.nowMs()) === null || all.some(isUnrestored)) return false;
+    // Check all holds, because a manual hold takes precedence and would hide the others.
+    const activeHolds = inForce(stack, holds, clock.nowMs());
+    if (activeHolds.some(isMoved)) return true;
+    if (holdOf(stack, holds, clock.nowMs()) === null || activeHolds.some(isUnrestored)) return false;
     return store.applied(stack.name) === null && store.attempt(stack.name) === null;
   }
 
-  /** Surveys stacks at `at`; one whose desired state was refused before is judged at the revision that runs instead, and one that lives by
-   * a request at the commit that was made for it. */
+  /**
+   * Evaluates stacks at their effective revision: the rollback target for a rolled back stack, the synthetic commit for
+   * a stack created by a request, and otherwise `snapshot`.
+   */
   async survey(
     names: readonly string[],
-    at: FleetAt,
+    snapshot: FleetAt,
     index: ObservedIndex,
-    leaving?: Leaving,
+    outgoing?: Leaving,
   ): Promise<readonly Surveyed[]> {
-    const byRequest = new Map(livesByRequest(this.house.store, at.fleet).map((one) => [one.stack, one.revision]));
-    const surveyed = await this.surveyor.survey(
-      names.filter((name) => !byRequest.has(name)),
-      at,
+    const syntheticCommits = new Map(
+      livesByRequest(this.house.store, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
+    );
+    const evaluations = await this.surveyor.survey(
+      names.filter((name) => !syntheticCommits.has(name)),
+      snapshot,
       index,
-      leaving,
+      outgoing,
       (stack) => this.#isAbsent(stack),
     );
-    const made = names.flatMap((name) => {
-      const commit = byRequest.get(name);
-      return commit === undefined ? [] : [this.#asMade(name, commit, index)];
+    const requestStacks = names.flatMap((name) => {
+      const commit = syntheticCommits.get(name);
+      return commit === undefined ? [] : [this.#evaluateSyntheticCommit(name, commit, index)];
     });
     return Promise.all([
-      ...made,
-      ...surveyed.map(async (result) => {
+      ...requestStacks,
+      ...evaluations.map(async (result) => {
         // A file conflict with a revision that was rolled back does not concern the one that runs instead.
-        const one =
+        const evaluation =
           result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.judged ?? result) : result;
-        const refused = one.kind === 'judged' ? this.refused(one.name) : null;
-        if (one.kind !== 'judged' || !refused || refused.digest !== one.resolved.desired.digest) return result;
-        const instead = await this.reader.read(refused.instead);
-        const [other] = await this.surveyor.survey([one.name], instead, index);
-        if (other?.kind !== 'judged') return other ?? one;
-        const { sourceDigest } = one.stack;
-        return { ...other, insteadOf: { revision: at.revision.commit, sourceDigest, reason: refused.reason } };
+        const rollback = evaluation.kind === 'judged' ? this.refused(evaluation.name) : null;
+        if (evaluation.kind !== 'judged' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
+          return result;
+        const target = await this.reader.read(rollback.instead);
+        const [rolledBack] = await this.surveyor.survey([evaluation.name], target, index);
+        if (rolledBack?.kind !== 'judged') return rolledBack ?? evaluation;
+        const { sourceDigest } = evaluation.stack;
+        return {
+          ...rolledBack,
+          insteadOf: { revision: snapshot.revision.commit, sourceDigest, reason: rollback.reason },
+        };
       }),
     ]);
   }
 
-  async #asMade(name: string, commit: string, index: ObservedIndex): Promise<Surveyed> {
+  async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<Surveyed> {
     try {
-      const [one] = await this.surveyor.survey([name], await this.reader.read(commit), index);
-      if (one) return one;
-      throw new Error(`${name} was not surveyed`);
+      const [evaluation] = await this.surveyor.survey([name], await this.reader.read(commit), index);
+      if (evaluation) return evaluation;
+      throw new Error(`stack ${name} was not evaluated`);
     } catch (error) {
-      // Its archive cannot be read now: that says nothing of the others.
+      // An unreadable archive must not block the other stacks.
       return { kind: 'refused', name, stack: null, fault: asFault(error, 'ARCHIVE_FAILED'), judged: null };
     }
   }
 
-  /** Where `survey` judges a stack, told from the declarations alone: `at`, unless what it declares is what was refused. */
-  async effective(name: string, at: FleetAt): Promise<FleetAt> {
-    const refused = this.refused(name);
-    const wanted = at.fleet.stacks.get(name);
-    if (!refused || !wanted) return at;
-    const before = (await this.reader.read(refused.revision)).fleet.stacks.get(name);
-    return before?.sourceDigest === wanted.sourceDigest ? this.reader.read(refused.instead) : at;
+  /**
+   * Returns the rollback target while the rejected declaration is unchanged, and otherwise `snapshot`. It does not run
+   * Compose.
+   */
+  async effective(name: string, snapshot: FleetAt): Promise<FleetAt> {
+    const rollback = this.refused(name);
+    const wanted = snapshot.fleet.stacks.get(name);
+    if (!rollback || !wanted) return snapshot;
+    const before = (await this.reader.read(rollback.revision)).fleet.stacks.get(name);
+    return before?.sourceDigest === wanted.sourceDigest ? this.reader.read(rollback.instead) : snapshot;
   }
 
-  /** The stack as it was deployed last, if it has drifted since: for the time in which what is asked for now cannot be deployed. Null when
-   * nothing differs, nothing is on record, a try is under way or has got somewhere, or that revision cannot be read or judged. */
+  /**
+   * Evaluates the applied revision, so that drift can be healed while a newer revision is blocked. Returns null if
+   * there is no drift, if an attempt is running or has changed something, or if the applied revision is missing or
+   * cannot be evaluated.
+   */
   async drifted(name: string, index: ObservedIndex): Promise<Judged | null> {
     const applied = this.house.store.applied(name);
     const attempt = this.house.store.attempt(name);
-    if (!applied || (attempt && !didNothing(attempt))) return null;
-    const at = await this.reader.read(applied.revision).catch(() => null);
-    if (!at) return null;
-    const [one] = await this.surveyor.survey([name], at, index);
-    if (one?.kind !== 'judged' || one.diff.situation !== 'drift') return null;
-    // That try may have pulled or built it, for a revision whose hooks have not run.
-    if (attempt && one.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
-    return { ...one, attempt: null };
+    if (!applied || (attempt && !failedBeforeHooks(attempt))) return null;
+    const snapshot = await this.reader.read(applied.revision).catch(() => null);
+    if (!snapshot) return null;
+    const [evaluation] = await this.surveyor.survey([name], snapshot, index);
+    if (evaluation?.kind !== 'judged' || evaluation.diff.situation !== 'drift') return null;
+    // The failed attempt may have pulled or built the new image, for a revision whose hooks have not run.
+    if (attempt && evaluation.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
+    return { ...evaluation, attempt: null };
   }
 }
 
-/** It failed before the first hook, so nothing is lost by forgetting it. Half of a pre phase may have migrated data that the old version must not see. */
-const didNothing = ({ lastFault, touched, completedPhases }: Attempt): boolean =>
-  !touched && completedPhases.length === 0 && BEFORE_HOOKS.has(lastFault?.code ?? '');
+/**
+ * An attempt that failed before its first hook can be ignored. Partly completed pre hooks may have migrated data that
+ * the old version must not see.
+ */
+const failedBeforeHooks = ({ lastFault, touched, completedPhases }: Attempt): boolean =>
+  !touched && completedPhases.length === 0 && PRE_HOOK_ERROR_CODES.has(lastFault?.code ?? '');
 
-const BEFORE_HOOKS: ReadonlySet<string> = new Set([
+const PRE_HOOK_ERROR_CODES: ReadonlySet<string> = new Set([
   'IMAGE_MISSING',
   'IMAGE_PULL_FAILED',
   'BUILD_FAILED',
   'FILE_IN_THE_WAY',
 ]);
 
-/** Is there anything to do for a stack, be it only to remember what it is? */
-export function needsWork(judged: Judged): boolean {
-  return judged.diff.changes.length > 0 || judged.attempt !== null || !isRecorded(judged, judged.applied);
+/** Whether the stack needs a deploy, even if only to update its applied record. */
+export function needsWork(evaluated: Judged): boolean {
+  return evaluated.diff.changes.length > 0 || evaluated.attempt !== null || !isRecorded(evaluated, evaluated.applied);
 }
 
-/** Is what is on record what is asked for, hooks included? */
-export function isRecorded(judged: Judged, applied: Applied | null): boolean {
-  if (applied?.desired.digest !== judged.resolved.desired.digest) return false;
-  return applied.hooks === undefined || applied.hooks === hooksDigestOf(judged.stack);
+/** Whether the applied record matches the desired state and the declared hooks. */
+export function isRecorded(evaluated: Judged, applied: Applied | null): boolean {
+  if (applied?.desired.digest !== evaluated.resolved.desired.digest) return false;
+  return applied.hooks === undefined || applied.hooks === hooksDigestOf(evaluated.stack);
 }

@@ -1,38 +1,41 @@
-// Archives of the house: the store, and whose signatures on manifests count here.
+// The archive stores of a controller, and the keys that sign and verify their manifests.
 import type { ArchiveStore } from './archive.ts';
 import type { BlobRepository } from './blob-repository.ts';
 
-/** Another store, which gets a copy of each archive. */
+/** A secondary store that receives a copy of each archive. */
 export interface Replica {
   readonly name: string;
   readonly store: ArchiveStore;
 }
 
 export interface ArchiveHouse {
-  /** Also of what lies in the repository. */
+  /** The combined store, which also reads from the restic repository and the replicas. */
   readonly store: ArchiveStore;
-  /** The store without its replicas; absent = there are none. */
+  /** The store without the fallback to replicas. It may be absent if there are no replicas. */
   readonly own?: ArchiveStore;
-  /** The main store is on another machine: the room there says nothing of the room here. */
+  /** True if the main store is on another machine, so that it uses no local disk space. */
   readonly isRemote?: boolean;
-  /** The folder of this host that the main store lies in; absent where it is on another machine. */
+  /** The main store's local directory. Absent for a remote store. */
   readonly directory?: string;
-  /** What the store lacks is read from them. */
+  /** Data that is missing from the main store is read from these. */
   readonly replicas?: readonly Replica[];
-  /** For payloads that a stack wants there. */
+  /** The restic repository, for stacks that choose to store their payloads there. */
   readonly repository?: BlobRepository | null;
-  /** One line: the controller's public key and its signature. Makes the key when there is none. */
+  /** Returns one line with the controller's public key and the signature. Creates the key on first use. */
   sign(bytes: Uint8Array): string;
-  /** The public key that signed. Throws ARCHIVE_UNTRUSTED unless it is the controller's own, one that its configuration names, or among `also`. */
-  check(bytes: Uint8Array, signature: string, also?: readonly string[]): string;
-  /** Writes a .bak (or .bkg of a group). The file is whole when it returns; never over another one. */
+  /**
+   * Returns the signer's public key. Throws ARCHIVE_UNTRUSTED unless it is the controller's key, a trusted key or one
+   * of `extraKeys`.
+   */
+  check(bytes: Uint8Array, signature: string, extraKeys?: readonly string[]): string;
+  /** Writes a complete .bak file, or a .bkg file for a group. It never overwrites an existing file. */
   exportTo(id: string, path: string, signal: AbortSignal): Promise<{ readonly sizeBytes: number }>;
-  /** Takes a .bak or .bkg in; each signature is checked before a blob is stored. */
+  /** Imports a .bak or .bkg file. Each signature is verified before any blob is stored. */
   importFrom(
     path: string,
     signal: AbortSignal,
-    also?: readonly string[],
+    extraKeys?: readonly string[],
   ): Promise<{ readonly id: string; readonly archives: readonly string[]; readonly sizeBytes: number }>;
-  /** Age recipients to which secrets are sealed beside the controller's own. */
+  /** The age recipients that archived secrets are encrypted to, in addition to the controller. */
   readonly recipients: readonly string[];
 }

@@ -1,12 +1,11 @@
-// Archive store port: blobs by digest and manifests by id, each written once. What is listed is whole: an interrupted archive never is.
-// It knows neither how payloads are captured nor who may restore them.
+// A write-once store of blobs by digest and manifests by ID. It lists only complete archives.
 import type { BlobRef } from '../core/archive/manifest.ts';
 
 export interface StoredManifest {
   readonly id: string;
   /** Canonical JSON; its SHA-256 is the id. */
   readonly bytes: Uint8Array;
-  /** As it was put; nobody has checked whose it is. */
+  /** The signature as it was stored. The store does not verify it. */
   readonly signature: string;
 }
 
@@ -18,7 +17,10 @@ export type Listed =
       readonly group: string | null;
       readonly purpose: 'backup' | 'safety';
       readonly madeAtMs: number;
-      /** Of its distinct blobs; archives share blobs, so sums over archives are more than what lies on the disk. */
+      /**
+       * The size of the archive's distinct blobs. Archives share blobs, so their sizes add up to more than the disk
+       * usage.
+       */
       readonly sizeBytes: number;
       readonly blobs: number;
     }
@@ -29,7 +31,7 @@ export type Listed =
       readonly madeAtMs: number;
       readonly members: readonly { readonly stack: string; readonly archive: string }[];
     }
-  /** It is there, but its manifest cannot be read: never taken for gone. */
+  /** The archive exists, but its manifest is unreadable. It must never be treated as deleted. */
   | { readonly kind: 'damaged'; readonly id: string; readonly code: string; readonly why: string };
 
 export interface Collected {
@@ -39,10 +41,10 @@ export interface Collected {
 
 export interface Verification {
   readonly id: string;
-  /** Distinct blobs that were read, of a group those of all members. */
+  /** The number of distinct blobs that were read. For a group this covers all members. */
   readonly blobs: number;
   readonly sizeBytes: number;
-  /** Empty = all is right. `what` also names manifests of members. */
+  /** The missing or damaged blobs and member manifests. Empty if the archive is intact. */
   readonly wrong: readonly {
     readonly digest: string;
     readonly kind: 'blob' | 'manifest';
@@ -51,44 +53,51 @@ export interface Verification {
 }
 
 /**
- * One object is one writer: two backups at once take one each, else what the one releases is no longer kept for the other.
- * Faults of every call: ARCHIVE_FAILED when the disk refuses, CANCELLED when the signal says so. Ids and digests are 64 lower-case hex
- * digits; anything else is ARCHIVE_INVALID.
+ * Each instance is one writer. Concurrent backups need one each, or one could release a blob that the other needs.
+ * Every method throws ARCHIVE_FAILED on an I/O error, CANCELLED when aborted, and ARCHIVE_INVALID for an ID or digest
+ * that is not 64 lowercase hex digits.
  */
 export interface ArchiveStore {
   /**
-   * Stores what `source` gives. On disk when it returns; nothing is left of it when it throws. It is kept from `collect` while this process
-   * lives, until a manifest names it or `release` lets it go. An error of the source is thrown on as it is.
-   * Faults: ARCHIVE_NO_SPACE; ARCHIVE_DAMAGED when it is not what `expected` says.
+   * Stores a blob durably, or leaves nothing behind. While this process runs, the blob is protected from `collect`
+   * until a manifest references it or it is released.
+   * Throws ARCHIVE_NO_SPACE, ARCHIVE_DAMAGED if the blob differs from `expected`, or the unchanged error of `source`.
    */
   putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef>;
-  /** Is it there, by its name and, when that is given, its size? When it is, it is kept from `collect` as one that was put. */
+  /**
+   * Whether the blob exists, with the given size if there is one. An existing blob is then protected as by `putBlob`.
+   */
   hasBlob(digest: string, sizeBytes?: number): Promise<boolean>;
-  /** Throws ARCHIVE_MISSING at its beginning, or ARCHIVE_DAMAGED at its end when it was not what its digest says. */
+  /** Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the digest does not match. */
   readBlob(digest: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
-  /** The writer needs them no more: no manifest will name them. */
+  /** Ends the protection of blobs that no manifest of this writer will reference. */
   release(digests: readonly string[]): Promise<void>;
 
   /**
-   * Lists an archive or group whose blobs or members are all there. On disk when it returns; the same manifest again changes nothing.
-   * Faults: ARCHIVE_MISSING when something that it names is not there; ARCHIVE_INVALID, ARCHIVE_HOSTILE, ARCHIVE_TOO_NEW, ARCHIVE_NO_SPACE.
+   * Durably publishes an archive or group. Storing the same manifest again has no effect.
+   * Throws ARCHIVE_MISSING if a referenced blob or member is absent, and ARCHIVE_INVALID, ARCHIVE_HOSTILE,
+   * ARCHIVE_TOO_NEW or ARCHIVE_NO_SPACE.
    */
   putManifest(bytes: Uint8Array, signature: string): Promise<string>;
-  /** Faults: ARCHIVE_MISSING; ARCHIVE_DAMAGED when it is not what its id says. */
+  /** Throws ARCHIVE_MISSING, or ARCHIVE_DAMAGED if the content does not match the ID. */
   manifest(id: string): Promise<StoredManifest>;
-  /** Newest first. */
+  /** Lists the archives and groups, newest first. */
   list(): Promise<readonly Listed[]>;
-  /** False when it was not there. Its blobs stay until `collect`. Fault ARCHIVE_IN_USE while a group names it. */
+  /**
+   * Returns false if the archive did not exist. Its blobs remain until `collect`. Throws ARCHIVE_IN_USE for a member of
+   * a group.
+   */
   remove(id: string): Promise<boolean>;
   /**
-   * Removes blobs that no manifest, no living writer and none of `pins` (digests) names, and what dead writers left.
-   * Fault ARCHIVE_DAMAGED when a manifest cannot be read: then it is not known which blobs are needed, and nothing is removed.
+   * Removes the leftovers of crashed writers, and the blobs that no manifest, active writer or digest in `pins`
+   * references.
+   * If a manifest is unreadable, its blobs are unknown, so this throws ARCHIVE_DAMAGED and removes nothing.
    */
   collect(pins?: Iterable<string>): Promise<Collected>;
-  /** Reads everything again. Faults: ARCHIVE_MISSING, ARCHIVE_DAMAGED of the manifest itself. */
+  /** Reads and checks every blob. Throws ARCHIVE_MISSING or ARCHIVE_DAMAGED only for the manifest itself. */
   verify(id: string, signal?: AbortSignal): Promise<Verification>;
-  /** What may still be put; null when that is not known. */
+  /** Returns the free space, or null if it is unknown. */
   freeBytes(): Promise<number | null>;
-  /** Releases everything that was put and that no manifest names. It may be used again afterwards. */
+  /** Releases all blobs of this writer that no manifest references. The store remains usable. */
   close(): Promise<void>;
 }

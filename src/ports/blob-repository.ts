@@ -1,5 +1,4 @@
-// Blob repository port: blobs in pieces, of which equal ones are kept once: for data that is big, or captured often. One writer at a
-// time. It knows neither what the blobs hold nor which archive names them; who collects says what is needed.
+// A deduplicating blob store for large or frequently archived data. It allows one writer at a time.
 import type { BlobRef } from '../core/archive/manifest.ts';
 import type { InRepository } from '../core/archive/payload.ts';
 
@@ -10,36 +9,40 @@ export interface PutBlob {
 
 export interface BlobWriter {
   /**
-   * Stores what `source` gives; whole and found again when it returns. An error of the source is thrown on as it is, and nothing is left
-   * that anybody names. Faults: ARCHIVE_NO_SPACE, ARCHIVE_FAILED, CANCELLED.
+   * Stores a blob durably. An error of `source` is rethrown unchanged and leaves no referenced data behind.
+   * Throws ARCHIVE_NO_SPACE, ARCHIVE_FAILED or CANCELLED.
    */
   put(
     source: AsyncIterable<Uint8Array>,
     options: { readonly stack: string; readonly signal: AbortSignal },
   ): Promise<PutBlob>;
-  /** Lets the next one write. Not before the manifest that names what was put is stored. */
+  /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */
   close(): void;
 }
 
-/** Faults of every call: RESTIC_UNFIT, REPOSITORY_REFUSED, ARCHIVE_FAILED, CANCELLED. */
+/** Every method may throw RESTIC_UNFIT, REPOSITORY_REFUSED, ARCHIVE_FAILED or CANCELLED. */
 export interface BlobRepository {
   /**
-   * Waits for its turn and makes sure that something can be put, so that what can be refused is refused before anything is touched.
-   * Makes the repository when there never was one. Faults: REPOSITORY_LOCKED, LOCK_HELD.
+   * Waits for earlier writers and checks that the repository is writable, so that a backup fails before it touches the
+   * stack. Initializes the repository on first use. Throws REPOSITORY_LOCKED or LOCK_HELD.
    */
   open(signal: AbortSignal): Promise<BlobWriter>;
-  /** Its id, so that it can be used; null = none was made yet. Changes nothing and waits for no lock. */
+  /** Returns the repository's ID, or null if it is not initialized. It changes nothing and takes no lock. */
   look(signal: AbortSignal): Promise<string | null>;
-  holds(place: InRepository, signal?: AbortSignal): Promise<boolean>;
-  /** Throws ARCHIVE_MISSING at its beginning, or ARCHIVE_DAMAGED at its end when it was not that blob. Waits for no lock. */
-  read(place: InRepository, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array>;
-  /** A manifest that names them is stored. */
-  named(places: readonly InRepository[]): Promise<void>;
-  /** The manifest that named them is about to go. */
-  unneeded(places: readonly InRepository[]): Promise<void>;
+  holds(location: InRepository, signal?: AbortSignal): Promise<boolean>;
   /**
-   * Removes what was said to be unneeded, and what was put and never named, unless `named` (snapshots of all manifests) holds it; nothing
-   * else is ever removed. How many. Fault REPOSITORY_LOCKED when somebody else is in it.
+   * Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the content is not `blob`.
+   * Takes no lock.
    */
-  collect(named: () => Promise<ReadonlySet<string>>): Promise<number>;
+  read(location: InRepository, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Records that a stored manifest references these snapshots. */
+  named(locations: readonly InRepository[]): Promise<void>;
+  /** Records that the manifest that references these snapshots is about to be deleted. */
+  unneeded(locations: readonly InRepository[]): Promise<void>;
+  /**
+   * Removes only the snapshots that were marked unreferenced or were never referenced, and keeps any that
+   * `listReferenced` returns. Returns how many it removed. Throws REPOSITORY_LOCKED while another process uses the
+   * repository.
+   */
+  collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number>;
 }

@@ -1,11 +1,11 @@
-// Clock: time and chance, injected so that tests own both.
+// Time and randomness, injected so that tests can control both.
 
 export interface Clock {
   nowMs(): number;
   /** Rejects with the signal's reason when aborted. Never keeps the process alive by itself when `background` is true. */
   sleep(ms: number, signal?: AbortSignal, background?: boolean): Promise<void>;
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   random(): number;
-  /** A fresh unguessable id, 32 hex. */
+  /** Returns a new unguessable ID of 32 hex digits. */
   id(): string;
 }

@@ -1,12 +1,12 @@
-// Clone: the work tree of a person, with their own git signing set-up. It reads commits as they are, and makes statements; it never
-// pushes, fetches, rewrites or throws away what the person has.
+// The operator's local clone, in which statements are signed with their own git configuration.
+// It never pushes, fetches, rewrites history or discards local changes.
 
 export interface CloneHead {
-  /** 40 hex; null before the first commit. */
+  /** The full commit ID, or null before the first commit. */
   readonly commit: string | null;
   /** The full ref; null when HEAD is detached. */
   readonly branch: string | null;
-  /** A merge or a rebase that the person has not ended. */
+  /** Whether a merge or rebase is in progress. */
   readonly isBusy: boolean;
 }
 
@@ -16,52 +16,55 @@ export interface CloneFile {
   readonly bytes: Uint8Array;
 }
 
-/** A commit or an annotated tag, as it is. */
+/** The raw bytes of a commit or an annotated tag. */
 export interface CloneObject {
   readonly oid: string;
   readonly type: 'commit' | 'tag';
   readonly bytes: Uint8Array;
 }
 
-/** What one commit made of a regular file. */
+/** A change that one commit made to a regular file. */
 export interface FileChange {
   readonly commit: string;
   readonly path: string;
-  /** Of the blob; null when the file was removed, or became something else. */
+  /** The new blob ID, or null if the file was deleted or is no longer a regular file. */
   readonly oid: string | null;
 }
 
-/** What HEAD may be merged into. */
+/** A branch that HEAD may be merged into. */
 export interface CloneBase {
-  /** As git shortens it: `origin/main`. */
+  /** The short ref name, such as `origin/main`. */
   readonly name: string;
-  /** The full ref of the branch there: `refs/heads/main`. */
+  /** The branch's full ref on the remote, such as `refs/heads/main`. */
   readonly branch: string;
   readonly commit: string;
 }
 
-/** What git would sign with. */
+/** The clone's git signing configuration. */
 export interface SigningSetUp {
   readonly format: 'ssh' | 'openpgp' | 'x509' | 'unknown';
-  /** `commit.gpgSign`, or a key is named. */
+  /** Whether `commit.gpgSign` is set or a signing key is configured. */
   readonly isWanted: boolean;
-  /** A key is named, or the format finds one by itself. */
+  /** Whether a key is configured, or the signing program can select a default key. */
   readonly hasKey: boolean;
-  /** As `judge` reports it; null when it cannot be told before signing. */
+  /** The key's fingerprint as signature verification reports it, or null if it is unknown before signing. */
   readonly fingerprint: string | null;
 }
 
 export interface NewCommit {
   readonly message: string;
-  /** Files of exactly these bytes; none makes an empty commit. What the person has staged stays out of it. */
+  /**
+   * The exact files to commit. An empty list creates an empty commit. Changes that the operator has staged are left
+   * out.
+   */
   readonly files: readonly CloneFile[];
   readonly sign: boolean;
-  /** A branch that is made for it and becomes the current one. */
+  /** A new branch to create and check out for the commit. */
   readonly branch?: string;
 }
 
 export interface NewTag {
-  /** Below refs/tags/. */
+  /** The tag name without `refs/tags/`. */
   readonly name: string;
   readonly message: string;
   readonly commit: string;
@@ -70,40 +73,45 @@ export interface NewTag {
 export interface Clone {
   /** The top folder of the work tree. */
   readonly folder: string;
-  /** It lacks older commits, and with them statements. */
+  /** A shallow clone lacks older commits and the statements in them. */
   readonly isShallow: boolean;
   head(): Promise<CloneHead>;
-  /** Null when the commit holds no regular file there, or none of at most 1 MiB. */
+  /** Returns null unless the commit has a regular file of at most 1 MiB at the path. */
   file(commit: string, path: string): Promise<CloneFile | null>;
-  /** The regular files right below a folder of a commit, of at most 1 MiB each. */
+  /** Returns the regular files of at most 1 MiB that are directly in a folder of the commit. */
   files(commit: string, folder: string): Promise<readonly CloneFile[]>;
-  /** A file of the work tree; null when there is none. Throws a CLONE_REFUSED Fault for a link. */
+  /** Reads a file of the working tree, or returns null if it is missing. Throws CLONE_REFUSED for a symbolic link. */
   draft(path: string): Promise<Uint8Array | null>;
-  /** Those of the paths that differ between HEAD, the index and the work tree, or that are not tracked. */
+  /** Returns the given paths that are untracked or differ between HEAD, the index and the working tree. */
   changed(paths: readonly string[]): Promise<readonly string[]>;
-  /** The commits that changed the file, as HEAD sees them, the last first; at most ten. */
+  /** Lists up to ten commits in HEAD's history that changed the file, newest first. */
   changes(path: string): Promise<readonly string[]>;
-  /** What became of the files below a folder in all commits that `commit` reaches, the newest first; of a merge what it brought
-   * to each of its parents. */
+  /**
+   * Lists the changes to a folder's files in the history of `commit`, newest first. A merge is compared with each
+   * parent.
+   */
   history(commit: string, folder: string): Promise<readonly FileChange[]>;
-  /** These branches as the remotes had them when they were last fetched, or as they are here where no remote has any of them. */
+  /** Returns the remote-tracking refs of these branches, or the local branches if no remote has any of them. */
   bases(branches: readonly string[]): Promise<readonly CloneBase[]>;
-  /** What both go on from; null when that is nothing. */
-  mergeBase(one: string, other: string): Promise<string | null>;
-  /** Null of a first commit. */
+  /** Returns the best common ancestor, or null if there is none. */
+  mergeBase(first: string, second: string): Promise<string | null>;
+  /** Returns null for a root commit. */
   firstParent(commit: string): Promise<string | null>;
-  /** False also when `ancestor` is not in this clone. */
+  /** Also returns false if `ancestor` is not in this clone. */
   descends(commit: string, ancestor: string): Promise<boolean>;
-  /** Annotated tags below refs/tags/windlass/, then the commits that `commit` reaches whose message names a trailer of ours; the newest first. */
+  /**
+   * Lists the annotated tags below refs/tags/windlass/, then the commits in the history with a Windlass trailer, newest
+   * first.
+   */
   statements(commit: string): Promise<readonly CloneObject[]>;
   object(oid: string): Promise<CloneObject | null>;
   signing(): Promise<SigningSetUp>;
-  /** Whether a branch of this name may be made. */
+  /** Whether a branch with this name can be created. */
   canBranch(name: string): Promise<boolean>;
-  /** A new file of the work tree. Throws a CLONE_REFUSED Fault when something is there. */
+  /** Creates a file in the working tree. Throws CLONE_REFUSED if the path exists. */
   write(path: string, bytes: Uint8Array): Promise<void>;
-  /** Answers the id of the commit, which is then what the branch points to. Throws SIGNING_FAILED and CLONE_REFUSED Faults. */
+  /** Creates a commit, advances the branch to it and returns its ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
   commit(input: NewCommit): Promise<string>;
-  /** A signed, annotated tag; answers the id of the tag object. Throws SIGNING_FAILED and CLONE_REFUSED Faults. */
+  /** Creates a signed annotated tag and returns the tag object's ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
   tag(input: NewTag): Promise<string>;
 }

@@ -1,4 +1,4 @@
-// Files: the stack's project folder. Written atomically from git blobs; only what Windlass wrote is ever removed.
+// Writes git blobs atomically into project folders. It only ever removes files that Windlass wrote.
 
 /** What happens to a tracked file that differs from what Windlass wrote. By default git's version replaces it. */
 export interface FileOwnership {
@@ -15,15 +15,15 @@ export interface FileOwnership {
 }
 
 export interface FileToWrite extends FileOwnership {
-  /** Relative to the folder, with `/`; validated before (no `..`, no absolute path, no `.git`). */
+  /** A `/`-separated path relative to the folder. The caller has already rejected `..`, `.git` and absolute paths. */
   readonly path: string;
   readonly mode: '100644' | '100755' | '120000';
   readonly oid: string;
-  /** Keep the inode and write in place: for single-file mounts whose service gets a signal. */
+  /** Writes in place and keeps the inode, so that a running container with a single-file mount sees the change. */
   readonly inPlace?: boolean;
 }
 
-/** What Windlass wrote into a folder: path → `mode oid`. */
+/** The files that Windlass wrote into a folder. It maps each path to a record that starts with `mode oid`. */
 export type Written = Readonly<Record<string, string>>;
 
 export interface FilesInput {
@@ -59,10 +59,14 @@ export interface WritablePath {
 }
 
 export interface Files {
-  /** Makes `directory` hold exactly `files` beside what others wrote there. Unchanged files keep their inodes. Returns what is written now.
-   * A file of somebody else, with content that `isKnown` (by the object id that git would give it) does not know, is never replaced: throws
-   * FILE_IN_THE_WAY. Without `isKnown` none is known. Throws FILES_FAILED naming the path; no file is half written then, and mostly none at
-   * all. Where some were put in place already, `cut` is told first what is written now. */
+  /**
+   * Makes the tracked files in `directory` match `files`, and returns the new record. Untracked files are left alone,
+   * and unchanged files keep their inodes.
+   *
+   * Throws FILE_IN_THE_WAY instead of replacing a file that Windlass did not write, unless `isKnown` recognizes its
+   * blob ID. Throws FILES_FAILED with the path if a write fails. No file is left half written, and if some were already
+   * replaced, `onPartialWrite` first receives the current record.
+   */
   materialize(
     input: FilesInput & {
       readonly read: (oid: string) => Promise<Uint8Array>;
@@ -70,8 +74,8 @@ export interface Files {
       /** The folder that receives a copy of every changed file before it is replaced. */
       readonly saveTo?: string;
       readonly cut?: (written: Written) => void;
-      /** Told of each path that is in the way; it is left as it is, and the others are written all the same. Without it the first one is thrown. */
-      readonly left?: (path: string, why: string) => void;
+      /** If this is set, each conflicting path is reported and skipped. Otherwise the first conflict is thrown. */
+      readonly left?: (path: string, detail: string) => void;
       readonly signal?: AbortSignal;
     },
   ): Promise<Written>;
@@ -83,10 +87,12 @@ export interface Files {
   saveCopy(directory: string, path: string, saveTo: string): Promise<string | null>;
   /** Renames an entry inside `directory`. Throws FILE_IN_THE_WAY when `to` exists. */
   move(directory: string, from: string, to: string): Promise<void>;
-  /** A fresh empty folder that only we can read, for one render; removed by `dispose`. */
+  /** Creates a private, empty folder for one render. `dispose` removes it. */
   scratch(): Promise<{ readonly directory: string; dispose(): Promise<void> }>;
-  /** Which of `mounted` (absolute files or folders below `directory`) hold a file that is not as we wrote it, or miss one. Cheap: no content
-   * is read while size, inode and times are what they were after our write. Files that others added are no edit. */
+  /**
+   * Returns the absolute paths in `mounted` that contain a modified or deleted tracked file. Added files do not count.
+   * Content is read only if a file's size, inode or timestamps have changed.
+   */
   edited(input: {
     readonly directory: string;
     readonly written: Written;
@@ -94,8 +100,10 @@ export interface Files {
     /** Called only for files whose metadata changed. */
     readonly ownership?: (path: string) => FileOwnership;
   }): Promise<readonly string[]>;
-  /** Files below `folder`, and not below `except`, that are not in `written`, relative to `folder`: what others wrote there. At most `most`;
-   * none when it is not there, and its own name when it is itself such a file. */
+  /**
+   * Lists up to `limit` files below `folder` that are neither in `written` nor below `except`, relative to `folder`. A
+   * missing folder has none. If `folder` is itself such a file, its name is returned.
+   */
   others(input: {
     readonly directory: string;
     readonly written: Written;
@@ -103,9 +111,9 @@ export interface Files {
     readonly except: string;
     readonly most: number;
   }): Promise<readonly string[]>;
-  /** Makes a folder (and those above it) below the state directory, when it is missing. */
+  /** Creates a folder and its parents below the state directory, if they are missing. */
   ensureFolder(path: string): Promise<void>;
   exists(path: string): Promise<boolean>;
-  /** With all that is in it; one that is gone already is success. Only below the state directory: FILES_FAILED elsewhere. */
+  /** Removes a folder recursively, if it exists. Throws FILES_FAILED for a path outside the state directory. */
   removeFolder(path: string): Promise<void>;
 }

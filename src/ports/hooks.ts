@@ -1,21 +1,24 @@
-// Hooks: what a hook sequence needs of the world, and where its runs are remembered. All of it is about one stack.
-// Every call ends its work when its signal is aborted, and returns or throws only when the work has ended.
+// The operations that hooks perform on one stack, and the journal of hook runs.
+// Every call stops its work when its signal aborts, and returns or throws only after the work has stopped.
 import type { ContainerJob, HttpCall } from '../core/hook/job.ts';
 import type { HookRun, HookState } from '../core/hook/run-state.ts';
 import type { LogLine } from './runtime.ts';
 
 export interface JobRequest {
-  /** Name of the container; a container of this name is this very try. */
+  /** The container name, which is unique to this attempt. */
   readonly name: string;
-  /** The same for every try and run of the job in its phase: containers that bear it are removed before a new one is made. */
+  /**
+   * Identifies the job across attempts and runs. Containers with the same owner are removed before a new one is
+   * created.
+   */
   readonly owner: string;
-  /** Environment with runtime refs resolved and secrets still closed: the implementation opens them. */
+  /** Runtime references in the job's environment are resolved. The implementation resolves the secret references. */
   readonly job: ContainerJob;
 }
 
 export type JobState =
   | { readonly kind: 'absent' }
-  /** Made, and not started or still running. */
+  /** The container exists and has not exited. */
   | { readonly kind: 'created' | 'running' }
   | { readonly kind: 'ended'; readonly exitCode: number };
 
@@ -24,50 +27,54 @@ export interface ExecRequest {
   readonly command: readonly string[];
   readonly user: string | null;
   readonly environment: Readonly<Record<string, string>>;
-  /** Put into the environment of the command, so that what a dead controller left behind can be found by `endExec`. */
+  /**
+   * A marker in the command's environment, by which `endExec` finds processes that a crashed controller left running.
+   */
   readonly mark: string;
 }
 
 export interface HttpAnswer {
   readonly status: number;
-  /** At most 64 KiB of it. */
+  /** The first 64 KiB of the response body. */
   readonly body: string;
 }
 
 export interface HookPorts {
-  /** Containers of the service that run, or are to. */
+  /** Counts the service's containers that are running or are meant to be. */
   replicas(service: string, signal: AbortSignal): Promise<number>;
-  /** Returns when so many containers have been started or stopped; health is not waited for. Fires no hooks. Idempotent. */
+  /** Starts or stops containers to reach `count`, without waiting for health or firing hooks. Idempotent. */
   scale(service: string, count: number, signal: AbortSignal): Promise<void>;
-  /** Of its containers, whatever their state. */
+  /** Lists the replica numbers of the service's containers, in any state. */
   numbers(service: string, signal: AbortSignal): Promise<readonly number[]>;
-  /** Removes what does not run and has none of these numbers. Idempotent. */
+  /** Removes the service's stopped containers whose replica number is not listed. Idempotent. */
   removeOthers(service: string, numbers: readonly number[], signal: AbortSignal): Promise<void>;
-  /** It runs to its end once and has done so: started again it would do its work again. */
+  /** Whether this is a completed one-shot service, which would repeat its work if it were started again. */
   hasFinished(service: string, signal: AbortSignal): Promise<boolean>;
-  /** Services that are not healthy (or not running, where they have no healthcheck); null = of all services. */
+  /**
+   * Lists the services that are not healthy or, without a healthcheck, not running. Pass null to check all services.
+   */
   unhealthy(services: readonly string[] | null, signal: AbortSignal): Promise<readonly string[]>;
 
-  /** Removes what an earlier try or run left (and waits until it is gone), then creates and starts. Idempotent by name. */
+  /** Removes the containers of earlier attempts, then creates and starts the job. Idempotent for the same name. */
   startJob(request: JobRequest, signal: AbortSignal): Promise<void>;
-  /** The whole output from its beginning, then the exit code. Leaves the container running when aborted. */
+  /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */
   watchJob(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
   findJob(name: string, signal: AbortSignal): Promise<JobState>;
-  /** Returns when nothing of it runs any more, children included; nothing to do when it has ended or is absent. */
+  /** Returns when the job and its child processes have stopped. Does nothing for an exited or missing job. */
   killJob(name: string, signal: AbortSignal): Promise<void>;
   removeJob(name: string, signal: AbortSignal): Promise<void>;
 
-  /** The exit code. An aborted command has been ended, children included, when this returns or throws. */
+  /** Returns the exit code. When aborted, it first terminates the command and its child processes. */
   exec(request: ExecRequest, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
-  /** Ends whatever bears the mark. */
+  /** Terminates all processes that have the marker in their environment. */
   endExec(request: Pick<ExecRequest, 'service' | 'mark'>, signal: AbortSignal): Promise<void>;
 
   http(call: HttpCall, signal: AbortSignal): Promise<HttpAnswer>;
-  /** Makes an archive of the stack, without firing backup hooks. */
+  /** Backs up the stack without firing its backup hooks. */
   backup(reason: string, signal: AbortSignal): Promise<void>;
 }
 
-/** What `once` remembers of an action that ended well. */
+/** The stored result of a successful action with `once`. */
 export interface RanOnce {
   readonly digest: string;
   readonly halted: boolean;
@@ -79,20 +86,20 @@ export interface HookJournal {
   load(runKey: string): HookState | null;
   save(runKey: string, state: HookState): void;
   clear(runKey: string): void;
-  /** Runs that were not cleared: under way, interrupted, or ended and not yet told to anyone. */
+  /** Lists the runs that were not cleared: running, interrupted, or finished but not yet reported. */
   all(): readonly HookState[];
   ranOnce(actionKey: string): RanOnce | null;
   saveRanOnce(actionKey: string, ran: RanOnce): void;
-  /** Kept after `clear`, until the phase runs again. */
+  /** The log survives `clear` and is kept until the phase runs again. */
   saveLog(run: HookRun, log: KeptLog): void;
   clearLogs(run: HookRun): void;
-  /** Of the newest run of the phase, in the order of its actions. */
+  /** Returns the logs of the phase's latest run, in action order. */
   logs(stack: string, phase: string): readonly KeptLog[];
 }
 
 /** The bounded, redacted log of one action. */
 export interface KeptLog {
-  /** Of the action: `3`, `3/then/1`. */
+  /** The action's ID, such as `3` or `3/then/1`. */
   readonly id: string;
   readonly name: string;
   readonly text: string;

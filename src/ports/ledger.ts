@@ -1,20 +1,20 @@
-// Ledger: the durable memory of trust of one fleet, which no restore rolls back. Synchronous, and on disk (fsync) when a call returns.
-// It makes sure that a request runs at most once; whether it may run is decided in core.
+// The durable trust state of a fleet, which no restore rolls back. It ensures that a request runs at most once.
+// Calls are synchronous, and each write is on disk (fsync) when it returns.
 import type { RequestSnapshot } from '../core/request/life.ts';
 import type { PolicyMemory } from '../core/state/trust/policy-chain.ts';
 import type { SpentFacts } from '../core/state/trust/request-evaluation.ts';
 import type { SignedObject } from './source.ts';
 
 export interface Claim {
-  /** Of the request: the name of its file. */
+  /** The request's ID, which is the name of its file. */
   readonly id: string;
   /** SHA-256 of the request file. */
   readonly subject: string;
-  /** Of the request statement and of every approval that counts. */
+  /** The nonces of the request statement and of each valid approval. */
   readonly nonces: readonly string[];
-  /** The tip on which it was authorised; 40 hex. */
+  /** The full ID of the commit at which the request was authorised. */
   readonly tip: string;
-  /** SHA-256 of the policy by which it was authorised. */
+  /** SHA-256 of the policy that authorised the request. */
   readonly policy: string;
   /** Digest of the plan that will run, when it is known. */
   readonly plan: string | null;
@@ -33,7 +33,7 @@ export interface ReceiptStatement {
   readonly base64: string;
 }
 
-/** The evidence of one request, complete enough to be judged again by others. Never a secret. */
+/** The evidence for one request, complete enough for an independent audit. It contains no secrets. */
 export interface Receipt {
   readonly id: string;
   readonly subject: string;
@@ -45,13 +45,16 @@ export interface Receipt {
   readonly tip: string;
   readonly plan: string | null;
   readonly claimedAtMs: number;
-  /** Null while it runs. */
+  /** Null while the request is running. */
   readonly outcome: string | null;
   readonly detail: string;
   readonly endedAtMs: number | null;
 }
 
-/** Judged anew at each look, as what the repository holds. */
+/**
+ * A stored rejection or withdrawal. It is verified again for each trust snapshot, like the statements in the
+ * repository.
+ */
 export interface KeptStop {
   readonly statementId: string;
   readonly object: SignedObject;
@@ -64,41 +67,57 @@ export interface Beginning {
 }
 
 export interface Ledger {
-  /** All or nothing, at most once for each id, subject and nonce, also between processes. `snapshot`, which is `claimed`, and `receipt`, which
-   * is open, are written with it: no crash leaves a claim without its evidence. */
+  /**
+   * Claims each ID, subject and nonce at most once, even across processes. The `claimed` snapshot and the open receipt
+   * are written in the same transaction, so that a crash cannot leave a claim without its evidence.
+   */
   claim(claim: Claim, snapshot: RequestSnapshot, receipt: Receipt): ClaimAnswer;
   claimOf(id: string): Claim | null;
-  /** In the order in which they were made. */
+  /** Lists the claims, oldest first. */
   claims(): readonly Claim[];
-  /** What evaluations must refuse; `except` leaves out one own claim, for the look that is taken between claim and act. */
+  /**
+   * Returns the used IDs, subjects and nonces. `except` omits one claim, so that a claimed request can be rechecked
+   * before it runs.
+   */
   spent(except?: string): SpentFacts;
 
-  /** When a statement was first seen: `nowMs` is recorded unless an earlier call did. Only for statements that are proved: an unsigned
-   * copy seen earlier must not let a delay run. It is forgotten a good while after `expiresMs`, when the statement can count for nothing. */
+  /**
+   * Returns when a statement was first seen, and stores `nowMs` on the first call. Call it only for verified
+   * statements, so that an unsigned copy cannot start a delay. The record is deleted well after `expiresMs`.
+   */
   firstSeen(statementId: string, nowMs: number, expiresMs: number): number;
   firstSeenOf(statementId: string): number | null;
 
-  /** Proved rejections and withdrawals, kept for good: a tag can be overwritten or deleted by whoever may push. Each once by its statement. */
+  /**
+   * Stores a verified rejection or withdrawal permanently, because anyone with push access can delete its tag.
+   * Idempotent.
+   */
   keepStop(statementId: string, object: SignedObject): void;
   stops(): readonly KeptStop[];
 
   acceptedTip(): string | null;
-  /** From when on every claim is known, and the tip with which that began; null before. */
+  /** Returns the time and tip since which the ledger knows all claims, or null before the first accepted tip. */
   beginning(): Beginning | null;
-  /** False, and nothing is written, when the accepted tip is not `previous` any more. With the first tip the memory begins. */
+  /**
+   * Returns false and writes nothing if the accepted tip is no longer `previous`. The first tip initializes the ledger.
+   */
   acceptTip(tip: string, previous: string | null, nowMs: number): boolean;
 
   effectivePolicy(): PolicyMemory | null;
-  /** Throws a plain error for a lower version, or other bytes of the same one, above the same anchor. */
+  /**
+   * Under the same anchor, throws a plain Error for a lower version, or for the same version with different content.
+   */
   putEffectivePolicy(memory: PolicyMemory): void;
 
   snapshot(id: string): RequestSnapshot | null;
-  /** By id. */
+  /** Lists the snapshots, sorted by request ID. */
   snapshots(): readonly RequestSnapshot[];
-  /** Closes the receipt with a state that is final. Throws a plain error when the state cannot follow the one that is kept, and for a claim
-   * that was not made by `claim`. */
+  /**
+   * A final state also closes the receipt. Throws a plain Error for an invalid state transition, and for a claimed
+   * state that did not come from `claim`.
+   */
   putSnapshot(snapshot: RequestSnapshot): void;
-  /** Drops the snapshot of one that is `observed` or `verifying`, of which nothing came; any other stays. */
+  /** Deletes the snapshot of a request that is still `observed` or `verifying`. Snapshots in other states are kept. */
   forget(id: string): void;
 
   receipt(id: string): Receipt | null;

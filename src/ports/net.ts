@@ -1,10 +1,12 @@
-// Net: what hooks ask of the network.
+// The HTTP requests and DNS lookups that hooks make.
 import type { HttpCall } from '../core/hook/job.ts';
 import type { HttpAnswer } from './hooks.ts';
 
 export interface Net {
-  /** One request; no redirect to elsewhere is judged here. Throws HOOK_FAILED when there is no answer. */
+  /** Sends one request, without checking where a redirect leads. Throws HOOK_FAILED if there is no response. */
   http(call: HttpCall, signal: AbortSignal): Promise<HttpAnswer>;
-  /** Records as text (`host:port` for srv); empty when the name or the record does not exist; throws when nobody could be asked. */
+  /**
+   * Returns the records as text (`host:port` for SRV), or none if they do not exist. Throws if no DNS server responds.
+   */
   lookup(name: string, kind: 'a' | 'aaaa' | 'srv'): Promise<readonly string[]>;
 }

@@ -1,46 +1,49 @@
-// One-shots: containers that run one piece of work beside a stack and end. Found by name, never part of what is desired.
-// Every call returns or throws only when its work has ended; every refusal is a Fault.
+// Runs job containers beside a stack. They are found by name and are never part of the desired state.
+// Every call returns only after its work has ended, and throws a Fault on failure.
 import type { Desired, Model } from '../core/state/desired.ts';
 import type { JobState } from './hooks.ts';
 import type { LogLine } from './runtime.ts';
 
 export interface OneShotInput {
   readonly name: string;
-  /** Containers of the project below `home` that bear the same owner are removed first. */
+  /** The project's earlier job containers with the same owner and `home` are removed first. */
   readonly owner: string;
-  /** The folder that holds the project folders of this controller: another one on the same engine has another. */
+  /** The parent of this controller's project folders. It tells controllers on the same engine apart. */
   readonly home: string;
   readonly desired: Desired;
   readonly model: Model;
-  /** What is null below is taken from this service of the model; null = none. */
+  /** The service, if any, that supplies the defaults for the null fields below. */
   readonly service: string | null;
   readonly image: string | null;
-  /** Empty = none, not even that of the image. */
+  /** An empty list clears the image's entrypoint. */
   readonly entrypoint: readonly string[] | null;
   readonly command: readonly string[] | null;
   readonly user: string | null;
   readonly workingDir: string | null;
-  /** Over the service's; with secrets opened. */
+  /** Overrides the service's environment. Secret references are already resolved. */
   readonly environment: Readonly<Record<string, string>>;
-  /** Keys of the model. */
+  /** The networks to join, by their keys in the Compose model. */
   readonly networks: readonly string[] | null;
-  /** Compose short syntax. */
+  /** The mounts, in Compose's short syntax. */
   readonly volumes: readonly string[] | null;
-  /** How long it is kept after its end; null = until the next of its owner. */
+  /** How long the exited container is kept. With null it is kept until the next job of the same owner. */
   readonly ttlMs: number | null;
 }
 
 export interface OneShots {
-  /** Idempotent by name. Makes networks and volumes of the project that are not there yet, as Compose would. Throws IMAGE_MISSING. */
+  /**
+   * Creates missing networks and volumes as Compose would, and starts the job. Idempotent for the same name. Throws
+   * IMAGE_MISSING.
+   */
   start(input: OneShotInput, signal: AbortSignal): Promise<void>;
-  /** The whole output from its beginning, then the exit code. Leaves it running when aborted. */
+  /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */
   watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
   find(name: string, signal: AbortSignal): Promise<JobState>;
-  /** A few seconds to end by itself, then by force; returns when nothing of it runs. */
+  /** Stops the job, kills it after a few seconds, and returns once it has exited. */
   kill(name: string, signal: AbortSignal): Promise<void>;
-  /** A container that is gone already is success. */
+  /** Succeeds if the container was already removed. */
   remove(name: string, signal: AbortSignal): Promise<void>;
-  /** Names of those of projects below `home` whose time after their end is over. */
+  /** Lists the exited jobs of projects below `home` whose `ttlMs` has passed. */
   expired(home: string, nowMs: number, signal: AbortSignal): Promise<readonly string[]>;
   close(): void;
 }

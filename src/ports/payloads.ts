@@ -1,13 +1,13 @@
-// Payloads port: one volume or folder read as one tar stream, compressed as a rule, and written back into a fresh one that is then read
-// again. A capture of less than everything fails; a live volume is never written into. Where the bytes are kept is not decided here.
+// Reads a volume or folder as a tar stream, and restores such a stream into a new target, which it then verifies.
+// An incomplete read fails, and a live volume is never written to.
 import type { PayloadRecord } from '../core/archive/payload.ts';
 
-/** What is read. `within` is the project folder that a bind mount may not lead out of. */
+/** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
   | { readonly kind: 'volume'; readonly name: string }
   | { readonly kind: 'folder'; readonly path: string; readonly within: string };
 
-/** What is made by a write, and removed again when it fails. */
+/** The volume or folder that a write creates. It is removed if the write fails. */
 export type PayloadTarget =
   | {
       readonly kind: 'volume';
@@ -21,7 +21,7 @@ export type PayloadTarget =
 
 export type NewVolume = Extract<PayloadTarget, { kind: 'volume' }>;
 
-/** The record as far as it is known before the compressed bytes are stored under a digest. */
+/** The fields of a payload record that are known before its blob is stored. */
 export type PayloadFacts = Pick<
   PayloadRecord,
   'plainDigest' | 'plainBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
@@ -29,8 +29,8 @@ export type PayloadFacts = Pick<
 
 export interface PayloadReading {
   /**
-   * The compressed bytes, or the plain tar when that was asked for; to be iterated once. It throws when the capture fails, so that its end is a whole payload.
-   * Leaving it early ends the reading.
+   * The compressed or plain tar stream, which can be iterated once. It throws if the read fails, so a stream that ends
+   * normally is complete. Leaving the iteration early cancels the read.
    */
   readonly stream: AsyncIterable<Uint8Array>;
   /** Settles once the stream has ended, with the same Fault when it failed. Nothing is read before the stream is iterated. */
@@ -39,28 +39,34 @@ export interface PayloadReading {
 
 export interface ReadPayloadOptions {
   readonly signal: AbortSignal;
-  /** Globs below the root: `cache/*`; a `*` does not match a slash, and a folder leaves with all that is in it. */
+  /**
+   * Globs relative to the root, such as `cache/*`. A `*` does not match a slash. Excluding a folder excludes its
+   * contents.
+   */
   readonly exclude?: readonly string[];
-  /** The tar itself, for who compresses it or leaves out what is known. Default no. */
+  /** Returns an uncompressed tar, for a store that compresses or deduplicates itself. Default: false. */
   readonly plain?: boolean;
-  /** Files that change while they are read are taken as they come. Default no: PAYLOAD_CHANGED. */
+  /** Accepts files that change during the read. By default they cause PAYLOAD_CHANGED. */
   readonly allowChanging?: boolean;
-  /** Told while not a byte comes, before it is given up as PAYLOAD_STALLED: what stands still, and until when it is waited for. */
-  readonly onStill?: (words: string) => void;
+  /** Receives progress warnings while no data arrives, before the read fails with PAYLOAD_STALLED. */
+  readonly onStill?: (message: string) => void;
 }
 
 export interface WritePayloadOptions {
   readonly signal: AbortSignal;
-  /** Without a format: `tar+zstd`. */
+  /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
     Partial<Pick<PayloadRecord, 'format'>>;
 }
 
 export interface PayloadWritten {
   readonly way: PayloadRecord['way'];
-  /** `bytes`: the tar of what was written equals the captured one. `content`: another tar of the same files, owners, modes, times, attributes. */
+  /**
+   * `bytes` means that the target reads back as the same tar. `content` means that the tar differs, but the files and
+   * their metadata match.
+   */
   readonly verifiedBy: 'bytes' | 'content';
-  /** What this way cannot write although the payload holds it (setuid bits, …). Empty = all of it. */
+  /** The metadata that this transport cannot restore, such as setuid bits. Empty if everything was restored. */
   readonly notRestored: readonly string[];
 }
 
@@ -69,16 +75,16 @@ export interface VolumeFacts {
   readonly driver: string;
   readonly driverOpts: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
-  /** On the engine's host. */
+  /** The volume's path on the engine's host. */
   readonly mountpoint: string;
-  /** As the engine says it: another volume of the same name has another one. */
+  /** The creation time that the engine reports. It distinguishes a recreated volume of the same name. */
   readonly createdAt: string;
 }
 
 export interface Disk {
-  /** Another one for another file system. */
+  /** Identifies the file system. */
   readonly id: string;
-  /** For people. */
+  /** A path on the file system, for use in messages. */
   readonly path: string;
   readonly freeBytes: number;
 }
@@ -87,8 +93,9 @@ export interface Payloads {
   /** Faults: PAYLOAD_MISSING, PAYLOAD_FAILED, PAYLOAD_CHANGED, PAYLOAD_STALLED, PAYLOAD_NO_WAY, CANCELLED, ENGINE_*. */
   read(source: PayloadSource, options: ReadPayloadOptions): PayloadReading;
   /**
-   * Checks the whole blob, makes the target, extracts, reads it again. `open` gives the blob's bytes from their beginning,
-   * twice. After a failure the target is gone again. Faults: PAYLOAD_EXISTS, PAYLOAD_CORRUPT, PAYLOAD_HOSTILE,
+   * Validates the blob, creates the target, extracts into it and verifies the result. `open` is called twice and must
+   * restart the stream each time. A failure removes the target.
+   * Faults: PAYLOAD_EXISTS, PAYLOAD_CORRUPT, PAYLOAD_HOSTILE,
    * PAYLOAD_UNVERIFIED, PAYLOAD_STALLED, PAYLOAD_NO_SPACE, PAYLOAD_FAILED, PAYLOAD_NO_WAY, CANCELLED, ENGINE_*.
    */
   write(
@@ -96,16 +103,16 @@ export interface Payloads {
     target: PayloadTarget,
     options: WritePayloadOptions,
   ): Promise<PayloadWritten>;
-  /** Fault PAYLOAD_EXISTS when the name is taken. */
+  /** Throws PAYLOAD_EXISTS if the name is taken. */
   createVolume(volume: NewVolume, signal: AbortSignal): Promise<void>;
-  /** No mistake when it is not there. */
+  /** Succeeds if the volume does not exist. */
   removeVolume(name: string, signal: AbortSignal): Promise<void>;
   inspectVolume(name: string, signal: AbortSignal): Promise<VolumeFacts | null>;
-  /** An estimate of the engine; null when it does not know. Slow on engines with much data. */
+  /** Returns the engine's estimate, or null if it has none. This is slow on an engine with a lot of data. */
   volumeSizeBytes(name: string, signal: AbortSignal): Promise<number | null>;
-  /** Where the engine keeps its volumes, or where a folder of this host lies; null when it cannot be seen from here. */
-  diskOf(where: 'volumes' | { readonly folder: string }, signal: AbortSignal): Promise<Disk | null>;
-  /** Removes what a killed process made to reach volumes with; names of what is gone. */
+  /** Returns the disk that holds the engine's volumes or a local folder, or null if this process cannot see it. */
+  diskOf(location: 'volumes' | { readonly folder: string }, signal: AbortSignal): Promise<Disk | null>;
+  /** Removes the helper containers of crashed processes and returns their names. */
   sweepHelpers(hasEnded: (owner: string) => boolean, signal: AbortSignal): Promise<readonly string[]>;
   close(): void;
 }

@@ -1,5 +1,5 @@
-// Runtime: what we need of a container engine. Every call has a deadline through its signal; every refusal is a Fault.
-// Nothing here decides: callers have diffed first. Ids, not names, wherever an object exists already.
+// The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
+// ID.
 import type { Model, Resources } from '../core/state/desired.ts';
 import type { EngineEvent, Observed } from '../core/state/observed.ts';
 
@@ -13,9 +13,9 @@ export interface EngineInfo {
 
 export interface ResolveInput {
   readonly project: string;
-  /** Folder to run in and to resolve relative paths against, absolute. */
+  /** The absolute working directory, against which relative paths are resolved. */
   readonly directory: string;
-  /** Compose files in order, absolute; empty with `text`. */
+  /** The absolute paths of the Compose files, in order. Empty if `text` is given. */
   readonly files: readonly string[];
   /** A Compose file given on standard input instead of `files` (never written to disk). */
   readonly text?: string;
@@ -26,13 +26,16 @@ export interface ResolveInput {
   readonly envFiles?: readonly string[];
   /** Variables for interpolation; the process environment is never passed on. */
   readonly environment: Readonly<Record<string, string>>;
-  /** Told of each variable that has neither value nor default, and is taken for empty. */
+  /** Called for each variable without a value or default, which Compose replaces with an empty string. */
   readonly onUnset?: (variable: string) => void;
   readonly signal?: AbortSignal;
 }
 
 export interface ObserveOptions {
-  /** Which containers need `detail`: those of these projects and what they were made to share, all, or only what is remembered. */
+  /**
+   * Selects the containers that get `detail`: only cached ones, all, or those of the listed projects and the containers
+   * whose namespaces they share.
+   */
   readonly inspect: 'known' | 'all' | readonly string[];
   readonly signal?: AbortSignal;
 }
@@ -41,15 +44,15 @@ export interface UpInput {
   readonly project: string;
   readonly projectDir: string;
   readonly model: Model;
-  /** Only these services, without their dependencies. */
+  /** The services to act on. Their dependencies are not included. */
   readonly services: readonly string[];
   readonly forceRecreate: boolean;
-  /** What is there is only started, also when it differs. */
+  /** Starts existing containers without recreating them, even if their configuration differs. */
   readonly noRecreate?: boolean;
-  /** Create only: volumes get their owners before anything boots. */
+  /** Creates the containers without starting them, so that volume owners can be set first. */
   readonly noStart?: boolean;
   readonly signal: AbortSignal;
-  /** One line of progress. */
+  /** Receives each line of progress output. */
   readonly note?: (line: string) => void;
 }
 
@@ -72,20 +75,25 @@ export interface RunResult {
 
 export interface Runtime {
   info(signal?: AbortSignal): Promise<EngineInfo>;
-  /** One look at the whole engine. Throws ENGINE_UNREACHABLE; never answers with less than there is. */
+  /**
+   * Lists the engine's containers, networks, volumes and images. Throws ENGINE_UNREACHABLE instead of returning a
+   * partial result.
+   */
   observe(options: ObserveOptions): Promise<Observed>;
-  /** Ends (throws) when the stream breaks; the caller reconnects and looks at everything again. */
+  /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;
-  /** `docker compose config --format json`: the exact text. Throws COMPOSE_INVALID with Compose's own words. */
+  /**
+   * Returns the exact output of `docker compose config --format json`. Throws COMPOSE_INVALID with Compose's message.
+   */
   resolve(input: ResolveInput): Promise<string>;
 
   up(input: UpInput): Promise<void>;
-  /** Stops all containers of these services as Compose does: with what they declare to be run before. */
+  /** Stops the services through Compose, which runs their `pre_stop` hooks. */
   stopServices(input: Omit<UpInput, 'forceRecreate' | 'noStart'>): Promise<void>;
-  /** Removes all containers and networks of a project by label, volumes never. */
+  /** Removes a project's containers and networks by label. It never removes volumes. */
   down(project: string, signal: AbortSignal): Promise<void>;
   build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;
-  /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. `platform`: such as `linux/amd64`; default: the engine's own. */
+  /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. `platform`, such as `linux/amd64`, defaults to the engine's. */
   pull(image: string, signal: AbortSignal, platform?: string): Promise<void>;
 
   start(id: string, signal: AbortSignal): Promise<void>;
@@ -96,7 +104,7 @@ export interface Runtime {
   pause(id: string, signal: AbortSignal): Promise<void>;
   unpause(id: string, signal: AbortSignal): Promise<void>;
   rename(id: string, name: string, signal: AbortSignal): Promise<void>;
-  /** Stops and removes; a container that is gone already is success. */
+  /** Stops and removes a container. Succeeds if it was already removed. */
   remove(id: string, signal: AbortSignal): Promise<void>;
   update(id: string, resources: Resources, signal: AbortSignal): Promise<void>;
   connect(id: string, network: string, aliases: readonly string[], signal: AbortSignal): Promise<void>;
@@ -122,7 +130,10 @@ export interface Runtime {
       readonly onLine: (line: LogLine) => void;
     },
   ): Promise<RunResult>;
-  /** Ends what runs in the container and has `mark` (`NAME=value`) in its environment, children included, and sees that it is gone. */
+  /**
+   * Terminates the container's processes that have `mark` (`NAME=value`) in their environment, and their children, and
+   * checks that they exited.
+   */
   endMarked(id: string, mark: string, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }

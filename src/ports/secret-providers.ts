@@ -1,11 +1,17 @@
-// Secret providers: where the values of `ref+env`, `ref+file` and `ref+sops` come from. They only read; what is minted is the vault's.
+// The read-only providers behind `ref+env`, `ref+file` and `ref+sops`. Generated secrets are kept in the vault.
 import type { Listing } from '../core/state/listing.ts';
 
 export interface SecretProvider {
-  /** The value at `path`, as the ref spells it after `://`. Null when there is none; throws a Fault with the cure when it may not be read. */
-  read(path: string, at: Listing): Promise<string | null>;
-  /** A mark that is another one when the value may have changed; not a secret. Without it the value itself is compared, hashed. */
-  mark?(path: string, at: Listing): Promise<string | null>;
+  /**
+   * Returns the value at `path`, the part of the reference after `://`, or null if there is none. Throws a Fault if
+   * access is refused.
+   */
+  read(path: string, listing: Listing): Promise<string | null>;
+  /**
+   * Returns a non-secret fingerprint that changes whenever the value may have changed. Without this method, the value
+   * is hashed.
+   */
+  mark?(path: string, listing: Listing): Promise<string | null>;
 }
 
 export interface SopsFiles {

@@ -1,4 +1,4 @@
-// Source: what we need of a git repository. Objects are named by id; the one ref is resolved once per fetch.
+// The git repository port. Objects are addressed by ID, and the tracked ref is resolved once per fetch.
 
 import type { Variant } from '../core/render/variant.ts';
 import type { Listing } from '../core/state/listing.ts';
@@ -22,7 +22,7 @@ export interface CommitFacts {
   readonly committedAtMs: number;
 }
 
-/** Exact bytes, checked against the id. */
+/** A raw git object whose bytes were checked against its ID. */
 export interface SignedObject {
   readonly oid: string;
   readonly type: 'commit' | 'tag';
@@ -33,24 +33,27 @@ export interface Source {
   readonly spec: SourceSpec;
   /** Brings the mirror up to date and returns the tip. Throws GIT_*; the mirror stays readable. */
   fetch(signal?: AbortSignal): Promise<string>;
-  /** The tip of the last good fetch, without network; null before the first. */
+  /** Returns the tip of the last successful fetch without network access, or null before the first one. */
   tip(): Promise<string | null>;
   commit(id: string): Promise<CommitFacts>;
-  /** Is `ancestor` an ancestor of, or the same as, `descendant`. */
+  /** Whether `ancestor` is an ancestor of `descendant` or the same commit. */
   descends(descendant: string, ancestor: string): Promise<boolean>;
   list(commit: string): Promise<Listing>;
   /** Throws GIT_TOO_LARGE above `maxBytes`. */
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
-  /** A commit or annotated tag as it is. Throws GIT_OBJECT_MISSING, GIT_REFUSED for another kind. */
+  /** Returns a raw commit or annotated tag. Throws GIT_OBJECT_MISSING, or GIT_REFUSED for another object type. */
   object(oid: string): Promise<SignedObject>;
-  /** Ids of the commits that `tip` reaches and `without` does not. Throws GIT_TOO_LARGE beyond `most`. */
-  commitsSince(tip: string, without: string | null, most: number): Promise<readonly string[]>;
-  /** Ids of the annotated tags below `refs/tags/windlass/` at the last fetch; the fetch brings them only where `tags` was asked for. All of
-   * them or none: throws GIT_TOO_LARGE when there are too many, GIT_UNREACHABLE where they cannot be fetched. */
+  /** Lists the commits that are reachable from `tip` but not from `without`. Throws GIT_TOO_LARGE above `limit`. */
+  commitsSince(tip: string, without: string | null, limit: number): Promise<readonly string[]>;
+  /**
+   * Lists the IDs of the annotated tags below `refs/tags/windlass/` as of the last fetch, if the source was opened with
+   * `tags`. The list is never partial: it throws GIT_TOO_LARGE for too many tags, and GIT_UNREACHABLE if they cannot be
+   * fetched.
+   */
   tags(): Promise<readonly string[]>;
-  /** Keeps a commit's objects from being collected while a stack runs on it; `keep` names the pin. */
-  pin(keep: string, commit: string): Promise<void>;
-  /** How a commit that was made from an archive differs from what its files say; null = not at all. */
+  /** Protects a commit from garbage collection while a stack uses it. `name` identifies the pin. */
+  pin(name: string, commit: string): Promise<void>;
+  /** Returns the render overrides of a synthetic commit that was built from an archive, or null if it has none. */
   variant?(commit: string): Variant | null;
   /** Paths with uncommitted changes, if the source is a local checkout. */
   listUncommitted?(): Promise<readonly string[]>;

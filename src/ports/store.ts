@@ -1,11 +1,11 @@
-// Store: the durable memory of a controller, one file. Synchronous: a write has happened (and is on disk where said) when the call returns.
+// The controller's durable state. Calls are synchronous, so a write is committed when it returns.
 import type { Applied, Attempt, Hold } from '../core/state/applied.ts';
 import type { Desired } from '../core/state/desired.ts';
 import type { Condition } from '../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../core/status/event.ts';
 import type { Written } from './files.ts';
 
-/** One cell of a plan, before (`start`) or after (`end`) its execute. */
+/** Records the start or end of one step for one target of a plan. */
 export interface JournalEntry {
   readonly run: string;
   readonly phase: string;
@@ -16,7 +16,7 @@ export interface JournalEntry {
   readonly atMs: number;
 }
 
-/** A lease: owner, heartbeat, expiry. */
+/** A lock that expires unless its owner renews it. */
 export interface Lease {
   readonly name: string;
   readonly owner: string;
@@ -25,7 +25,7 @@ export interface Lease {
 }
 
 export interface Store {
-  // what was deployed
+  // Deployments
   applied(stack: string): Applied | null;
   allApplied(): readonly Applied[];
   putApplied(applied: Applied): void;
@@ -36,17 +36,17 @@ export interface Store {
   written(stack: string): Written;
   putWritten(stack: string, written: Written): void;
 
-  /** The last resolve of a stack, to skip Compose after a restart. */
+  /** Returns the stack's last resolved state, which avoids running Compose after a restart. */
   resolved(stack: string): Desired | null;
   putResolved(desired: Desired): void;
 
-  // what people said
+  // Holds
   holds(stack: string): readonly Hold[];
   allHolds(): ReadonlyMap<string, readonly Hold[]>;
   putHold(stack: string, hold: Hold): void;
   deleteHold(stack: string, kind: Hold['kind'], service: string): void;
 
-  // what is shown
+  // Status, events and history
   conditions(stack: string): readonly Condition[];
   allConditions(): ReadonlyMap<string, readonly Condition[]>;
   putConditions(stack: string, conditions: readonly Condition[]): void;
@@ -62,28 +62,27 @@ export interface Store {
     readonly limit?: number;
     readonly outcome?: RunRecord['outcome'];
   }): readonly RunRecord[];
-  /** Everything of a stack except its events and history. */
+  /** Deletes a stack's records, except its events and history. */
   forget(stack: string): void;
 
-  // crash safety
-  /** On disk (fsync) when it returns. */
+  /** The entry is on disk (fsync) when the call returns. */
   journal(entry: JournalEntry): void;
   journalOf(run: string): readonly JournalEntry[];
 
-  // leases; `renew` false = lost
+  // Leases. `renew` returns false if the lease was lost.
   acquire(name: string, owner: string, ttlMs: number, nowMs: number): Lease | null;
   renew(name: string, owner: string, ttlMs: number, nowMs: number): boolean;
   release(name: string, owner: string): void;
   leases(): readonly Lease[];
   breakLease(name: string): void;
 
-  // small named values, JSON
+  // Small JSON values by key
   value(key: string): unknown;
   putValue(key: string, value: unknown): void;
   deleteValue(key: string): void;
   values(prefix: string): ReadonlyMap<string, unknown>;
 
-  /** A counter that any process sees grow after each write by another process; cheap to poll. */
+  /** Returns a counter that increases whenever another process writes. It is cheap to poll. */
   changeCounter(): number;
   close(): void;
 }

@@ -1,20 +1,20 @@
-// Trust of the house: what the host of the controller knows about its fleet, from its own configuration, and the ledger.
+// The controller's trust configuration and ledger. Both come from its host, never from the repository.
 import type { TrustAnchor } from '../core/state/trust/trust-anchor.ts';
 import type { Ledger } from './ledger.ts';
 
 export interface TrustFiles {
-  /** Absent = none given; null = given, and could not be read. */
+  /** Each file is absent if it is not configured, and null if it is configured but unreadable. */
   readonly allowedSigners?: string | null;
   readonly keyring?: Uint8Array | null;
   readonly revoked?: Uint8Array | null;
 }
 
 export interface TrustHouse {
-  /** Whose commits are deployed. */
+  /** Which commits must be signed before a deploy: none, the tip, or all new ones. */
   readonly deploy: 'none' | 'head' | 'all';
-  /** Null: no request ever runs. */
+  /** Without an anchor, no request ever runs. */
   readonly anchor: Omit<TrustAnchor, 'revoked'> | null;
-  /** Read anew at each call: a revocation counts at once. */
+  /** Reads the files on every call, so that a revocation takes effect immediately. */
   files(): Promise<TrustFiles>;
   /** Null without an anchor. */
   readonly ledger: Ledger | null;

@@ -1,4 +1,4 @@
-// Vault: the secret store. Values leave it only into memory; everything that goes out of the process is redacted by value.
+// The secret store. Values are only read into memory, and are redacted from all output.
 
 /** Where a secret belongs; looked up in the order stack, group, fleet. */
 export type Scope = `stack/${string}` | `group/${string}` | 'fleet';
@@ -9,26 +9,31 @@ export interface SecretPolicy {
 }
 
 export interface Vault {
-  /** The first value found in `scopes`; null when there is none. Throws when the vault cannot be asked. */
+  /** Returns the first value found in `scopes`, or null. Throws if the vault is unavailable. */
   find(key: string, scopes: readonly Scope[]): Promise<string | null>;
-  /** Find-or-create in `scope`: two callers at once get the same value. */
+  /** Returns the secret in `scope`, and generates it if it is missing. Concurrent callers get the same value. */
   mint(key: string, scope: Scope, policy: SecretPolicy): Promise<string>;
   put(key: string, scope: Scope, value: string): Promise<void>;
-  /** Names the value that `find` would give without opening it: another mark = it may be another value. Null when there is none. */
+  /**
+   * Returns a fingerprint of the value that `find` would return, or null, without decrypting it. It changes whenever
+   * the value may have.
+   */
   mark(key: string, scopes: readonly Scope[]): Promise<string | null>;
   remove(key: string, scope: Scope): Promise<boolean>;
-  /** Names only. */
+  /** Lists the secrets without their values. */
   list(): Promise<readonly { readonly key: string; readonly scope: Scope; readonly updatedAtMs: number }[]>;
-  /** Throws what keeps it from being read and written as a whole: a wrong key, a store that is out of reach. Makes nothing. */
+  /**
+   * Throws if the vault is unusable, for example because of a wrong key or an unreachable server. It creates nothing.
+   */
   check(): Promise<void>;
 }
 
-/** Seals text to age recipients, so that secrets can leave and come back closed. */
+/** Encrypts and decrypts text with age, so that secrets can be exported and imported safely. */
 export interface Envelope {
-  /** To seal something for this controller. Makes its key when there is none. */
+  /** Returns this controller's age recipient. Creates the key on first use. */
   recipient(): Promise<string>;
-  /** Armored text. */
+  /** Returns the ciphertext as armored text. */
   seal(recipients: readonly string[], text: string): Promise<string>;
-  /** With the key of this controller, or with `identity`. Throws VAULT_KEY_WRONG, SECRET_REFUSED. */
+  /** Decrypts with `identity`, or by default with the controller's key. Throws VAULT_KEY_WRONG or SECRET_REFUSED. */
   open(sealed: string, identity?: string): Promise<string>;
 }

@@ -1,4 +1,4 @@
-// Watch: asks the source on a schedule with jitter, and at once when told.
+// Calls a function at an interval with 10% jitter, until the signal aborts.
 import type { Clock } from '../../ports/clock.ts';
 
 export async function poll(

@@ -1,15 +1,15 @@
-// Watch: notices a push of a branch or a tag to a local repository by its files. Only a hint to fetch; what was pushed is found by looking.
+// Watches the ref files of a local repository. A change only triggers a fetch, which finds out what was pushed.
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { watch } from 'chokidar';
 
-/** A burst of pushes is one hint; short enough that a push converges within the budget of SPEC 15. */
-const QUIET_MS = 25;
+/** Merges a burst of file events into one fetch, without adding noticeable latency to a deploy. */
+const DEBOUNCE_MS = 25;
 
-/** The folder that holds HEAD and refs of a local repository, bare or with a work tree; null when there is none. */
+/** Returns the git directory of a bare or non-bare repository, or null if `path` is not a repository. */
 export function gitDirOf(path: string): string | null {
-  const inner = join(path, '.git');
-  for (const candidate of [inner, path])
+  const dotGit = join(path, '.git');
+  for (const candidate of [dotGit, path])
     if (
       existsSync(join(candidate, 'HEAD')) &&
       existsSync(join(candidate, 'objects')) &&
@@ -19,8 +19,8 @@ export function gitDirOf(path: string): string | null {
   return null;
 }
 
-/** Resolves to the closer once the watch is on. */
-export async function watchPushes(gitDir: string, hint: () => void): Promise<() => Promise<void>> {
+/** Resolves, once the watch is active, to a function that stops it. */
+export async function watchPushes(gitDir: string, onPush: () => void): Promise<() => Promise<void>> {
   const watcher = watch(
     [
       join(gitDir, 'refs', 'heads'),
@@ -38,10 +38,10 @@ export async function watchPushes(gitDir: string, hint: () => void): Promise<() 
   watcher.on('all', () => {
     timer ??= setTimeout(() => {
       timer = null;
-      hint();
-    }, QUIET_MS);
+      onPush();
+    }, DEBOUNCE_MS);
   });
-  // A watch that breaks leaves the poll: late, never wrong.
+  // If the watch breaks, polling still finds the push, only later.
   watcher.on('error', () => {});
   await new Promise<void>((resolve) => watcher.once('ready', resolve));
   return async () => {

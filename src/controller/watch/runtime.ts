@@ -1,51 +1,55 @@
-// Watch: the engine's events, as project names to look at. Reconnects for ever; every reconnect means "look at everything", since
-// events were missed meanwhile.
+// Follows the engine's event stream and reconnects forever. After a reconnect the listener must resync, because events
+// were missed.
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 
 export interface RuntimeWatch {
-  /** '' = everything. `container`: whose event it is; null = of none. */
-  readonly look: (project: string, what: string, container: Pick<EngineEvent, 'id' | 'names'> | null) => void;
+  /** For a network, volume or image event, `project` is '' and `container` is null. */
+  readonly look: (project: string, eventType: string, container: Pick<EngineEvent, 'id' | 'names'> | null) => void;
   readonly lost: (error: unknown) => void;
   readonly connected: () => void;
 }
 
 const RETRY_MS = 1_000;
-const RETRY_CAP_MS = 15_000;
+const MAX_RETRY_MS = 15_000;
 
 export async function watchRuntime(
-  runtime: Runtime,
+  engine: Runtime,
   clock: Clock,
   signal: AbortSignal,
-  tell: RuntimeWatch,
+  listener: RuntimeWatch,
 ): Promise<void> {
   let failures = 0;
   while (!signal.aborted) {
     try {
-      const stream = runtime.events(signal)[Symbol.asyncIterator]();
+      const stream = engine.events(signal)[Symbol.asyncIterator]();
       let first = true;
       for (;;) {
         const pending = stream.next();
         if (first) {
           first = false;
-          tell.connected();
+          listener.connected();
         }
         const { done, value } = await pending;
         if (done) break;
         failures = 0;
-        // Networks, volumes and images bear no project: whoever uses them is found by looking.
-        const isOne = value.kind === 'container';
-        tell.look(isOne ? value.project : '', `${value.kind} ${value.action}`, isOne ? value : null);
+        // Network, volume and image events name no project. A resync finds the stacks that they affect.
+        const isContainerEvent = value.kind === 'container';
+        listener.look(
+          isContainerEvent ? value.project : '',
+          `${value.kind} ${value.action}`,
+          isContainerEvent ? value : null,
+        );
       }
     } catch (error) {
       if (signal.aborted) return;
-      tell.lost(error);
+      listener.lost(error);
     }
     if (signal.aborted) return;
     failures++;
     try {
-      await clock.sleep(Math.min(RETRY_CAP_MS, RETRY_MS * 2 ** Math.min(failures - 1, 4)), signal, true);
+      await clock.sleep(Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** Math.min(failures - 1, 4)), signal, true);
     } catch {
       return;
     }

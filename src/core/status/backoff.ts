@@ -1,20 +1,19 @@
-// Backoff: how long to wait before the next try. Doubles from a second to five minutes, spread so that many stacks do not come back at once.
-// Where a try itself disturbs what runs, from a minute to an hour.
+// Exponential backoff with jitter, so that many failing stacks do not retry at the same moment.
 
-interface Range {
+interface BackoffRange {
   readonly firstMs: number;
   readonly capMs: number;
 }
 
-const USUAL: Range = { firstMs: 1_000, capMs: 5 * 60_000 };
-/** A backup may stop services. */
-export const DISTURBING: Range = { firstMs: 60_000, capMs: 60 * 60_000 };
-/** Of the delay, to both sides. */
+const DEFAULT_BACKOFF: BackoffRange = { firstMs: 1_000, capMs: 5 * 60_000 };
+/** For work whose attempts disrupt the stack, such as a backup that stops services. */
+export const DISTURBING: BackoffRange = { firstMs: 60_000, capMs: 60 * 60_000 };
+/** The largest deviation in either direction, as a fraction of the delay. */
 const JITTER = 0.2;
 
-/** `attempt` counts the failures so far, from 1; `random` is in [0, 1). Milliseconds, a whole number. */
-export function backoffMs(attempt: number, random: number, range = USUAL): number {
-  // 2^9 is past each cap, and a larger exponent would overflow one day.
+/** Returns the delay in whole milliseconds. `attempt` counts the failures so far, from 1, and `random` is in [0, 1). */
+export function backoffMs(attempt: number, random: number, range = DEFAULT_BACKOFF): number {
+  // Nine doublings exceed both caps, and an unbounded exponent would eventually overflow.
   const doublings = Math.min(Math.max(Math.floor(attempt) - 1, 0), 9);
   const delayMs = Math.min(range.firstMs * 2 ** doublings, range.capMs);
   return Math.round(delayMs * (1 + JITTER * (2 * random - 1)));

@@ -1,4 +1,4 @@
-// Condition: what is true of a stack now, in six words with one closed list of reasons.
+// The six status conditions of a stack, and the reasons that they can have.
 
 export const CONDITION_TYPES = ['Ready', 'Reconciling', 'Stalled', 'Healthy', 'Drifted', 'Verified'] as const;
 export type ConditionType = (typeof CONDITION_TYPES)[number];
@@ -53,7 +53,7 @@ export interface Condition {
   readonly status: 'True' | 'False' | 'Unknown';
   readonly reason: Reason;
   readonly message: string;
-  /** Commit it speaks of; '' when none is known. */
+  /** The commit that the condition describes, or '' if none is known. */
   readonly revision: string;
   /** When status or reason last changed. */
   readonly sinceMs: number;

@@ -1,7 +1,7 @@
-// Event: something that happened to a stack, for people and machines. Only state changes are events, never one a loop.
+// Events and run history. Only a change of state produces an event; a reconcile that changes nothing produces none.
 
 export interface StackEvent {
-  /** Grows by one; 0 before it is stored. */
+  /** The sequence number, which the store increments for each event. It is 0 until the event is stored. */
   readonly seq: number;
   readonly atMs: number;
   readonly stack: string;
@@ -21,26 +21,26 @@ export interface RunRecord {
   readonly revision: string;
   readonly digest: string;
   readonly startedAtMs: number;
-  /** 0 while it runs. */
+  /** This is 0 while the run is in progress. */
   readonly endedAtMs: number;
   readonly outcome: 'running' | 'succeeded' | 'failed' | 'cancelled' | 'superseded' | 'interrupted';
   readonly message: string;
   readonly changes: readonly string[];
-  /** The hook phases that ran, in their order; absent = none. */
+  /** The hook phases that ran, in order. Absent if none ran. */
   readonly hooks?: readonly HookRecord[];
 }
 
-/** How one hook phase of a run ended. The whole log of an action is shown by `windlass hooks log`. */
+/** The result of one hook phase of a run. `windlass hooks log` shows an action's full log. */
 export interface HookRecord {
   readonly phase: string;
   readonly outcome: string;
-  /** Why, for people; '' when there is nothing to say. Redacted. */
+  /** The redacted explanation of the outcome. It may be empty. */
   readonly message: string;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
-  /** Counts that somebody changed while the phase had the service, and what was done about it; absent = none. */
+  /** Describes the replica counts that were changed externally during the phase, and how each was handled. */
   readonly changed?: readonly string[];
-  /** How often a controller took it up again. */
+  /** How often the phase was resumed after an interruption. */
   readonly resumes: number;
   readonly actions: readonly {
     readonly name: string;
@@ -48,7 +48,7 @@ export interface HookRecord {
     readonly message: string;
     readonly tries: number;
     readonly durationMs: number;
-    /** Its last lines, redacted. */
+    /** The last lines of the action's log, redacted. */
     readonly tail: readonly string[];
   }[];
 }

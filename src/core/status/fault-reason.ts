@@ -1,4 +1,4 @@
-// Fault → reason: the one table that says under which reason a refusal of the world shows up in the conditions.
+// Maps each error code to the reason that it has in a stack's conditions.
 import type { FaultCode } from '../fault.ts';
 import type { Reason } from './condition.ts';
 
@@ -90,6 +90,6 @@ export const FAULT_REASONS = {
   USAGE: 'Failed',
 } as const satisfies Record<FaultCode, Reason>;
 
-/** What was refused tells nothing about the stack: the vault, or the engine, could not be asked. */
+/** Whether the error means that the vault or the engine is unavailable, which leaves the stack's state unknown. */
 export const isSilent = (code: FaultCode): boolean =>
   FAULT_REASONS[code] === 'Unknown' || code === 'ENGINE_UNREACHABLE';

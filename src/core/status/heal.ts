@@ -1,20 +1,19 @@
-// Heal: how often drift may be repaired before something must be said. A first repair is at once; repeated ones wait ever longer,
-// since somebody or something is undoing them.
+// Rate-limits drift repair. The first heal is immediate; repeated heals back off, because something is undoing them.
 import { backoffMs } from './backoff.ts';
 
 export const HEAL_WINDOW_MS = 60 * 60_000;
-/** Heals within the window from which drift counts as persistent. */
+/** Drift counts as persistent after this many heals within the window. */
 export const PERSISTENT_HEALS = 5;
 
-/** The heals that still count, newest last. `heals` are times in milliseconds, oldest first. */
+/** Returns the heals within the window. `heals` and the result are timestamps in milliseconds, oldest first. */
 export function recentHeals(heals: readonly number[], nowMs: number): readonly number[] {
   return heals.filter((atMs) => nowMs - atMs < HEAL_WINDOW_MS).slice(-100);
 }
 
-/** When the next heal may start; 0 = at once. */
+/** Returns the earliest time for the next heal, or 0 if it may start immediately. */
 export function nextHealMs(heals: readonly number[], nowMs: number): number {
   const recent = recentHeals(heals, nowMs);
   const last = recent.at(-1);
-  // Without chance: a stack heals alone, and people ask when.
+  // No jitter is added: stacks heal independently, and the time should be predictable for the operator.
   return last === undefined ? 0 : last + backoffMs(recent.length, 0.5);
 }

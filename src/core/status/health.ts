@@ -1,4 +1,4 @@
-// Health: is what runs what "running well" means for this stack? Pure; asked again and again while a deploy settles and in every pass.
+// Assesses a stack's health from its observed containers, in every reconcile and repeatedly while a deploy settles.
 
 import { isFinished } from '../diff/containers.ts';
 import type { Applied } from '../state/applied.ts';
@@ -13,24 +13,31 @@ export interface Problem {
 }
 
 export interface Health {
-  /** `failed`: a problem that waiting does not cure; `waiting`: starting or not there yet. */
+  /** `failed` means that waiting will not help. `waiting` means that a container is missing or still starting. */
   readonly state: 'healthy' | 'waiting' | 'failed';
   readonly problems: readonly Problem[];
   readonly roles: Readonly<Record<string, 'running' | 'completed'>>;
 }
 
-/** What ended of more than there are to be, or beside another one of its number, is to be removed, and says nothing of how the service is. */
-function countedOf(service: DesiredService, containers: readonly ObservedContainer[]): readonly ObservedContainer[] {
-  const ended = (one: ObservedContainer): boolean => one.state === 'exited' || one.state === 'dead';
-  const all = containers.filter((one) => one.service === service.name && one.configHash !== '');
-  const alive = new Set(all.filter((one) => !ended(one)).map((one) => one.number));
+/**
+ * Leaves out exited containers that are surplus or share their number with a live one. They will be removed and do not
+ * affect health.
+ */
+function listRelevantContainers(
+  service: DesiredService,
+  containers: readonly ObservedContainer[],
+): readonly ObservedContainer[] {
+  const hasExited = (container: ObservedContainer): boolean =>
+    container.state === 'exited' || container.state === 'dead';
+  const all = containers.filter((container) => container.service === service.name && container.configHash !== '');
+  const alive = new Set(all.filter((container) => !hasExited(container)).map((container) => container.number));
   return all
-    .filter((one) => !ended(one) || !alive.has(one.number))
+    .filter((container) => !hasExited(container) || !alive.has(container.number))
     .sort((left, right) => left.number - right.number)
-    .filter((one, index) => index < service.replicas || !ended(one));
+    .filter((container, index) => index < service.replicas || !hasExited(container));
 }
 
-/** `restarts` says how often each container restarted since the deploy began (id → count). */
+/** `restarts` maps a container ID to its number of restarts since the deploy began. */
 export function healthOf(
   desired: Desired,
   containers: readonly ObservedContainer[],
@@ -40,42 +47,49 @@ export function healthOf(
   const problems: Problem[] = [];
   const roles: Record<string, 'running' | 'completed'> = {};
   let failed = false;
-  const problem = (
+  const addProblem = (
     service: DesiredService,
-    one: ObservedContainer | null,
+    container: ObservedContainer | null,
     code: Problem['code'],
     message: string,
     fatal: boolean,
   ) => {
     problems.push({
       service: service.name,
-      containerId: one?.id ?? null,
+      containerId: container?.id ?? null,
       code,
       message: `service ${service.name} ${message}`,
     });
     failed ||= fatal;
   };
   for (const service of desired.services) {
-    const mine = countedOf(service, containers);
-    if (mine.length < service.replicas)
-      problem(service, null, 'SETTLE_TIMEOUT', `has ${mine.length} of ${service.replicas} containers`, false);
-    const before = applied?.desired.services.find((one) => one.name === service.name);
-    for (const one of mine) {
-      if (isFinished({ applied }, service, one, before)) {
+    const replicas = listRelevantContainers(service, containers);
+    if (replicas.length < service.replicas)
+      addProblem(service, null, 'SETTLE_TIMEOUT', `has ${replicas.length} of ${service.replicas} containers`, false);
+    const appliedService = applied?.desired.services.find((candidate) => candidate.name === service.name);
+    for (const container of replicas) {
+      if (isFinished({ applied }, service, container, appliedService)) {
         roles[service.name] = 'completed';
         continue;
       }
       roles[service.name] = 'running';
-      const code = one.exitCode ?? '?';
-      if (one.state === 'exited' || one.state === 'dead') {
-        if (service.oneShot === true) problem(service, one, 'ONE_SHOT_FAILED', `ended with exit code ${code}`, true);
-        else problem(service, one, 'SERVICE_CRASHED', `ended with exit code ${code}`, true);
-      } else if (one.state === 'restarting') problem(service, one, 'SERVICE_CRASHED', 'restarts again and again', true);
-      else if ((restarts.get(one.id) ?? 0) > 0) problem(service, one, 'SERVICE_CRASHED', 'restarted by itself', true);
-      else if (one.state !== 'running') problem(service, one, 'SETTLE_TIMEOUT', `is ${one.state}`, false);
-      else if (one.health === 'unhealthy') problem(service, one, 'SERVICE_UNHEALTHY', 'is unhealthy', true);
-      else if (one.health === 'starting') problem(service, one, 'SERVICE_UNHEALTHY', 'is still starting', false);
-      else if (service.oneShot === true) problem(service, one, 'SETTLE_TIMEOUT', 'has not ended yet', false);
+      const code = container.exitCode ?? '?';
+      if (container.state === 'exited' || container.state === 'dead') {
+        if (service.oneShot === true)
+          addProblem(service, container, 'ONE_SHOT_FAILED', `exited with code ${code}`, true);
+        else addProblem(service, container, 'SERVICE_CRASHED', `exited with code ${code}`, true);
+      } else if (container.state === 'restarting')
+        addProblem(service, container, 'SERVICE_CRASHED', 'is in a restart loop', true);
+      else if ((restarts.get(container.id) ?? 0) > 0)
+        addProblem(service, container, 'SERVICE_CRASHED', 'restarted unexpectedly', true);
+      else if (container.state !== 'running')
+        addProblem(service, container, 'SETTLE_TIMEOUT', `is ${container.state}`, false);
+      else if (container.health === 'unhealthy')
+        addProblem(service, container, 'SERVICE_UNHEALTHY', 'is unhealthy', true);
+      else if (container.health === 'starting')
+        addProblem(service, container, 'SERVICE_UNHEALTHY', 'is still starting', false);
+      else if (service.oneShot === true)
+        addProblem(service, container, 'SETTLE_TIMEOUT', 'has not completed yet', false);
     }
   }
   return { state: failed ? 'failed' : problems.length > 0 ? 'waiting' : 'healthy', problems, roles };

@@ -1,8 +1,7 @@
-// Settle: turns the outcome of one pass over one stack into its six conditions, the time to come back and at most one event.
-// One ordered table decides: the first row that matches wins. Nothing here looks at the world.
+// Turns the outcome of a reconcile into the stack's six conditions, a requeue time and at most one event.
 //
-// Revisions are kept apart. Ready, Reconciling and Stalled speak of the newest verified revision, Verified of the newest one seen,
-// Healthy and Drifted of the one that is applied. Ready is True only if the stack converged and settled at the newest verified revision.
+// Ready, Reconciling and Stalled describe the newest verified revision, Verified the newest fetched one, and Healthy
+// and Drifted the applied one. Ready is True only if the stack converged and settled at the newest verified revision.
 import { FAULTS, type FaultCode } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import type { Condition, ConditionType, Reason } from './condition.ts';
@@ -11,41 +10,41 @@ import { FAULT_REASONS } from './fault-reason.ts';
 import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal.ts';
 
 export type Outcome =
-  /** Nothing differs. */
+  /** The running stack matches the desired state. */
   | { readonly kind: 'in-sync' }
-  /** A changed desired state was converged and settled. */
+  /** A new desired state was deployed and has settled. */
   | { readonly kind: 'deployed' }
-  /** Drift was repaired and the stack settled. `healsInARow` counts those within the last hour, with this one. */
+  /** Drift was repaired and the stack settled. `healsInARow` counts the heals of the last hour, including this one. */
   | { readonly kind: 'healed'; readonly healsInARow: number; readonly changes: number }
-  /** Drift is there and was left: by policy, or (`heal`) until `healAtMs` because it was healed too often. */
+  /** Drift was found but not repaired, because of the policy or because healing is in backoff until `healAtMs`. */
   | {
       readonly kind: 'drift-found';
       readonly policy: 'heal' | 'warn' | 'off';
       readonly changes: number;
       readonly healAtMs?: number;
     }
-  /** Work on it begins. */
+  /** A deploy or heal is starting. */
   | { readonly kind: 'progressing' }
   | { readonly kind: 'waiting'; readonly provider: string }
   | { readonly kind: 'outside-window'; readonly nextOpenMs: number }
   | { readonly kind: 'prune-guarded'; readonly message: string }
   | { readonly kind: 'superseded' }
-  | HeldBack<'suspended'>
-  | HeldBack<'stopped'>
-  | HeldBack<'held'>
+  | HoldOutcome<'suspended'>
+  | HoldOutcome<'stopped'>
+  | HoldOutcome<'held'>
   | { readonly kind: 'invalid'; readonly diagnostics: readonly Diagnostic[] }
   | { readonly kind: 'failed'; readonly fault: FaultFacts }
-  /** The world could not be looked at, so nothing is known and nothing was done. */
+  /** The stack could not be observed, so its state is unknown and nothing was done. */
   | { readonly kind: 'unknown'; readonly fault: FaultFacts };
 
-interface HeldBack<Kind> {
+interface HoldOutcome<Kind> {
   readonly kind: Kind;
   readonly reason: string;
-  /** Absent or 0 = until a person ends it. */
+  /** When the hold expires. If this is absent or 0, it lasts until the operator lifts it. */
   readonly untilMs?: number;
 }
 
-/** What is read of a Fault. */
+/** The fields of a Fault that the status rules read. */
 export interface FaultFacts {
   readonly code: FaultCode;
   readonly message: string;
@@ -55,7 +54,7 @@ export type Verification =
   /** `trust.deploy` is `none`. */
   | { readonly kind: 'disabled' }
   | { readonly kind: 'ok'; readonly signer?: string | null }
-  /** The newest revision seen is not the one that runs. */
+  /** The newest fetched revision was rejected and is not deployed. */
   | {
       readonly kind: 'refused';
       readonly reason: 'NotVerified' | 'HistoryRewritten' | 'PolicyDrift';
@@ -66,25 +65,25 @@ export type Verification =
 export interface SettleInput {
   readonly nowMs: number;
   readonly previous: readonly Condition[];
-  /** The newest verified revision; '' when there was none yet. */
+  /** The newest verified revision, or '' if there is none yet. */
   readonly revision: string;
-  /** What was last deployed; '' when nothing was. */
+  /** The last deployed revision, or '' if the stack was never deployed. */
   readonly appliedRevision: string;
-  /** The stack runs an older revision because the newest one failed: why. */
+  /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
   readonly verified: Verification;
   readonly outcome: Outcome;
-  /** How it runs now; null when that was not looked at. */
+  /** The stack's current health, or null if it was not checked. */
   readonly health: { readonly state: 'healthy' | 'waiting' | 'failed'; readonly detail: string } | null;
-  /** In how many things it differs now from what was deployed; absent when that was not looked at. */
+  /** The number of differences from the deployed state. Absent if drift was not checked. */
   readonly drift?: number;
-  /** Tries in a row that failed before this outcome. */
+  /** The number of consecutive failed attempts before this outcome. */
   readonly failures: number;
-  /** Heals within the last hour, if the caller knows: a persistent drift then ends an hour after the last one. */
+  /** The number of heals in the last hour. If it is given, persistent drift ends an hour after the last heal. */
   readonly recentHeals?: number;
 }
 
-/** `never`: only a trigger brings it back. `interval`: with the regular look at everything. */
+/** When to reconcile again: `never` waits for a trigger, and `interval` waits for the periodic resync. */
 export type ComeBack = 'never' | 'interval' | 'backoff' | { readonly afterMs: number };
 
 export interface SettleEvent {
@@ -94,195 +93,209 @@ export interface SettleEvent {
 }
 
 export interface Settled {
-  /** All six, in the order of CONDITION_TYPES. */
+  /** All six conditions, in the order of CONDITION_TYPES. */
   readonly conditions: readonly Condition[];
   readonly comeBack: ComeBack;
-  /** Null when nothing changed that a person wants to be told. */
+  /** Null if nothing changed that is worth a notification. */
   readonly event: SettleEvent | null;
 }
 
-interface Verdict {
+interface ConditionValue {
   readonly status: Condition['status'];
   readonly reason: Reason;
   readonly message: string;
 }
 
-/** What a row of the table answers. `working` is the reason of Reconciling while it is True, `stalled` tells that a person must act. */
-interface Ruling {
-  readonly ready: Verdict;
-  readonly working: Reason | null;
+/**
+ * The result of a status rule. A `reconciling` reason sets Reconciling to True, and `stalled` means that the operator
+ * must act.
+ */
+interface RuleResult {
+  readonly ready: ConditionValue;
+  readonly reconciling: Reason | null;
   readonly stalled: boolean;
   readonly comeBack: ComeBack;
 }
 
-interface Facts extends SettleInput {
+interface StatusFacts extends SettleInput {
   readonly ready: Condition | undefined;
-  /** A failure of this stack was told and its end was not. */
-  readonly inTrouble: boolean;
+  /** Whether a failure was reported and the stack has not recovered since. */
+  readonly isFailing: boolean;
 }
 
-interface Rule {
-  readonly says: string;
-  readonly when: (facts: Facts) => boolean;
-  readonly gives: (facts: Facts) => Ruling;
+interface StatusRule {
+  readonly description: string;
+  readonly when: (facts: StatusFacts) => boolean;
+  readonly result: (facts: StatusFacts) => RuleResult;
 }
 
-type Kind = Outcome['kind'];
-type OutcomeOf<K extends Kind> = Extract<Outcome, { readonly kind: K }>;
+type OutcomeKind = Outcome['kind'];
+type OutcomeOf<K extends OutcomeKind> = Extract<Outcome, { readonly kind: K }>;
 
-/** A row for outcomes of these kinds, so that the row sees their own fields. */
-function on<K extends Kind>(
+/** Builds a rule for the given outcome kinds, and narrows the outcome's type for its callbacks. */
+function ruleFor<K extends OutcomeKind>(
   kinds: readonly K[],
   row: {
-    readonly says: string;
-    readonly when?: (outcome: OutcomeOf<K>, facts: Facts) => boolean;
-    readonly gives: (outcome: OutcomeOf<K>, facts: Facts) => Ruling;
+    readonly description: string;
+    readonly when?: (outcome: OutcomeOf<K>, facts: StatusFacts) => boolean;
+    readonly result: (outcome: OutcomeOf<K>, facts: StatusFacts) => RuleResult;
   },
-): Rule {
-  const { says, when, gives } = row;
-  const isOne = (outcome: Outcome): outcome is OutcomeOf<K> => (kinds as readonly Kind[]).includes(outcome.kind);
+): StatusRule {
+  const { description, when, result } = row;
+  const matchesKind = (outcome: Outcome): outcome is OutcomeOf<K> =>
+    (kinds as readonly OutcomeKind[]).includes(outcome.kind);
   return {
-    says,
-    when: (facts) => isOne(facts.outcome) && (when?.(facts.outcome, facts) ?? true),
-    gives: (facts) => gives(facts.outcome as OutcomeOf<K>, facts),
+    description,
+    when: (facts) => matchesKind(facts.outcome) && (when?.(facts.outcome, facts) ?? true),
+    result: (facts) => result(facts.outcome as OutcomeOf<K>, facts),
   };
 }
 
-const MAX_MESSAGE = 2_000;
-/** Health changes wake a stack by themselves; this is for engines whose event was missed. */
-const LOOK_AGAIN_MS = 5_000;
+const MAX_MESSAGE_LENGTH = 2_000;
+/** Health events normally trigger a reconcile. This delay is the fallback for a missed event. */
+const HEALTH_RECHECK_MS = 5_000;
 
 const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 
-export const SETTLE_RULES: readonly Rule[] = [
-  on(['failed'], {
-    says: 'services that a hook scaled and nobody brought back stall the stack, and nothing else touches it',
+export const SETTLE_RULES: readonly StatusRule[] = [
+  ruleFor(['failed'], {
+    description: 'a stack stalls, and is not retried, when a hook could not restore its replica counts',
     when: ({ fault }) => fault.code === 'RESTORE_FAILED',
-    gives: ({ fault }) => stall('RestoreFailed', fault.message, 'never'),
+    result: ({ fault }) => stall('RestoreFailed', fault.message, 'never'),
   }),
-  on(['unknown'], {
-    says: 'where the world cannot be looked at nothing is known, and absence of evidence is not absence',
-    gives: ({ fault }) => work({ status: 'Unknown', ...wordsOf(fault) }, reasonOf(fault), 'backoff'),
+  ruleFor(['unknown'], {
+    description: 'a stack that cannot be observed is Unknown, not failed or missing',
+    result: ({ fault }) => progress({ status: 'Unknown', ...describeFault(fault) }, getReason(fault), 'backoff'),
   }),
   {
-    says: 'without any verified revision there is nothing to work on',
+    description: 'a stack stalls while no revision has passed verification',
     when: ({ revision, verified }) => revision === '' && verified.kind === 'refused',
-    gives: (facts) => stall(verifiedOf(facts).reason, verifiedOf(facts).message, 'never'),
+    result: (facts) => stall(computeVerified(facts).reason, computeVerified(facts).message, 'never'),
   },
-  on(['suspended'], {
-    says: 'a suspended stack is not looked at, so whether it is ready is not known',
-    gives: (hold, { nowMs }) => held(hold, nowMs, { status: 'Unknown', reason: 'Suspended', message: 'suspended' }),
+  ruleFor(['suspended'], {
+    description: 'a suspended stack is not checked, so its readiness is Unknown',
+    result: (hold, { nowMs }) =>
+      applyHold(hold, nowMs, { status: 'Unknown', reason: 'Suspended', message: 'suspended' }),
   }),
-  on(['stopped'], {
-    says: 'a stack that a person stopped stays stopped',
-    gives: (hold, { nowMs }) => held(hold, nowMs, { status: 'False', reason: 'Stopped', message: 'stopped by hand' }),
+  ruleFor(['stopped'], {
+    description: 'a manually stopped stack stays stopped',
+    result: (hold, { nowMs }) =>
+      applyHold(hold, nowMs, { status: 'False', reason: 'Stopped', message: 'stopped manually' }),
   }),
-  on(['held'], {
-    says: 'a held stack is left as it is: at what was restored, which need not be what the fleet asks for, or unmade until its data is there',
-    gives: (hold, { nowMs }) => held(hold, nowMs, { status: 'False', reason: 'Held', message: 'held' }),
+  ruleFor(['held'], {
+    description: 'a held stack is not ready: it runs a restored version, or waits for its data',
+    result: (hold, { nowMs }) => applyHold(hold, nowMs, { status: 'False', reason: 'Held', message: 'held' }),
   }),
-  on(['invalid'], {
-    says: 'a wrong declaration stalls its stack until a new revision',
-    gives: ({ diagnostics }) => stall(reasonOfDiagnostics(diagnostics), sentenceOf(diagnostics), 'never'),
+  ruleFor(['invalid'], {
+    description: 'an invalid declaration stalls the stack until a new revision arrives',
+    result: ({ diagnostics }) => stall(classifyDiagnostics(diagnostics), summarizeDiagnostics(diagnostics), 'never'),
   }),
-  on(['prune-guarded'], {
-    says: 'what the prune guard keeps waits for a person to confirm',
-    gives: ({ message }) => stall('PruneGuarded', message, 'interval'),
+  ruleFor(['prune-guarded'], {
+    description: 'a guarded prune stalls until the operator confirms it',
+    result: ({ message }) => stall('PruneGuarded', message, 'interval'),
   }),
-  on(['waiting'], {
-    says: 'a stack waits for its provider, which wakes it',
-    gives: ({ provider }) => wait('DependencyNotReady', `waits for ${provider}`, 'interval'),
+  ruleFor(['waiting'], {
+    description: 'a stack waits for its dependency, which requeues it when ready',
+    result: ({ provider }) => wait('DependencyNotReady', `waiting for stack ${provider}`, 'interval'),
   }),
-  on(['failed'], {
-    says: 'a fault that names something to wait for is waited out, not retried',
+  ruleFor(['failed'], {
+    description: 'an error of the class `wait` is checked again at the next resync, without backoff',
     when: ({ fault }) => FAULTS[fault.code].retry === 'wait',
-    gives: ({ fault }) => wait(reasonOf(fault), fault.message, 'interval'),
+    result: ({ fault }) => wait(getReason(fault), fault.message, 'interval'),
   }),
-  on(['outside-window'], {
-    says: 'a change waits until its window opens',
+  ruleFor(['outside-window'], {
+    description: 'a change waits until its window opens',
     when: ({ nextOpenMs }) => nextOpenMs > 0,
-    gives: ({ nextOpenMs }, { nowMs }) =>
-      wait('OutsideWindow', `waits until ${new Date(nextOpenMs).toISOString()}`, {
+    result: ({ nextOpenMs }, { nowMs }) =>
+      wait('OutsideWindow', `waiting for the deploy window that opens at ${new Date(nextOpenMs).toISOString()}`, {
         afterMs: Math.max(0, nextOpenMs - nowMs),
       }),
   }),
-  on(['outside-window'], {
-    says: 'a change whose window never opens waits for a new revision',
-    gives: () => wait('OutsideWindow', 'no window opens any more', 'never'),
+  ruleFor(['outside-window'], {
+    description: 'a change whose window never opens waits for a new revision',
+    result: () => wait('OutsideWindow', 'no deploy window will open again', 'never'),
   }),
-  on(['superseded'], {
-    says: 'what was overtaken by a newer revision starts anew at once',
-    gives: (_, facts) =>
-      work(verdictSoFar(facts, 'Superseded', 'a newer revision arrived'), 'Superseded', { afterMs: 0 }),
+  ruleFor(['superseded'], {
+    description: 'a superseded deploy is requeued immediately',
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Superseded', 'superseded by a newer revision'), 'Superseded', {
+        afterMs: 0,
+      }),
   }),
-  on(['failed'], {
-    says: 'what was cancelled, or held another plan than the world, starts anew from what is there',
+  ruleFor(['failed'], {
+    description: 'a cancelled deploy or stale plan is retried from the current state',
     when: ({ fault }) => fault.code === 'CANCELLED' || fault.code === 'PLAN_STALE',
-    gives: ({ fault }, facts) => work(verdictSoFar(facts, 'Superseded', fault.message), 'Superseded', 'backoff'),
+    result: ({ fault }, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Superseded', fault.message), 'Superseded', 'backoff'),
   }),
-  on(['failed'], {
-    says: 'while another run holds the stack the verdict is that run’s',
+  ruleFor(['failed'], {
+    description: 'a stack that another run has locked is progressing, not failed',
     when: ({ fault }) => fault.code === 'LOCK_HELD',
-    gives: ({ fault }, facts) => work(verdictSoFar(facts, 'Progressing', fault.message), 'Progressing', 'backoff'),
+    result: ({ fault }, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Progressing', fault.message), 'Progressing', 'backoff'),
   }),
-  on(['progressing'], {
-    says: 'what is in work has no verdict yet, but a failure stays one until the next try has an end',
-    gives: (_, facts) => work(verdictSoFar(facts, 'Progressing', 'in work'), 'Progressing', 'interval'),
+  ruleFor(['progressing'], {
+    description: 'a running deploy is Unknown, but an earlier failure stays visible until the retry ends',
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Progressing', 'reconciliation in progress'), 'Progressing', 'interval'),
   }),
-  on(['failed'], {
-    says: 'a fault that only a person can cure stalls the stack, and is looked at again with everything else',
+  ruleFor(['failed'], {
+    description: 'an error that needs the operator stalls the stack, and is checked again at the next resync',
     when: ({ fault }) => FAULTS[fault.code].retry === 'person',
-    gives: ({ fault }) => stall(reasonOf(fault), fault.message, 'interval'),
+    result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
   }),
-  on(['failed'], {
-    says: 'any other fault is tried again with growing delays',
-    gives: ({ fault }) => work({ status: 'False', ...wordsOf(fault) }, 'Retrying', 'backoff'),
+  ruleFor(['failed'], {
+    description: 'any other error is retried with backoff',
+    result: ({ fault }) => progress({ status: 'False', ...describeFault(fault) }, 'Retrying', 'backoff'),
   }),
-  on(CONVERGED, {
-    says: 'a stack that was rolled back runs, but not what the fleet asks for',
+  ruleFor(CONVERGED, {
+    description: 'a rolled back stack stalls, because it does not run the declared revision',
     when: (_, { rolledBack }) => rolledBack !== null,
-    gives: (_, { appliedRevision, rolledBack }) =>
-      stall('RolledBack', `runs ${short(appliedRevision)} again: ${rolledBack}`, 'interval'),
+    result: (_, { appliedRevision, rolledBack }) =>
+      stall('RolledBack', `rolled back to ${shortenRevision(appliedRevision)}: ${rolledBack}`, 'interval'),
   }),
-  on(['drift-found'], {
-    says: 'drift that was healed too often is healed later',
+  ruleFor(['drift-found'], {
+    description: 'recurring drift is healed after a backoff',
     when: ({ policy }) => policy === 'heal',
-    gives: ({ healAtMs }, { nowMs }) =>
-      wait('DriftDetected', 'drift came back and is healed later', {
+    result: ({ healAtMs }, { nowMs }) =>
+      wait('DriftDetected', 'drift recurred; the next heal is delayed', {
         afterMs: Math.max(0, (healAtMs ?? nowMs) - nowMs),
       }),
   }),
-  on(CONVERGED, {
-    says: 'a converged stack whose services fail is not ready',
+  ruleFor(CONVERGED, {
+    description: 'a converged stack whose services fail is not ready',
     when: (_, { health }) => health?.state === 'failed',
-    gives: (_, { health }) => ({
+    result: (_, { health }) => ({
       ready: { status: 'False', reason: 'Unhealthy', message: health?.detail ?? '' },
-      working: null,
+      reconciling: null,
       stalled: false,
       comeBack: 'interval',
     }),
   }),
-  on(CONVERGED, {
-    says: 'a converged stack whose services still start is not ready yet',
+  ruleFor(CONVERGED, {
+    description: 'a converged stack whose services are still starting is not ready yet',
     when: (_, { health }) => health?.state === 'waiting',
-    gives: (_, facts) =>
-      work(verdictSoFar(facts, 'Progressing', facts.health?.detail ?? ''), 'Progressing', { afterMs: LOOK_AGAIN_MS }),
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Progressing', facts.health?.detail ?? ''), 'Progressing', {
+        afterMs: HEALTH_RECHECK_MS,
+      }),
   }),
-  on(['in-sync', 'drift-found'], {
-    says: 'a stack that looks the same but whose health was not seen is not called ready',
+  ruleFor(['in-sync', 'drift-found'], {
+    description: 'an unchanged stack whose health was not checked is Unknown',
     when: (_, { health }) => health === null,
-    gives: () => ({
-      ready: { status: 'Unknown', reason: 'Unknown', message: 'its health was not seen' },
-      working: null,
+    result: () => ({
+      ready: { status: 'Unknown', reason: 'Unknown', message: 'health was not checked' },
+      reconciling: null,
       stalled: false,
       comeBack: 'interval',
     }),
   }),
-  on(CONVERGED, {
-    says: 'a stack that converged and settled at the newest verified revision is ready, drift that policy tolerates included',
-    gives: (_, { revision }) => ({
-      ready: { status: 'True', reason: 'Succeeded', message: `runs what ${short(revision)} asks for` },
-      working: null,
+  ruleFor(CONVERGED, {
+    description:
+      'a stack that converged and settled at the newest verified revision is ready, even with tolerated drift',
+    result: (_, { revision }) => ({
+      ready: { status: 'True', reason: 'Succeeded', message: `up to date with revision ${shortenRevision(revision)}` },
+      reconciling: null,
       stalled: false,
       comeBack: 'interval',
     }),
@@ -291,38 +304,36 @@ export const SETTLE_RULES: readonly Rule[] = [
 
 export function settle(input: SettleInput): Settled {
   const { outcome, previous } = input;
-  const ready = previous.find((one) => one.type === 'Ready');
-  const facts: Facts = { ...input, ready, inTrouble: wasInTrouble(previous) };
-  const rule = SETTLE_RULES.find((one) => one.when(facts));
-  if (rule === undefined) throw new Error(`no rule settles the outcome ${outcome.kind}`);
-  const ruling = rule.gives(facts);
+  const ready = previous.find((entry) => entry.type === 'Ready');
+  const facts: StatusFacts = { ...input, ready, isFailing: hasUnresolvedFailure(previous) };
+  const rule = SETTLE_RULES.find((candidate) => candidate.when(facts));
+  if (rule === undefined) throw new Error(`no status rule matches the outcome ${outcome.kind}`);
+  const result = rule.result(facts);
   const conditions = [
-    condition(facts, 'Ready', ruling.ready, input.revision),
-    condition(facts, 'Reconciling', reconcilingOf(facts, ruling), input.revision),
-    condition(facts, 'Stalled', stalledOf(facts, ruling), input.revision),
-    condition(facts, 'Healthy', healthyOf(facts, ruling), input.appliedRevision),
-    condition(facts, 'Drifted', driftedOf(facts, ruling), input.appliedRevision),
-    condition(facts, 'Verified', verifiedOf(facts), seenRevision(input)),
+    buildCondition(facts, 'Ready', result.ready, input.revision),
+    buildCondition(facts, 'Reconciling', computeReconciling(facts, result), input.revision),
+    buildCondition(facts, 'Stalled', computeStalled(facts, result), input.revision),
+    buildCondition(facts, 'Healthy', computeHealthy(facts, result), input.appliedRevision),
+    buildCondition(facts, 'Drifted', computeDrifted(facts, result), input.appliedRevision),
+    buildCondition(facts, 'Verified', computeVerified(facts), getFetchedRevision(input)),
   ];
-  return { conditions, comeBack: ruling.comeBack, event: eventOf(facts, conditions) };
+  return { conditions, comeBack: result.comeBack, event: selectStatusEvent(facts, conditions) };
 }
 
-// ─── the conditions beside Ready ───
-
-/** Trouble that lasts through passes without a verdict is remembered in the reason: `Retrying`. */
-function reconcilingOf(facts: Facts, { working, ready }: Ruling): Verdict {
-  if (working === null) return { status: 'False', reason: 'Idle', message: '' };
-  const isRetry = facts.inTrouble || working === 'Retrying';
-  const tries =
-    facts.failures > 0 && isRetry ? `failed ${facts.failures} times, is tried again by itself` : ready.message;
-  return { status: 'True', reason: isRetry ? 'Retrying' : working, message: tries };
+/** The reason `Retrying` carries an earlier failure through reconciles that end without a result. */
+function computeReconciling(facts: StatusFacts, { reconciling, ready }: RuleResult): ConditionValue {
+  if (reconciling === null) return { status: 'False', reason: 'Idle', message: '' };
+  const isRetry = facts.isFailing || reconciling === 'Retrying';
+  const message =
+    facts.failures > 0 && isRetry ? `retrying automatically; failed attempts: ${facts.failures}` : ready.message;
+  return { status: 'True', reason: isRetry ? 'Retrying' : reconciling, message };
 }
 
-function stalledOf(facts: Facts, { stalled, ready }: Ruling): Verdict {
-  const before = facts.previous.find((one) => one.type === 'Stalled');
-  // Who has to act has to act still, while a verdict is kept or the engine is away.
-  const isOpen = facts.outcome.kind === 'unknown' || (!stalled && ready === facts.ready);
-  if (isOpen && before?.status === 'True') return before;
+function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResult): ConditionValue {
+  const before = facts.previous.find((entry) => entry.type === 'Stalled');
+  // A stall persists while Ready is carried over or the stack cannot be observed: the operator still has to act.
+  const isUndecided = facts.outcome.kind === 'unknown' || (!stalled && ready === facts.ready);
+  if (isUndecided && before?.status === 'True') return before;
   return stalled
     ? { status: 'True', reason: ready.reason, message: ready.message }
     : { status: 'False', reason: 'Idle', message: '' };
@@ -330,7 +341,7 @@ function stalledOf(facts: Facts, { stalled, ready }: Ruling): Verdict {
 
 const HEALTH_REASONS: ReadonlySet<Reason> = new Set(['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout']);
 
-function healthyOf({ outcome, health, appliedRevision }: Facts, { ready }: Ruling): Verdict {
+function computeHealthy({ outcome, health, appliedRevision }: StatusFacts, { ready }: RuleResult): ConditionValue {
   if (outcome.kind === 'unknown') return { status: 'Unknown', reason: ready.reason, message: ready.message };
   if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };
   if (health?.state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
@@ -341,84 +352,89 @@ function healthyOf({ outcome, health, appliedRevision }: Facts, { ready }: Rulin
       message: health.detail,
     };
   if (health?.state === 'waiting') return { status: 'Unknown', reason: 'Progressing', message: health.detail };
-  // The settle step of the deploy has seen it.
+  // The deploy's settle step has already checked the health.
   if (outcome.kind === 'deployed' || outcome.kind === 'healed')
     return { status: 'True', reason: 'Settled', message: '' };
-  const message = appliedRevision === '' ? 'nothing is deployed yet' : 'it was not looked at';
+  const message = appliedRevision === '' ? 'nothing is deployed yet' : 'health was not checked';
   return { status: 'Unknown', reason: 'Unknown', message };
 }
 
-function driftedOf(facts: Facts, { ready }: Ruling): Verdict {
+function computeDrifted(facts: StatusFacts, { ready }: RuleResult): ConditionValue {
   const { outcome, nowMs, appliedRevision } = facts;
-  const before = facts.previous.find((one) => one.type === 'Drifted');
+  const before = facts.previous.find((entry) => entry.type === 'Drifted');
   switch (outcome.kind) {
     case 'healed':
-      if (outcome.healsInARow >= PERSISTENT_HEALS || lastsPersistently(facts, before)) return persistent();
-      return { status: 'False', reason: 'DriftHealed', message: `${count(outcome.changes)} healed` };
+      if (outcome.healsInARow >= PERSISTENT_HEALS || isStillPersistent(facts, before)) return reportPersistentDrift();
+      return { status: 'False', reason: 'DriftHealed', message: `${formatChangeCount(outcome.changes)} healed` };
     case 'drift-found':
       if (outcome.policy === 'off')
-        return { status: 'True', reason: 'DriftIgnored', message: `${count(outcome.changes)} left: drift is off` };
-      if (lastsPersistently(facts, before)) return persistent();
+        return {
+          status: 'True',
+          reason: 'DriftIgnored',
+          message: `${formatChangeCount(outcome.changes)} ignored (drift: off)`,
+        };
+      if (isStillPersistent(facts, before)) return reportPersistentDrift();
       return {
         status: 'True',
         reason: 'DriftDetected',
-        message: outcome.policy === 'heal' ? `${count(outcome.changes)} wait to be healed` : count(outcome.changes),
+        message:
+          outcome.policy === 'heal'
+            ? `${formatChangeCount(outcome.changes)} waiting to be healed`
+            : formatChangeCount(outcome.changes),
       };
     case 'deployed':
       return { status: 'False', reason: 'InSync', message: '' };
     case 'in-sync':
-      if (lastsPersistently(facts, before)) return persistent();
-      // When it last drifted stays readable until the next deploy.
+      if (isStillPersistent(facts, before)) return reportPersistentDrift();
+      // Keep the time of the last heal visible until the next deploy.
       if (before?.status === 'False' && before.reason === 'DriftHealed') return before;
       return { status: 'False', reason: 'InSync', message: '' };
     case 'unknown':
-      // The reason stays: it says what was known when it was last looked at, so that the return of the engine is no news about drift.
+      // Keep the last known reason, so that the drift event is not repeated when the engine recovers.
       return { status: 'Unknown', reason: before?.reason ?? 'Unknown', message: ready.message };
     default:
       if (outcome.kind === 'failed' && facts.drift !== undefined && facts.drift > 0)
-        return { status: 'True', reason: 'DriftDetected', message: `${count(facts.drift)} not healed` };
+        return { status: 'True', reason: 'DriftDetected', message: `${formatChangeCount(facts.drift)} not healed` };
       if (before !== undefined) return before;
       return {
         status: 'Unknown',
         reason: 'Unknown',
-        message: appliedRevision === '' ? 'nothing is deployed yet' : 'it was not looked at',
+        message: appliedRevision === '' ? 'nothing is deployed yet' : 'drift was not checked',
       };
   }
 
-  function persistent(): Verdict {
-    const message = `drift came back ${PERSISTENT_HEALS} times within an hour: something changes the stack beside Windlass`;
-    const since = before?.reason === 'PersistentDrift' ? before.message : message;
-    return { status: 'True', reason: 'PersistentDrift', message: since };
+  function reportPersistentDrift(): ConditionValue {
+    const message = `drift recurred ${PERSISTENT_HEALS} times within an hour: something other than Windlass is changing the stack`;
+    const keptMessage = before?.reason === 'PersistentDrift' ? before.message : message;
+    return { status: 'True', reason: 'PersistentDrift', message: keptMessage };
   }
 
-  /** Drift that counted as persistent ends only after an hour without a heal, not with the first look between two of them. */
-  function lastsPersistently({ recentHeals }: Facts, drifted: Condition | undefined): boolean {
+  /** Persistent drift ends only after an hour without a heal, not when the stack is briefly in sync between heals. */
+  function isStillPersistent({ recentHeals }: StatusFacts, drifted: Condition | undefined): boolean {
     if (drifted?.reason !== 'PersistentDrift') return false;
     return recentHeals === undefined ? nowMs - drifted.sinceMs < HEAL_WINDOW_MS : recentHeals > 0;
   }
 }
 
-function verifiedOf({ verified, revision }: Facts): Verdict {
+function computeVerified({ verified, revision }: StatusFacts): ConditionValue {
   switch (verified.kind) {
     case 'disabled':
       return { status: 'Unknown', reason: 'VerifyDisabled', message: 'deploys need no signature (trust.deploy: none)' };
     case 'ok':
       return { status: 'True', reason: 'Verified', message: verified.signer ? `signed by ${verified.signer}` : '' };
     case 'refused': {
-      const stays = revision === '' ? '' : `; ${short(revision)} keeps running`;
-      return { status: 'False', reason: verified.reason, message: `${verified.message}${stays}` };
+      const suffix = revision === '' ? '' : `; ${shortenRevision(revision)} keeps running`;
+      return { status: 'False', reason: verified.reason, message: `${verified.message}${suffix}` };
     }
   }
 }
 
-function seenRevision({ verified, revision }: SettleInput): string {
+function getFetchedRevision({ verified, revision }: SettleInput): string {
   return verified.kind === 'refused' ? verified.revision : revision;
 }
 
-// ─── events: changes only, at most one a pass ───
-
-/** Reasons under which a stack is not ready without anything being wrong. */
-const CALM: ReadonlySet<Reason> = new Set<Reason>([
+/** The reasons for which a stack is not ready although nothing has failed. */
+const BENIGN_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'Suspended',
   'Stopped',
   'Held',
@@ -428,182 +444,193 @@ const CALM: ReadonlySet<Reason> = new Set<Reason>([
   'Superseded',
   'DriftDetected',
 ]);
-/** Calm reasons that people want to read about when they begin. */
-const ANNOUNCED: ReadonlySet<Reason> = new Set<Reason>([
+/** The benign reasons that produce an event when they first apply. */
+const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'Suspended',
   'Stopped',
   'Held',
   'OutsideWindow',
   'DependencyNotReady',
 ]);
-const BY_HAND: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
+const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
 
-function isTrouble(ready: Condition | undefined): boolean {
-  return ready?.status === 'False' && !CALM.has(ready.reason);
+function isFailure(ready: Condition | undefined): boolean {
+  return ready?.status === 'False' && !BENIGN_REASONS.has(ready.reason);
 }
 
-function wasInTrouble(previous: readonly Condition[]): boolean {
-  const reconciling = previous.find((one) => one.type === 'Reconciling');
-  return isTrouble(previous.find((one) => one.type === 'Ready')) || reconciling?.reason === 'Retrying';
+function hasUnresolvedFailure(previous: readonly Condition[]): boolean {
+  const reconciling = previous.find((entry) => entry.type === 'Reconciling');
+  return isFailure(previous.find((entry) => entry.type === 'Ready')) || reconciling?.reason === 'Retrying';
 }
 
-/** The gravest news of the pass; what else is new is told in the same breath, so that a pass is one notification. */
-function eventOf(facts: Facts, conditions: readonly Condition[]): SettleEvent | null {
-  const now = (type: ConditionType) => conditions.find((one) => one.type === type)!;
-  const before = (type: ConditionType) => facts.previous.find((one) => one.type === type);
-  const news = [
-    verifiedNews(before('Verified'), now('Verified')),
-    readyNews(facts, now('Ready'), now('Stalled')),
-    driftNews(facts, before('Drifted'), now('Drifted')),
-  ].filter((one) => one !== null);
-  const grave = (event: SettleEvent) => ['info', 'warning', 'error'].indexOf(event.level);
-  const [first, ...others] = news.sort((a, b) => grave(b) - grave(a));
+/**
+ * Returns the most severe change, with the others appended to its message, so that a reconcile sends one notification.
+ */
+function selectStatusEvent(facts: StatusFacts, conditions: readonly Condition[]): SettleEvent | null {
+  const current = (type: ConditionType) => conditions.find((entry) => entry.type === type)!;
+  const before = (type: ConditionType) => facts.previous.find((entry) => entry.type === type);
+  const events = [
+    findVerifiedEvent(before('Verified'), current('Verified')),
+    findReadyEvent(facts, current('Ready'), current('Stalled')),
+    findDriftEvent(facts, before('Drifted'), current('Drifted')),
+  ].filter((event) => event !== null);
+  const rankSeverity = (event: SettleEvent) => ['info', 'warning', 'error'].indexOf(event.level);
+  const [first, ...others] = events.sort((a, b) => rankSeverity(b) - rankSeverity(a));
   if (first === undefined) return null;
-  const words = [
+  const messages = [
     first.message,
-    ...others.map((one) => (one.message === '' ? one.reason : `${one.reason}: ${one.message}`)),
+    ...others.map((event) => (event.message === '' ? event.reason : `${event.reason}: ${event.message}`)),
   ];
-  return { ...first, message: clip(words.filter((one) => one !== '').join('; ')) };
+  return { ...first, message: truncateMessage(messages.filter((message) => message !== '').join('; ')) };
 }
 
-function readyNews(facts: Facts, now: Condition, stalled: Condition): SettleEvent | null {
-  const { outcome, ready: before, inTrouble } = facts;
-  if (isTrouble(now)) {
-    const told = {
+function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Condition): SettleEvent | null {
+  const { outcome, ready: before, isFailing } = facts;
+  if (isFailure(current)) {
+    const event = {
       level: stalled.status === 'True' ? 'error' : 'warning',
-      reason: now.reason,
-      message: now.message,
+      reason: current.reason,
+      message: current.message,
     } as const;
-    if (!inTrouble) return told;
-    // Another trouble in place of the first: told, but no new alarm unless it now needs a person.
-    const wasStalled = facts.previous.find((one) => one.type === 'Stalled')?.status === 'True';
-    if (stalled.status === 'True' && !wasStalled) return told;
-    const isOther = before?.status === 'False' && before.reason !== now.reason;
-    // A newer revision was tried and fails too. One that did not touch this stack fails in the same words, which is no news.
-    const isNewer = before?.revision !== now.revision && before?.message !== now.message;
+    if (!isFailing) return event;
+    // A failure that replaces an earlier one is only logged as info, unless it now needs the operator.
+    const wasStalled = facts.previous.find((entry) => entry.type === 'Stalled')?.status === 'True';
+    if (stalled.status === 'True' && !wasStalled) return event;
+    const hasNewReason = before?.status === 'False' && before.reason !== current.reason;
+    // Report that a newer revision fails too. One that left this stack alone fails identically and needs no event.
+    const isNewer = before?.revision !== current.revision && before?.message !== current.message;
     const wasTried = before?.reason === 'Progressing';
-    return isOther || isNewer || wasTried ? { ...told, level: 'info' } : null;
+    return hasNewReason || isNewer || wasTried ? { ...event, level: 'info' } : null;
   }
-  // Told once for the whole fleet, by who looks at the engine and the source.
+  // The controller reports an engine or source outage once for the whole fleet.
   if (outcome.kind === 'unknown') {
-    const isWhole = now.reason === 'EngineUnreachable' || now.reason === 'SourceUnreachable';
-    if (isWhole || before?.reason === now.reason) return null;
-    return { level: 'warning', reason: now.reason, message: now.message };
+    const isFleetWide = current.reason === 'EngineUnreachable' || current.reason === 'SourceUnreachable';
+    if (isFleetWide || before?.reason === current.reason) return null;
+    return { level: 'warning', reason: current.reason, message: current.message };
   }
-  if (outcome.kind === 'deployed') return { level: 'info', reason: 'Deployed', message: now.message };
-  if (now.status === 'True') {
-    if (inTrouble) return { level: 'info', reason: 'Recovered', message: now.message };
-    if (before !== undefined && BY_HAND.has(before.reason))
-      return { level: 'info', reason: 'Resumed', message: now.message };
-    // An outage of its own (not of the engine or source) was told, so its end is.
-    const wasOutage = before?.status === 'Unknown' && !CALM.has(before.reason) && before.reason !== 'Unknown';
+  if (outcome.kind === 'deployed') return { level: 'info', reason: 'Deployed', message: current.message };
+  if (current.status === 'True') {
+    if (isFailing) return { level: 'info', reason: 'Recovered', message: current.message };
+    if (before !== undefined && HOLD_REASONS.has(before.reason))
+      return { level: 'info', reason: 'Resumed', message: current.message };
+    // An outage that was reported for this stack, unlike one of the engine or source, also gets a recovery event.
+    const wasOutage = before?.status === 'Unknown' && !BENIGN_REASONS.has(before.reason) && before.reason !== 'Unknown';
     if (wasOutage && before.reason !== 'EngineUnreachable' && before.reason !== 'SourceUnreachable')
-      return { level: 'info', reason: 'Recovered', message: now.message };
+      return { level: 'info', reason: 'Recovered', message: current.message };
     return null;
   }
-  if (ANNOUNCED.has(now.reason) && before?.reason !== now.reason)
-    return { level: 'info', reason: now.reason, message: now.message };
+  if (ANNOUNCED_REASONS.has(current.reason) && before?.reason !== current.reason)
+    return { level: 'info', reason: current.reason, message: current.message };
   return null;
 }
 
-function driftNews(facts: Facts, before: Condition | undefined, now: Condition): SettleEvent | null {
+function findDriftEvent(facts: StatusFacts, before: Condition | undefined, current: Condition): SettleEvent | null {
   const { outcome } = facts;
-  if (now.status === 'Unknown') return null;
-  if (now.reason === 'PersistentDrift')
-    return before?.reason === 'PersistentDrift' ? null : { level: 'warning', reason: now.reason, message: now.message };
-  if (outcome.kind === 'healed') return { level: 'info', reason: 'DriftHealed', message: now.message };
+  if (current.status === 'Unknown') return null;
+  if (current.reason === 'PersistentDrift')
+    return before?.reason === 'PersistentDrift'
+      ? null
+      : { level: 'warning', reason: current.reason, message: current.message };
+  if (outcome.kind === 'healed') return { level: 'info', reason: 'DriftHealed', message: current.message };
   if (outcome.kind === 'drift-found' && outcome.policy === 'warn')
-    return before?.reason === 'DriftDetected' ? null : { level: 'warning', reason: now.reason, message: now.message };
+    return before?.reason === 'DriftDetected'
+      ? null
+      : { level: 'warning', reason: current.reason, message: current.message };
   const hasEnded =
-    now.status === 'False' && (before?.reason === 'DriftDetected' || before?.reason === 'PersistentDrift');
-  // A deploy tells itself.
-  if (hasEnded && outcome.kind === 'in-sync') return { level: 'info', reason: 'DriftEnded', message: 'drift is gone' };
+    current.status === 'False' && (before?.reason === 'DriftDetected' || before?.reason === 'PersistentDrift');
+  // A deploy that ends drift has its own event.
+  if (hasEnded && outcome.kind === 'in-sync')
+    return { level: 'info', reason: 'DriftEnded', message: 'the stack is in sync again' };
   return null;
 }
 
-function verifiedNews(before: Condition | undefined, now: Condition): SettleEvent | null {
-  if (now.status === 'False') {
-    // Each refused commit is news to who pushed it; the same one is so only once.
-    const isTold = before?.status === 'False' && before.reason === now.reason && before.revision === now.revision;
-    return isTold ? null : { level: 'warning', reason: now.reason, message: now.message };
+function findVerifiedEvent(before: Condition | undefined, current: Condition): SettleEvent | null {
+  if (current.status === 'False') {
+    // Each rejected commit is reported exactly once.
+    const isReported =
+      before?.status === 'False' && before.reason === current.reason && before.revision === current.revision;
+    return isReported ? null : { level: 'warning', reason: current.reason, message: current.message };
   }
-  if (now.status === 'True' && before?.status === 'False')
-    return { level: 'info', reason: 'Verified', message: now.message };
+  if (current.status === 'True' && before?.status === 'False')
+    return { level: 'info', reason: 'Verified', message: current.message };
   return null;
 }
 
-// ─── words ───
-
-function condition(facts: Facts, type: ConditionType, verdict: Verdict, revision: string): Condition {
-  const before = facts.previous.find((one) => one.type === type);
-  const isSame = before?.status === verdict.status && before.reason === verdict.reason;
+function buildCondition(facts: StatusFacts, type: ConditionType, value: ConditionValue, revision: string): Condition {
+  const before = facts.previous.find((entry) => entry.type === type);
+  const isSame = before?.status === value.status && before.reason === value.reason;
   return {
     type,
-    status: verdict.status,
-    reason: verdict.reason,
-    message: clip(verdict.message),
+    status: value.status,
+    reason: value.reason,
+    message: truncateMessage(value.message),
     revision,
     sinceMs: isSame ? before.sinceMs : facts.nowMs,
   };
 }
 
-function stall(reason: Reason, message: string, comeBack: ComeBack): Ruling {
-  return { ready: { status: 'False', reason, message }, working: null, stalled: true, comeBack };
+function stall(reason: Reason, message: string, requeue: ComeBack): RuleResult {
+  return { ready: { status: 'False', reason, message }, reconciling: null, stalled: true, comeBack: requeue };
 }
 
-function work(ready: Verdict, working: Reason, comeBack: ComeBack): Ruling {
-  return { ready, working, stalled: false, comeBack };
+function progress(ready: ConditionValue, reconciling: Reason, requeue: ComeBack): RuleResult {
+  return { ready, reconciling, stalled: false, comeBack: requeue };
 }
 
-function wait(reason: Reason, message: string, comeBack: ComeBack): Ruling {
-  return work({ status: 'False', reason, message }, reason, comeBack);
+function wait(reason: Reason, message: string, requeue: ComeBack): RuleResult {
+  return progress({ status: 'False', reason, message }, reason, requeue);
 }
 
-function held(hold: HeldBack<Kind>, nowMs: number, ready: Verdict): Ruling {
+function applyHold(hold: HoldOutcome<OutcomeKind>, nowMs: number, ready: ConditionValue): RuleResult {
   const untilMs = hold.untilMs ?? 0;
   const message = hold.reason === '' ? ready.message : `${ready.message}: ${hold.reason}`;
-  const comeBack = untilMs > nowMs ? { afterMs: untilMs - nowMs } : 'never';
-  return { ready: { ...ready, message }, working: null, stalled: false, comeBack };
+  const requeue = untilMs > nowMs ? { afterMs: untilMs - nowMs } : 'never';
+  return { ready: { ...ready, message }, reconciling: null, stalled: false, comeBack: requeue };
 }
 
-/** A failure at the same revision stays the verdict until there is a better one; else there is none yet. */
-function verdictSoFar({ ready, inTrouble, revision }: Facts, reason: Reason, message: string): Verdict {
-  if (inTrouble && ready !== undefined && ready.revision === revision && ready.status !== 'True') return ready;
+/** Keeps a failure at the same revision until there is a new result. Otherwise Ready is Unknown. */
+function keepFailureOrUnknown(
+  { ready, isFailing, revision }: StatusFacts,
+  reason: Reason,
+  message: string,
+): ConditionValue {
+  if (isFailing && ready !== undefined && ready.revision === revision && ready.status !== 'True') return ready;
   return { status: 'Unknown', reason, message };
 }
 
-function reasonOf(fault: FaultFacts): Reason {
+function getReason(fault: FaultFacts): Reason {
   return FAULT_REASONS[fault.code];
 }
 
-function wordsOf(fault: FaultFacts): { readonly reason: Reason; readonly message: string } {
-  return { reason: reasonOf(fault), message: fault.message };
+function describeFault(fault: FaultFacts): { readonly reason: Reason; readonly message: string } {
+  return { reason: getReason(fault), message: fault.message };
 }
 
-function reasonOfDiagnostics(diagnostics: readonly Diagnostic[]): Reason {
-  if (diagnostics.some((one) => /CYCLE/.test(one.code))) return 'DependencyCycle';
-  if (diagnostics.some((one) => /^(RENDER|TEMPLATE)/.test(one.code))) return 'RenderFailed';
+function classifyDiagnostics(diagnostics: readonly Diagnostic[]): Reason {
+  if (diagnostics.some((diagnostic) => /CYCLE/.test(diagnostic.code))) return 'DependencyCycle';
+  if (diagnostics.some((diagnostic) => /^(RENDER|TEMPLATE)/.test(diagnostic.code))) return 'RenderFailed';
   return 'InvalidSpec';
 }
 
-/** The first error with its place, and how many more there are. */
-function sentenceOf(diagnostics: readonly Diagnostic[]): string {
-  const errors = diagnostics.filter((one) => one.severity === 'error');
+/** Formats the first error with its position, followed by the number of further errors. */
+function summarizeDiagnostics(diagnostics: readonly Diagnostic[]): string {
+  const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
   const [first, ...others] = errors.length > 0 ? errors : diagnostics;
   if (first === undefined) return 'the declaration is not valid';
   const { place } = first;
-  const at = place === undefined ? '' : `${place.file}${place.line > 0 ? `:${place.line}:${place.column}` : ''}: `;
-  return `${at}${first.summary}${others.length > 0 ? ` (and ${others.length} more)` : ''}`;
+  const position =
+    place === undefined ? '' : `${place.file}${place.line > 0 ? `:${place.line}:${place.column}` : ''}: `;
+  return `${position}${first.summary}${others.length > 0 ? ` (and ${others.length} more)` : ''}`;
 }
 
-function short(revision: string): string {
+function shortenRevision(revision: string): string {
   return revision === '' ? 'no revision' : revision.slice(0, 7);
 }
 
-function count(changes: number): string {
+function formatChangeCount(changes: number): string {
   return changes === 1 ? '1 change' : `${changes} changes`;
 }
 
-function clip(message: string): string {
-  return message.length <= MAX_MESSAGE ? message : `${message.slice(0, MAX_MESSAGE - 1)}…`;
+function truncateMessage(message: string): string {
+  return message.length <= MAX_MESSAGE_LENGTH ? message : `${message.slice(0, MAX_MESSAGE_LENGTH - 1)}…`;
 }

@@ -1,41 +1,41 @@
-// Window: may a change be made now, and when next. Pure: every instant is passed in. Croner reads the cron expressions and knows the
-// time zones; a window lasts its duration in real time, also over a change of the clocks.
+// Checks whether a deploy window is open. A window lasts its duration in elapsed time, even across a daylight saving
+// change.
 import { Cron } from 'croner';
 
 export interface Window {
-  /** Cron expression of the openings. */
+  /** The cron expression for the times at which the window opens. */
   readonly allow: string;
   readonly durationMs: number;
-  /** IANA name. */
+  /** An IANA time zone name. */
   readonly timezone: string;
 }
 
 export interface WindowState {
   readonly open: boolean;
-  /** While open: the instant asked about. Null: it never opens again. */
+  /** The next opening, or null if there is none. While the window is open, this is the time of the query. */
   readonly nextOpenMs: number | null;
 }
 
-/** Made once: a time zone is costly to set up, and a fleet has few different windows. */
+/** Expressions are cached, because setting up a time zone is slow and a fleet has few distinct windows. */
 const expressions = new Map<string, Cron>();
 const MAX_EXPRESSIONS = 1_000;
 
-function expressionOf({ allow, timezone }: Window): Cron {
+function parseWindow({ allow, timezone }: Window): Cron {
   const key = `${timezone}\n${allow}`;
-  const known = expressions.get(key);
-  if (known !== undefined) return known;
-  const made = new Cron(allow, { timezone, paused: true, mode: '5-part' });
+  const cached = expressions.get(key);
+  if (cached !== undefined) return cached;
+  const expression = new Cron(allow, { timezone, paused: true, mode: '5-part' });
   if (expressions.size >= MAX_EXPRESSIONS) expressions.clear();
-  expressions.set(key, made);
-  return made;
+  expressions.set(key, expression);
+  return expression;
 }
 
-/** Why a window cannot be read, or null: for the check at load. */
+/** Returns why a window is invalid, or null. */
 export function problemOfWindow(window: Window): string | null {
-  if (!Number.isFinite(window.durationMs) || window.durationMs <= 0) return 'its duration must be longer than nothing';
-  if (!isTimezone(window.timezone)) return `there is no time zone '${window.timezone}'`;
+  if (!Number.isFinite(window.durationMs) || window.durationMs <= 0) return 'the duration must be greater than zero';
+  if (!isTimezone(window.timezone)) return `unknown time zone '${window.timezone}'`;
   try {
-    expressionOf(window);
+    parseWindow(window);
     return null;
   } catch (error) {
     return error instanceof Error ? error.message.replace(/^CronPattern: /, '') : String(error);
@@ -50,13 +50,13 @@ function isTimezone(name: string): boolean {
   }
 }
 
-/** Open when any window is; without windows always. Throws for one that `problemOfWindow` refuses. */
+/** Deploys are allowed when any window is open or there are none. Throws for a window that `validateWindow` rejects. */
 export function inWindow(windows: readonly Window[], atMs: number): WindowState {
   if (windows.length === 0) return { open: true, nextOpenMs: atMs };
   let nextOpenMs: number | null = null;
   for (const window of windows) {
-    const expression = expressionOf(window);
-    // Open now means: it opened within the last `durationMs`, the end excluded. The first opening after that moment tells.
+    const expression = parseWindow(window);
+    // A window is open if it opened less than `durationMs` ago.
     const opened = expression.nextRun(new Date(atMs - window.durationMs))?.getTime() ?? null;
     if (opened !== null && opened <= atMs) return { open: true, nextOpenMs: atMs };
     // Otherwise that opening is the next one.

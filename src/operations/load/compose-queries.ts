@@ -15,11 +15,11 @@ const renameSettings = (text: string): string =>
   text.replace(/\bCOMPOSE_(?:PROJECT_NAME|FILE|PROFILES|PATH_SEPARATOR)\b/g, `${SETTING_PREFIX}$&`);
 
 export class ComposeQueries {
-  readonly #house: House;
+  readonly #deps: House;
   readonly #answers = new Map<string, string | Fault>();
 
-  constructor(house: House) {
-    this.#house = house;
+  constructor(deps: House) {
+    this.#deps = deps;
   }
 
   /** Returns a JSON array. Throws COMPOSE_INVALID if Compose rejects the input. */
@@ -34,7 +34,7 @@ export class ComposeQueries {
 
   /** A rejection is returned, because it can be cached. Transient failures are thrown. */
   async #run(query: ComposeQuery): Promise<string | Fault> {
-    const { files, runtime } = this.#house;
+    const { files, runtime: engine } = this.#deps;
     const scratch = await files.scratch();
     const { directory } = scratch;
     try {
@@ -56,7 +56,7 @@ export class ComposeQueries {
         query.kind === 'parse'
           ? wrapDocuments(query.text)
           : JSON.stringify({ services: {}, 'x-values': query.templates.map(renameSettings) });
-      const output = await runtime.resolve({
+      const output = await engine.resolve({
         project: 'windlass',
         directory,
         files: [],

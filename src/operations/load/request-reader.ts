@@ -10,17 +10,17 @@ import type { ComposeQueries } from './compose-queries.ts';
 import { listManagedProjects } from './stack-names.ts';
 
 export class RequestReader {
-  readonly #house: House;
+  readonly #deps: House;
   readonly #hostFiles: HostFiles;
   readonly #compose: ComposeQueries;
   readonly #oids: ReadonlyMap<string, string>;
-  /** By host path; undefined for a file that did not exist. */
+  /** The fingerprint of each host path that was read. It is undefined for a file that did not exist. */
   readonly #fingerprints = new Map<string, string | undefined>();
   #hasRetryableFailure = false;
   #managedProjects: Promise<string[]> | undefined;
 
-  constructor(house: House, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
-    this.#house = house;
+  constructor(deps: House, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
+    this.#deps = deps;
     this.#hostFiles = hostFiles;
     this.#compose = compose;
     this.#oids = new Map(listing.entries.map(({ path, oid }) => [path, oid]));
@@ -35,7 +35,7 @@ export class RequestReader {
     } catch (error) {
       if (!(error instanceof Fault)) throw error;
       if (error.code !== 'COMPOSE_INVALID') this.#hasRetryableFailure = true;
-      return { refused: 'failed', code: error.code, message: this.#house.redact(error.message), help: error.help };
+      return { refused: 'failed', code: error.code, message: this.#deps.redact(error.message), help: error.help };
     }
   }
 
@@ -54,11 +54,11 @@ export class RequestReader {
   async #answer(query: Exclude<Query, { kind: 'lenient-text' }>): Promise<Text> {
     if (query.kind === 'host-file') return this.#readHostFile(query.path);
     if (query.kind === 'managed-projects') {
-      this.#managedProjects ??= listManagedProjects(this.#house);
+      this.#managedProjects ??= listManagedProjects(this.#deps);
       return JSON.stringify(await this.#managedProjects);
     }
     if (query.kind !== 'decrypt') return this.#compose.answer(query);
-    const sops = this.#house.providers?.sopsFiles;
+    const sops = this.#deps.providers?.sopsFiles;
     if (!sops) throw new Fault('SECRET_REFUSED', 'SOPS decryption is not configured');
     return new TextDecoder().decode(await sops.decrypt(query.path, Buffer.from(query.text)));
   }
@@ -80,7 +80,7 @@ export class RequestReader {
     if (!oid) return { refused: 'missing' };
     let bytes: Uint8Array;
     try {
-      bytes = await this.#house.source.blob(oid, MAX_TEXT_BYTES);
+      bytes = await this.#deps.source.blob(oid, MAX_TEXT_BYTES);
     } catch (error) {
       if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return { refused: 'too-large' };
       throw error;

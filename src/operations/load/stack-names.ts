@@ -24,10 +24,10 @@ export function listDeployedStacks(store: Store): DeployedStack[] {
 }
 
 /** The projects whose containers were created from this state directory. A new state directory needs no engine call. */
-export async function listManagedProjects({ hostFiles, runtime, settings }: House): Promise<string[]> {
+export async function listManagedProjects({ hostFiles, runtime: engine, settings }: House): Promise<string[]> {
   const home = homeOf(settings.stateDir);
   if ((await hostFiles.stat(home)) === null) return [];
-  const { containers } = await runtime.observe({ inspect: 'known' });
+  const { containers } = await engine.observe({ inspect: 'known' });
   return containers.filter(({ workingDir }) => workingDir.startsWith(`${home}/`)).map(({ project }) => project);
 }
 

@@ -17,26 +17,26 @@ export interface Conflict extends FileConflict {
 
 const MAX_NAMED = 5;
 
-export async function findConflicts(house: House, subject: ResolvedStack): Promise<readonly Conflict[]> {
+export async function findConflicts(deps: House, subject: ResolvedStack): Promise<readonly Conflict[]> {
   const conflicts: Conflict[] = [];
-  for (const root of listFileRoots(house, subject.stack.name)) {
+  for (const root of listFileRoots(deps, subject.stack.name)) {
     const input = await root.describe(subject);
     const files = input.files.filter((file) => !file.keepsEdits || !isUpToDate(input.before[file.path], file));
-    for (const conflict of await house.files.conflicts({ ...input, files }))
+    for (const conflict of await deps.files.conflicts({ ...input, files }))
       conflicts.push({ ...conflict, root, directory: input.directory });
-    conflicts.push(...(await findRenames(house, subject, root, input)));
+    conflicts.push(...(await findRenames(deps, subject, root, input)));
   }
   return conflicts;
 }
 
 /** After a rename in git the service would start on git's content, with its data left under the old name. */
 async function findRenames(
-  house: House,
+  deps: House,
   { stack, resolved }: ResolvedStack,
   root: FileRoot,
   { directory, files, before }: FilesInput,
 ): Promise<readonly Conflict[]> {
-  const applied = house.store.applied(stack.name);
+  const applied = deps.store.applied(stack.name);
   const wanted = new Set(files.map(({ path }) => path));
   if (!applied || Object.keys(before).every((path) => wanted.has(path))) return [];
   const listTargets = ({ services }: Desired, path: string): readonly string[] =>
@@ -55,7 +55,7 @@ async function findRenames(
       added.find((file) => listTargets(resolved.desired, file.path).some((target) => targets.includes(target))) ??
       added.find((file) => file.keepsEdits && file.oid === oid && !/^\.(git)?keep$/.test(basename(file.path)));
     // A file at the new path was put there by the operator or by a restore.
-    if (!successor || (await house.files.exists(join(directory, successor.path)))) continue;
+    if (!successor || (await deps.files.exists(join(directory, successor.path)))) continue;
     added = added.filter((file) => file !== successor);
     conflicts.push({
       root,
@@ -69,10 +69,10 @@ async function findRenames(
 }
 
 /** Never throws: a folder that cannot be inspected stops its own stack only. */
-export async function findConflictFault(house: House, subject: ResolvedStack): Promise<Fault | null> {
+export async function findConflictFault(deps: House, subject: ResolvedStack): Promise<Fault | null> {
   const { name } = subject.stack;
   try {
-    return toConflictFault(name, await findConflicts(house, subject));
+    return toConflictFault(name, await findConflicts(deps, subject));
   } catch (error) {
     return asFault(error, 'FILES_FAILED');
   }

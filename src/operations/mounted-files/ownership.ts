@@ -80,13 +80,13 @@ export function areWritableFilesRecorded({ store, settings }: House, subject: Re
  * which may write as they stop, and files that they left unchanged return to git's control.
  */
 export async function recordWritableFiles(
-  house: House,
+  deps: House,
   subject: ResolvedStack,
   { deployed = false } = {},
 ): Promise<void> {
-  const { store, files, settings } = house;
+  const { store, files, settings } = deps;
   const { name } = subject.stack;
-  const ownership = await loadOwnership(house, subject);
+  const ownership = await loadOwnership(deps, subject);
   const records = Object.entries(store.written(name)).filter(([path]) => ownership(path).keepsEdits);
   const paths = new Set(records.map(([path]) => path));
   if (deployed) {
@@ -96,7 +96,7 @@ export async function recordWritableFiles(
       paths.add(path);
   }
   const stored = readWritable(store, name);
-  if (stored === undefined && paths.size === 0 && areWritableFilesRecorded(house, subject)) return;
+  if (stored === undefined && paths.size === 0 && areWritableFilesRecorded(deps, subject)) return;
   const next: WritableFiles = { digest: subject.resolved.desired.digest, paths: [...paths] };
   if (JSON.stringify(next) !== JSON.stringify(stored)) store.putValue(writableKey(name), next);
 }

@@ -26,30 +26,30 @@ const LEASE_POLL_MS = 200;
 
 /** Without `paths` it resolves every conflict. A path may also name a service's file that has no conflict. */
 export async function resolveConflicts(
-  house: House,
-  surveyed: Surveyed,
+  deps: House,
+  evaluation: Surveyed,
   { side, paths, signal }: { readonly side: Side; readonly paths: readonly string[]; readonly signal: AbortSignal },
 ): Promise<readonly Resolution[]> {
-  const subject = requireEvaluated(surveyed);
-  const { store, files, settings, clock } = house;
+  const subject = requireEvaluated(evaluation);
+  const { store, files, settings, clock } = deps;
   const { name } = subject;
   // A running controller may be healing the stack right now.
-  for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isHeld(house, name); waitedMs += LEASE_POLL_MS)
+  for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isHeld(deps, name); waitedMs += LEASE_POLL_MS)
     await clock.sleep(LEASE_POLL_MS, signal);
-  const leases = holdLeases(house, [name], undefined, { first: true });
+  const leases = holdLeases(deps, [name], undefined, { first: true });
   try {
     const resolutions: Resolution[] = [];
-    for (const selected of await selectFiles(house, subject, paths)) {
+    for (const selected of await selectFiles(deps, subject, paths)) {
       const { directory, path } = selected;
       const copy = await files.saveCopy(directory, path, savedDirOf(settings.stateDir, name));
-      await applyChoice(house, subject, selected, side);
+      await applyChoice(deps, subject, selected, side);
       resolutions.push({ path, kept: side, copy });
       store.appendEvent({
         atMs: clock.nowMs(),
         stack: name,
         level: 'info',
         reason: 'FileConflictResolved',
-        message: house.redact(
+        message: deps.redact(
           `${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`,
         ),
         revision: subject.at.revision.commit,
@@ -61,22 +61,22 @@ export async function resolveConflicts(
   }
 }
 
-function requireEvaluated(surveyed: Surveyed): Judged {
-  if (surveyed.kind === 'judged') return surveyed;
-  if (surveyed.kind === 'invalid') throw new InvalidStack(surveyed.diagnostics);
-  if (surveyed.judged === null) throw surveyed.fault;
-  return surveyed.judged;
+function requireEvaluated(evaluation: Surveyed): Judged {
+  if (evaluation.kind === 'judged') return evaluation;
+  if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
+  if (evaluation.judged === null) throw evaluation.fault;
+  return evaluation.judged;
 }
 
-async function selectFiles(house: House, subject: Judged, paths: readonly string[]): Promise<readonly Selected[]> {
-  const candidates: Selected[] = [...(await findConflicts(house, subject))];
+async function selectFiles(deps: House, subject: Judged, paths: readonly string[]): Promise<readonly Selected[]> {
+  const candidates: Selected[] = [...(await findConflicts(deps, subject))];
   if (paths.length === 0) return candidates;
-  for (const root of listFileRoots(house, subject.name)) {
+  for (const root of listFileRoots(deps, subject.name)) {
     const { directory, files } = await root.describe(subject);
     for (const { path } of await root.listServiceFiles())
       if (files.some((file) => file.path === path)) candidates.push({ root, directory, path });
   }
-  const stackFolder = relative(treeDirOf(house.settings.stateDir, subject.name), subject.resolved.desired.projectDir);
+  const stackFolder = relative(treeDirOf(deps.settings.stateDir, subject.name), subject.resolved.desired.projectDir);
   const selected = paths.map((given) => {
     const [found] = ['', stackFolder].flatMap((base) =>
       candidates.filter(({ directory, path }) => join(directory, path) === resolve(directory, base, given)),
@@ -89,25 +89,25 @@ async function selectFiles(house: House, subject: Judged, paths: readonly string
   return [...new Set(selected)];
 }
 
-async function applyChoice(house: House, subject: Judged, selected: Selected, side: Side): Promise<void> {
+async function applyChoice(deps: House, subject: Judged, selected: Selected, side: Side): Promise<void> {
   const { root, path, renamedTo } = selected;
   const input = await root.describe(subject);
   const file = input.files.find((candidate) => candidate.path === (renamedTo ?? path))!;
   const { [path]: line, ...others } = input.before;
   if (renamedTo === undefined) {
     root.putWritten({ ...others, [path]: recordChoice(line, file, side) });
-    if (side === 'git' && isUpToDate(line, file)) await resetFile(house, subject, selected);
+    if (side === 'git' && isUpToDate(line, file)) await resetFile(deps, subject, selected);
   } else if (side === 'git') root.putWritten(others);
   else {
     // A crash after the move leaves an ordinary conflict at the new path.
-    await house.files.move(input.directory, path, renamedTo);
+    await deps.files.move(input.directory, path, renamedTo);
     root.putWritten({ ...others, [renamedTo]: recordChoice(undefined, file, side) });
   }
 }
 
 /** No deploy is due for a file that git did not change. It is written now, and its services count as drifted. */
-async function resetFile(house: House, subject: Judged, { root, path }: Selected): Promise<void> {
-  const { store, files, source, settings } = house;
+async function resetFile(deps: House, subject: Judged, { root, path }: Selected): Promise<void> {
+  const { store, files, source, settings } = deps;
   const { name } = subject;
   const { directory, files: tracked, before } = await root.describe(subject);
   const edited = (store.value(editedKey(name)) as readonly string[] | undefined) ?? [];

@@ -13,16 +13,16 @@ export interface FileRoot {
   listServiceFiles(): Promise<readonly ServiceFile[]>;
 }
 
-export function listFileRoots(house: House, stack: string): readonly FileRoot[] {
+export function listFileRoots(deps: House, stack: string): readonly FileRoot[] {
   const projectFolder: FileRoot = {
-    describe: (subject) => describeFiles(house, subject),
-    putWritten: (written) => house.store.putWritten(stack, written),
-    listServiceFiles: () => listServiceFiles(house, stack),
+    describe: (subject) => describeFiles(deps, subject),
+    putWritten: (written) => deps.store.putWritten(stack, written),
+    listServiceFiles: () => listServiceFiles(deps, stack),
   };
-  const overlay = openOverlayRoot(house, stack);
+  const overlay = openOverlayRoot(deps, stack);
   return overlay ? [projectFolder, overlay] : [projectFolder];
 }
 
-export async function listAllServiceFiles(house: House, stack: string): Promise<readonly ServiceFile[]> {
-  return (await Promise.all(listFileRoots(house, stack).map((root) => root.listServiceFiles()))).flat();
+export async function listAllServiceFiles(deps: House, stack: string): Promise<readonly ServiceFile[]> {
+  return (await Promise.all(listFileRoots(deps, stack).map((root) => root.listServiceFiles()))).flat();
 }

@@ -27,11 +27,14 @@ export type StackMounts = readonly (readonly ContainerMount[])[];
 const MAX_LINK_HOPS = 40;
 const jobsByStack = new WeakMap<LoadedStack, readonly ContainerJob[]>();
 
-export function listContainerJobs({ stack, at }: Pick<ResolvedStack, 'stack' | 'at'>): readonly ContainerJob[] {
+export function listContainerJobs({
+  stack,
+  at: snapshot,
+}: Pick<ResolvedStack, 'stack' | 'at'>): readonly ContainerJob[] {
   const jobs =
     jobsByStack.get(stack) ??
     ([...new Set([...Object.keys(stack.hooks), 'pre_backup'])] as HookPhase[])
-      .flatMap((phase) => flattened(renderHooks(stack, at.fleet.stacks, phase).actions))
+      .flatMap((phase) => flattened(renderHooks(stack, snapshot.fleet.stacks, phase).actions))
       .flatMap((action) => (action.kind === 'job' && action.job.context === 'container' ? [action.job] : []));
   jobsByStack.set(stack, jobs);
   return jobs;

@@ -13,7 +13,7 @@ import { filesToWrite, treeDirOf } from '../resolve.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
-/** Beside the project folder, where no relative mount reaches it. */
+/** Saved copies are kept beside the project folder, where no relative mount reaches them. */
 export const savedDirOf = (stateDir: string, stack: string): string =>
   join(dirname(treeDirOf(stateDir, stack)), 'saved');
 
@@ -24,15 +24,15 @@ export function areWritten(store: Store, stack: LoadedStack): boolean {
   return wanted.length === Object.keys(written).length && wanted.every((file) => isUpToDate(written[file.path], file));
 }
 
-export async function describeFiles(house: House, subject: ResolvedStack): Promise<FilesInput> {
-  const { store, settings, source } = house;
-  const { stack, at, resolved } = subject;
+export async function describeFiles(deps: House, subject: ResolvedStack): Promise<FilesInput> {
+  const { store, settings, source } = deps;
+  const { stack, at: snapshot, resolved } = subject;
   const directory = treeDirOf(settings.stateDir, stack.name);
   const before = store.written(stack.name);
-  const ownership = await loadOwnership(house, subject);
+  const ownership = await loadOwnership(deps, subject);
   const generation = generationOf(store, stack.name);
   const replacedByRestore = Object.keys(generation?.folders ?? {});
-  const isFromArchive = Boolean(source.variant?.(at.revision.commit));
+  const isFromArchive = Boolean(source.variant?.(snapshot.revision.commit));
   const isDeployedHere = store.applied(stack.name)?.desired.projectDir === resolved.desired.projectDir;
   const mounts = resolved.desired.services.flatMap((service) => service.mounts);
 
@@ -63,8 +63,8 @@ export async function describeFiles(house: House, subject: ResolvedStack): Promi
 }
 
 /** Removes the unmodified files. Returns records for the service's files, by which a reinstall detects conflicts. */
-export async function removeTrackedFiles(house: House, stack: string, signal: AbortSignal): Promise<Written> {
-  const { store, files, settings } = house;
+export async function removeTrackedFiles(deps: House, stack: string, signal: AbortSignal): Promise<Written> {
+  const { store, files, settings } = deps;
   const before = store.written(stack);
   store.putWritten(stack, recordIntent(before, []));
   await files.materialize({
@@ -74,7 +74,7 @@ export async function removeTrackedFiles(house: House, stack: string, signal: Ab
     read: () => Promise.reject(new Error('an uninstall writes no file')),
     signal,
   });
-  const remaining = (await listServiceFiles(house, stack)).filter(({ change }) => change !== 'deleted');
+  const remaining = (await listServiceFiles(deps, stack)).filter(({ change }) => change !== 'deleted');
   // The removal stays pending, so a reinstall writes any file that the operator has deleted in between.
   return recordIntent(
     Object.fromEntries(remaining.map(({ path }) => [path, lineOfOthers(parseLine(before[path] ?? ''))])),

@@ -23,9 +23,9 @@ interface MountMove {
 }
 
 /** Returns DATA_NOT_ADOPTED, or null when the takeover is safe. */
-export async function checkAdoption(house: House, judged: Judged): Promise<Fault | null> {
-  const { name, resolved, index, diff, applied } = judged;
-  const tree = treeDirOf(house.settings.stateDir, name);
+export async function checkAdoption(deps: House, evaluated: Judged): Promise<Fault | null> {
+  const { name, resolved, index, diff, applied } = evaluated;
+  const tree = treeDirOf(deps.settings.stateDir, name);
   // After the state was lost, Windlass's own containers are adopted too, and may mount a forgotten overlay.
   const adopted = projectContainers(index, resolved.desired.project).filter(
     ({ id, workingDir }) =>
@@ -34,16 +34,16 @@ export async function checkAdoption(house: House, judged: Judged): Promise<Fault
   );
   if (adopted.length === 0) return null;
   const workingDir = adopted.find((container) => !isAtOrBelow(container.workingDir, tree))?.workingDir;
-  const lostVariables = workingDir ? await checkDotenv(house, judged, workingDir, tree) : null;
+  const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree) : null;
   if (lostVariables) return lostVariables;
 
   const losses: string[] = [];
   let overlay: string | null = null;
-  for (const move of await listMoves(judged, adopted, tree)) {
-    const loss = await describeLoss(house, judged, move);
+  for (const move of await listMoves(evaluated, adopted, tree)) {
+    const loss = await describeLoss(deps, evaluated, move);
     if (loss === null) continue;
-    losses.push(`${move.from} (${loss}) would be looked for in ${move.to}`);
-    overlay ??= checkoutRoot(move.from, move.path);
+    losses.push(`${move.from} (${loss}) would be replaced by ${move.to}`);
+    overlay ??= findCheckoutRoot(move.from, move.path);
   }
   if (losses.length === 0) return null;
   return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
@@ -51,9 +51,9 @@ export async function checkAdoption(house: House, judged: Judged): Promise<Fault
   });
 }
 
-async function checkDotenv(house: House, judged: Judged, workingDir: string, tree: string): Promise<Fault | null> {
-  const { name, stack, resolved } = judged;
-  const { hostFiles } = house;
+async function checkDotenv(deps: House, evaluated: Judged, workingDir: string, tree: string): Promise<Fault | null> {
+  const { name, stack, resolved } = evaluated;
+  const { hostFiles } = deps;
   const folder = relative(tree, resolved.desired.projectDir);
   const dotenv = join(workingDir, '.env');
   const previous = await hostFiles.stat(dotenv);
@@ -67,14 +67,14 @@ async function checkDotenv(house: House, judged: Judged, workingDir: string, tre
   if (unset === null && hasOwnValues) return null;
   if (isTracked) {
     const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true };
-    if ((await findLocalData(house, query)).length === 0) return null;
+    if ((await findLocalData(deps, query)).length === 0) return null;
   }
-  const overlay = isTracked ? null : checkoutRoot(workingDir, folder);
+  const overlay = isTracked ? null : findCheckoutRoot(workingDir, folder);
   const useVars =
-    'give each its value in `vars`, a secret as `ref+vault://KEY` after `windlass vault set KEY`; "" where empty is meant';
+    'set each variable in `vars` ("" for an empty value); for a secret, run `windlass vault set KEY` and use `ref+vault://KEY`';
   return new Fault(
     'DATA_NOT_ADOPTED',
-    `${name} was started with ${dotenv}, and here there is ${unset ?? 'no source for its values'}`,
+    `${name} was started with ${dotenv}, but Windlass has ${unset ?? 'no source for its values'}`,
     {
       data: {
         stack: name,
@@ -85,7 +85,7 @@ async function checkDotenv(house: House, judged: Judged, workingDir: string, tre
 }
 
 /** The directory in which `location` has the repository path `path`; null when it is laid out differently. */
-function checkoutRoot(location: string, path: string): string | null {
+function findCheckoutRoot(location: string, path: string): string | null {
   if (path === '') return location;
   return location.endsWith(`/${path}`) ? location.slice(0, -path.length - 1) || '/' : null;
 }
@@ -112,14 +112,13 @@ async function listMoves(
   return [...moves.values()];
 }
 
-async function describeLoss(house: House, { name, stack }: Judged, move: MountMove): Promise<string | null> {
-  const files = filesInPlace(stack.files, generationOf(house.store, name));
-  const [from, to] = await Promise.all([house.hostFiles.inspect(move.from), house.hostFiles.inspect(move.to)]);
+async function describeLoss(deps: House, { name, stack }: Judged, move: MountMove): Promise<string | null> {
+  const files = filesInPlace(stack.files, generationOf(deps.store, name));
+  const [from, to] = await Promise.all([deps.hostFiles.inspect(move.from), deps.hostFiles.inspect(move.to)]);
   // An invisible path was not necessarily moved: the engine may run on another host, or this process in a container.
-  if (from === null)
-    return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'cannot be seen from here';
+  if (from === null) return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'not visible to Windlass';
   if (from.realPath === to?.realPath) return null;
-  const left = await findLocalData(house, { ...move, location: move.from, files }, MAX_FILES_SHOWN);
-  if (left.length === 0) return null;
-  return `not in git: ${left.join(', ')}${left.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
+  const localFiles = await findLocalData(deps, { ...move, location: move.from, files }, MAX_FILES_SHOWN);
+  if (localFiles.length === 0) return null;
+  return `not in git: ${localFiles.join(', ')}${localFiles.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
 }

@@ -8,7 +8,7 @@ import type { House } from '../house.ts';
 import { isKeepFile, trackedBelow } from './paths.ts';
 
 export interface LocalDataQuery {
-  /** Absolute. */
+  /** The absolute path to search. */
   readonly location: string;
   /** The repository path that the location corresponds to. */
   readonly path: string;
@@ -18,17 +18,17 @@ export interface LocalDataQuery {
 }
 
 /** Names up to `limit` untracked or rewritten files. */
-export async function findLocalData(house: House, query: LocalDataQuery, limit = 1): Promise<readonly string[]> {
+export async function findLocalData(deps: House, query: LocalDataQuery, limit = 1): Promise<readonly string[]> {
   const { location, path, files, isWritable } = query;
   const tracked = new Map(trackedBelow(files, path).map((file) => [relative(`/${path}`, `/${file.path}`), file.oid]));
   const found: string[] = [];
-  for await (const entry of house.hostFiles.walk(location)) {
+  for await (const entry of deps.hostFiles.walk(location)) {
     if (entry.kind === 'directory' || isKeepFile(entry.path)) continue;
     if (tracked.has(entry.path)) {
       if (!isWritable) continue;
       const oid = await entry.blobId();
       // Content from another commit only means that the checkout is behind or ahead.
-      if (oid !== null && (oid === tracked.get(entry.path) || (await hasBlob(house.source, oid)))) continue;
+      if (oid !== null && (oid === tracked.get(entry.path) || (await hasBlob(deps.source, oid)))) continue;
     }
     found.push(entry.path || basename(location));
     if (found.length >= limit) break;

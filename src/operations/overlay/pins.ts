@@ -6,14 +6,14 @@ import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
 
 export interface Pin {
-  /** Absolute. */
+  /** The absolute path of the mount source. */
   readonly location: string;
   readonly inode: string;
 }
 
 const pinsKey = (stack: string): string => `overlay-pins/${stack}`;
 
-/** By repository path. */
+/** Returns the stack's pins by repository path. */
 export function readPins(store: Store, stack: string): ReadonlyMap<string, Pin> {
   return new Map(store.value(pinsKey(stack)) as readonly [string, Pin][] | undefined);
 }

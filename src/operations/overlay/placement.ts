@@ -28,11 +28,11 @@ export async function placeMounts(
   context: PlacementContext,
   mounts: readonly RelativeMount[],
 ): Promise<ReadonlyMap<string, string>> {
-  const { house, stack, variant } = context;
+  const { house: deps, stack, variant } = context;
   const isTrial = variant.isolated === true || variant.enclosed !== undefined;
-  const pins = isTrial ? new Map<string, Pin>() : readPins(house.store, stack.name);
+  const pins = isTrial ? new Map<string, Pin>() : readPins(deps.store, stack.name);
   const placed = new Map<string, string>();
-  if (house.hostFiles.overlay === null && pins.size === 0) return placed;
+  if (deps.hostFiles.overlay === null && pins.size === 0) return placed;
   // Sorting puts a directory before the mounts inside it, which must see the same files.
   for (const declared of [...new Set(mounts.map(({ path }) => path))].sort()) {
     if (Object.hasOwn(variant.generation?.folders ?? {}, declared)) continue;
@@ -65,8 +65,8 @@ async function followTrackedLinks({ house: { hostFiles }, stack }: PlacementCont
 }
 
 async function staysInOverlay(context: PlacementContext, mount: RelativeMount, pin: Pin): Promise<boolean> {
-  const { house, stack, treeDir } = context;
-  const { hostFiles } = house;
+  const { house: deps, stack, treeDir } = context;
+  const { hostFiles } = deps;
   const location = join(hostFiles.overlay ?? treeDir, mount.path);
   const current = hostFiles.overlay === null ? null : await hostFiles.inspect(location);
   if (location !== pin.location) {
@@ -75,7 +75,7 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
       throw conflict(stack, pin.location, location);
   }
   if (current && !wasReplacedByEmptyDirectory(pin, current)) {
-    const isLive = house.store.applied(stack.name)?.desired.overlay?.paths.includes(mount.path);
+    const isLive = deps.store.applied(stack.name)?.desired.overlay?.paths.includes(mount.path);
     if (!isLive && (await hasDataInState(context, mount))) throw conflict(stack, join(treeDir, mount.path), location);
     return true;
   }
@@ -90,18 +90,18 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
 }
 
 async function entersOverlay(context: PlacementContext, mount: RelativeMount, isNested: boolean): Promise<boolean> {
-  const { house, stack, treeDir } = context;
-  const { overlay } = house.hostFiles;
+  const { house: deps, stack, treeDir } = context;
+  const { overlay } = deps.hostFiles;
   if (overlay === null) return false;
   const location = join(overlay, mount.path);
   const inState = join(treeDir, mount.path);
   const isTracked = trackedBelow(stack.files, mount.path).length > 0;
   // Unfinished edits in the checkout must not move a mount that is already served from git.
   if (isTracked && isDeployedFrom(context, inState)) return false;
-  const info = await house.hostFiles.inspect(location);
+  const info = await deps.hostFiles.inspect(location);
   if (info === null && !isNested) return false;
   const hasData = async (): Promise<boolean> =>
-    (await findLocalData(house, { ...mount, location, files: stack.files })).length > 0;
+    (await findLocalData(deps, { ...mount, location, files: stack.files })).length > 0;
   if (await hasDataInState(context, mount)) {
     if (await hasData()) throw conflict(stack, inState, location);
     return false;
@@ -110,19 +110,22 @@ async function entersOverlay(context: PlacementContext, mount: RelativeMount, is
   if (!mount.isWritable) return false;
   const isPlaceholder = info?.kind === 'file' && info.isEmpty;
   const mayBeShared = stack.layout.kind === 'compose' && !isAtOrBelow(mount.path, stack.layout.directory);
-  return isPlaceholder || mayBeShared || hasCustomPermissions(house, location);
+  return isPlaceholder || mayBeShared || hasCustomPermissions(deps, location);
 }
 
-function isDeployedFrom({ house, stack }: PlacementContext, location: string): boolean {
-  const services = house.store.applied(stack.name)?.desired.services ?? [];
+function isDeployedFrom({ house: deps, stack }: PlacementContext, location: string): boolean {
+  const services = deps.store.applied(stack.name)?.desired.services ?? [];
   return services.some(({ mounts }) => mounts.some(({ source }) => relative(source, location) === ''));
 }
 
-async function hasDataInState({ house, stack, treeDir }: PlacementContext, mount: RelativeMount): Promise<boolean> {
+async function hasDataInState(
+  { house: deps, stack, treeDir }: PlacementContext,
+  mount: RelativeMount,
+): Promise<boolean> {
   if (leavesRepository(mount.path)) return false;
   // The state directory holds the files of the last deploy, which the revision being resolved may have changed.
-  const files = listWrittenFiles(house.store, stack.name);
-  return (await findLocalData(house, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
+  const files = listWrittenFiles(deps.store, stack.name);
+  return (await findLocalData(deps, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
 }
 
 function conflict({ name }: LoadedStack, from: string, to: string): Fault {

@@ -42,32 +42,31 @@ export async function relocateMounts(resolution: Resolution, model: string): Pro
 
 /** Whether a cached result still matches the overlay. Throws when its mounts are no longer safe to use. */
 export async function isPlacementCurrent(
-  house: House,
+  deps: House,
   request: ResolveRequest,
   { placement }: Desired,
 ): Promise<boolean> {
-  await requireOverlay(house);
+  await requireOverlay(deps);
   return (
-    !placement ||
-    placement.digest === sha256(JSON.stringify(await findOverlayMounts(house, request, placement.sources)))
+    !placement || placement.digest === sha256(JSON.stringify(await findOverlayMounts(deps, request, placement.sources)))
   );
 }
 
 async function planLocations(resolution: Resolution, model: string): Promise<ReadonlyMap<string, string>> {
-  const { house, treeDir } = resolution;
-  await requireOverlay(house);
+  const { house: deps, treeDir } = resolution;
+  await requireOverlay(deps);
   const sources = listMountSources(model)
     .filter(({ path }) => isAtOrBelow(path, treeDir))
     .map((source) => ({ ...source, path: relative(treeDir, source.path) }));
-  const mounts = await findOverlayMounts(house, resolution, sources);
+  const mounts = await findOverlayMounts(deps, resolution, sources);
   await recordMounts(resolution, sources, mounts);
   const locations = new Map(mounts.map(({ path, location }) => [path, location]));
   for (const { path } of sources) {
     if (!leavesRepository(path) || locations.has(path)) continue;
     // A clone gets a private folder instead of the original's.
     locations.set(path, join(treeDir, '.outside', path.replaceAll('..', '__')));
-    if (isFromArchive(house, resolution)) continue;
-    const { overlay } = house.hostFiles;
+    if (isFromArchive(deps, resolution)) continue;
+    const { overlay } = deps.hostFiles;
     resolution.block({
       code: 'PATH_OUTSIDE',
       summary: `the mount source ${path} is outside the repository${overlay ? `, and ${resolve(overlay, path)} does not exist` : ''}`,
@@ -113,17 +112,17 @@ async function recordMounts(
 
 /** `sources` are relative to the repository root. */
 async function findOverlayMounts(
-  house: House,
+  deps: House,
   request: ResolveRequest,
   sources: readonly MountSource[],
 ): Promise<readonly OverlayMount[]> {
   const { stack, variant } = request;
-  const treeDir = treeDirOf(house.settings.stateDir, stack.name);
+  const treeDir = treeDirOf(deps.settings.stateDir, stack.name);
   const placed = await placeMounts(
-    { house, stack, treeDir, variant, isFromArchive: isFromArchive(house, request) },
+    { house: deps, stack, treeDir, variant, isFromArchive: isFromArchive(deps, request) },
     sources,
   );
-  const { overlay } = house.hostFiles;
+  const { overlay } = deps.hostFiles;
   const mounts: OverlayMount[] = [];
   for (const source of sources) {
     const overlayPath = placed.get(source.path);
@@ -131,7 +130,7 @@ async function findOverlayMounts(
     const location = join(overlay, overlayPath);
     const isTracked = trackedBelow(stack.files, overlayPath).length > 0;
     const isData = source.kind === 'device' || (source.kind === 'bind' && isWrittenTo(source.path, sources));
-    const fingerprint = isTracked || isData ? null : await fingerprintFile(house, source.kind, location);
+    const fingerprint = isTracked || isData ? null : await fingerprintFile(deps, source.kind, location);
     mounts.push({ ...source, overlayPath, location, isTracked, fingerprint });
   }
   return mounts;

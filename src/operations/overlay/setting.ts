@@ -23,21 +23,21 @@ export async function requireOverlay({ store, hostFiles }: Pick<House, 'store' |
   return { location: path, inode: info.inode };
 }
 
-export async function rememberOverlay(house: House): Promise<void> {
-  const pin = await requireOverlay(house);
-  if (JSON.stringify(pin) === JSON.stringify(readPin(house.store) ?? null)) return;
-  if (pin === null) house.store.deleteValue(OVERLAY_KEY);
-  else house.store.putValue(OVERLAY_KEY, pin);
+export async function rememberOverlay(deps: House): Promise<void> {
+  const pin = await requireOverlay(deps);
+  if (JSON.stringify(pin) === JSON.stringify(readPin(deps.store) ?? null)) return;
+  if (pin === null) deps.store.deleteValue(OVERLAY_KEY);
+  else deps.store.putValue(OVERLAY_KEY, pin);
 }
 
 /** For a run that may deploy nothing. A mistyped overlay must not replace the one that stacks are running on. */
-export async function rememberOverlayIfSafe(house: House): Promise<void> {
-  const { store, hostFiles } = house;
+export async function rememberOverlayIfSafe(deps: House): Promise<void> {
+  const { store, hostFiles } = deps;
   if (hostFiles.overlay === storedOverlay(store)) return;
   if (store.allApplied().some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay))
     return;
   try {
-    await rememberOverlay(house);
+    await rememberOverlay(deps);
   } catch (error) {
     // Each stack reports an unavailable overlay when it is resolved.
     if (!(error instanceof Fault)) throw error;

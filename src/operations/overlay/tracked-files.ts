@@ -19,26 +19,26 @@ interface OverlayRecord {
 }
 
 export class OverlayRoot {
-  readonly #house: House;
+  readonly #deps: House;
   readonly #stack: string;
   readonly #directory: string;
   readonly #key: string;
 
-  constructor(house: House, stack: string, directory: string) {
-    this.#house = house;
+  constructor(deps: House, stack: string, directory: string) {
+    this.#deps = deps;
     this.#stack = stack;
     this.#directory = directory;
     this.#key = `overlay-files/${stack}`;
   }
 
   async describe(subject: ResolvedStack): Promise<FilesInput> {
-    const house = this.#house;
+    const deps = this.#deps;
     const directory = this.#directory;
-    const paths = listManagedPaths(house, subject);
+    const paths = listManagedPaths(deps, subject);
     const tracked = listTrackedFiles(subject, paths);
     const before = this.#relevantRecords(paths, tracked);
-    const ownership = await loadOwnership(house, subject, directory);
-    const deployed = house.store.applied(this.#stack)?.desired.overlay?.paths ?? [];
+    const ownership = await loadOwnership(deps, subject, directory);
+    const deployed = deps.store.applied(this.#stack)?.desired.overlay?.paths ?? [];
     const files: FileToWrite[] = [];
     for (const file of tracked) {
       if (await this.#wasCheckedOut(file, before[file.path])) delete before[file.path];
@@ -51,15 +51,15 @@ export class OverlayRoot {
         inPlace: file.mode === '100644' && paths.includes(file.path),
       });
     }
-    return { directory, files, before, isKnown: (oid) => hasBlob(house.source, oid) };
+    return { directory, files, before, isKnown: (oid) => hasBlob(deps.source, oid) };
   }
 
   putWritten(written: Written): void {
-    this.#house.store.putValue(this.#key, { ...this.#read(), written });
+    this.#deps.store.putValue(this.#key, { ...this.#read(), written });
   }
 
   async listServiceFiles(): Promise<readonly ServiceFile[]> {
-    const { store, files, hostFiles } = this.#house;
+    const { store, files, hostFiles } = this.#deps;
     if (!store.applied(this.#stack)?.desired.overlay || !(await hostFiles.stat(this.#directory))) return [];
     const changed = await files.changed(this.#directory, this.#read().written);
     return changed.map((file) => ({ ...file, hostPath: join(this.#directory, file.path) }));
@@ -67,49 +67,53 @@ export class OverlayRoot {
 
   /** Compares with the stored records only. */
   isWritten(subject: ResolvedStack): boolean {
-    const paths = listManagedPaths(this.#house, subject);
+    const paths = listManagedPaths(this.#deps, subject);
     if (paths.length === 0) return true;
     const tracked = listTrackedFiles(subject, paths);
     const written = this.#relevantRecords(paths, tracked);
     return (
-      arePinned(this.#house.store, subject.resolved.desired) &&
+      arePinned(this.#deps.store, subject.resolved.desired) &&
       tracked.length === Object.keys(written).length &&
       tracked.every((file) => isUpToDate(written[file.path], file))
     );
   }
 
-  async write(subject: ResolvedStack, signal?: AbortSignal, left?: (path: string, why: string) => void): Promise<void> {
-    const house = this.#house;
-    await rememberOverlay(house);
-    const paths = listManagedPaths(house, subject);
+  async write(
+    subject: ResolvedStack,
+    signal?: AbortSignal,
+    onConflict?: (path: string, detail: string) => void,
+  ): Promise<void> {
+    const deps = this.#deps;
+    await rememberOverlay(deps);
+    const paths = listManagedPaths(deps, subject);
     if (paths.length === 0) return;
-    await pinMounts(house, subject.resolved.desired);
+    await pinMounts(deps, subject.resolved.desired);
     const input = await this.describe(subject);
     const record = this.#read();
     const preexisting: string[] = [];
     for (const { path, isNew } of input.files) {
-      const isFound = isNew && !record.written[path] && (await house.files.exists(join(this.#directory, path)));
+      const isFound = isNew && !record.written[path] && (await deps.files.exists(join(this.#directory, path)));
       if (isFound || record.preexisting.includes(path)) preexisting.push(path);
     }
-    house.store.putValue(this.#key, { written: recordIntent(input.before, input.files), preexisting });
+    deps.store.putValue(this.#key, { written: recordIntent(input.before, input.files), preexisting });
     if (input.files.length + Object.keys(input.before).length === 0) return;
-    const written = await house.files.materialize({
+    const written = await deps.files.materialize({
       ...input,
       // This keeps a mounted folder from being removed with its last tracked file.
       writable: paths
         .filter((path) => !leavesRepository(path))
         .map((path) => ({ path, user: null, createsFolder: false })),
-      saveTo: savedDirOf(house.settings.stateDir, this.#stack),
-      read: (oid) => house.source.blob(oid, FILE_BYTES),
+      saveTo: savedDirOf(deps.settings.stateDir, this.#stack),
+      read: (oid) => deps.source.blob(oid, FILE_BYTES),
       cut: (placed) => this.putWritten(placed),
-      ...(left ? { left } : {}),
+      ...(onConflict ? { left: onConflict } : {}),
       ...(signal ? { signal } : {}),
     });
     this.putWritten(written);
   }
 
   #read(): OverlayRecord {
-    return (this.#house.store.value(this.#key) as OverlayRecord | undefined) ?? { written: {}, preexisting: [] };
+    return (this.#deps.store.value(this.#key) as OverlayRecord | undefined) ?? { written: {}, preexisting: [] };
   }
 
   /** A record without a tracked file causes a deletion, which is right only inside a folder that is still mounted. */
@@ -126,21 +130,21 @@ export class OverlayRoot {
     if (line === undefined) return false;
     const known = parseLine(line);
     if (known.oid === oid || known.declined.includes(oid)) return false;
-    const [changed] = await this.#house.files.changed(this.#directory, { [path]: line });
+    const [changed] = await this.#deps.files.changed(this.#directory, { [path]: line });
     if (changed?.change !== 'modified') return false;
     const query = { location: join(this.#directory, path), path, files: [{ path, oid }], isWritable: true };
-    return (await findLocalData(this.#house, query)).length === 0;
+    return (await findLocalData(this.#deps, query)).length === 0;
   }
 }
 
-export function openOverlayRoot(house: House, stack: string): OverlayRoot | null {
-  const { overlay } = house.hostFiles;
-  return overlay === null ? null : new OverlayRoot(house, stack, overlay);
+export function openOverlayRoot(deps: House, stack: string): OverlayRoot | null {
+  const { overlay } = deps.hostFiles;
+  return overlay === null ? null : new OverlayRoot(deps, stack, overlay);
 }
 
 /** The files of an archive are never written to the overlay. */
-function listManagedPaths({ source }: House, { at, resolved }: ResolvedStack): readonly string[] {
-  return source.variant?.(at.revision.commit) ? [] : (resolved.desired.overlay?.paths ?? []);
+function listManagedPaths({ source }: House, { at: snapshot, resolved }: ResolvedStack): readonly string[] {
+  return source.variant?.(snapshot.revision.commit) ? [] : (resolved.desired.overlay?.paths ?? []);
 }
 
 function listTrackedFiles({ stack }: ResolvedStack, paths: readonly string[]): readonly FileToWrite[] {

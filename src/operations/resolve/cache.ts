@@ -41,19 +41,19 @@ export const isOfVault = ({ store }: Pick<House, 'store'>, stack: string): boole
   (store.value(metadataKey(stack)) as Metadata | undefined)?.secrets.some(({ scheme }) => scheme === 'vault') ?? false;
 
 export class ResolveCache {
-  readonly #house: House;
+  readonly #deps: House;
   readonly #results = new Map<string, ResolveResult>();
   readonly #models = new Map<string, { result: ResolveResult; model: Model }>();
   #salt: string | null = null;
 
-  constructor(house: House) {
-    this.#house = house;
+  constructor(deps: House) {
+    this.#deps = deps;
   }
 
   /** Random per state directory, so that digests of masked values mean nothing elsewhere. */
   salt(): string {
     if (this.#salt !== null) return this.#salt;
-    const { store, clock } = this.#house;
+    const { store, clock } = this.#deps;
     const stored = store.value('salt');
     const salt = typeof stored === 'string' ? stored : clock.id();
     if (salt !== stored) store.putValue('salt', salt);
@@ -63,7 +63,7 @@ export class ResolveCache {
 
   digestInput(request: ResolveRequest, composeVersion: string): string {
     const { stack, snapshot, variant } = request;
-    const { settings, hostFiles } = this.#house;
+    const { settings, hostFiles } = this.#deps;
     const input = [
       RESOLVE_VERSION,
       HASH_RECIPE,
@@ -84,7 +84,7 @@ export class ResolveCache {
     const { name } = request.stack;
     const remembered = this.#results.get(name);
     if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
-    const { store } = this.#house;
+    const { store } = this.#deps;
     const desired = store.resolved(name);
     const metadata = store.value(metadataKey(name)) as Metadata | undefined;
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
@@ -92,7 +92,7 @@ export class ResolveCache {
     if (!(await this.#isCurrent(stored, request))) return null;
     if (desired.hasPrivateEnv) {
       // Another process stored this result. Reading the env files registers their values for redaction in this one.
-      const resolution = new Resolution(this.#house, request);
+      const resolution = new Resolution(this.#deps, request);
       await stageInputs(resolution, renderDeclaration(request.stack, request.snapshot));
       if (resolution.diagnostics.length > 0) return null;
     }
@@ -115,17 +115,17 @@ export class ResolveCache {
     this.#results.set(desired.stack, result);
     if (unminted.length > 0) return;
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
-    this.#house.store.putResolved(desired);
-    this.#house.store.putValue(metadataKey(desired.stack), metadata);
+    this.#deps.store.putResolved(desired);
+    this.#deps.store.putValue(metadataKey(desired.stack), metadata);
   }
 
   async #isCurrent(result: ResolveResult, request: ResolveRequest): Promise<boolean> {
     const { snapshot, secretUse } = request;
-    if (!(await isPlacementCurrent(this.#house, request, result.desired))) return false;
+    if (!(await isPlacementCurrent(this.#deps, request, result.desired))) return false;
     for (const [path, fingerprint] of Object.entries(result.fingerprints))
-      if ((await fingerprintOf(this.#house.hostFiles, path)) !== fingerprint) return false;
+      if ((await fingerprintOf(this.#deps.hostFiles, path)) !== fingerprint) return false;
     if (result.secrets.length === 0 || secretUse === 'closed') return true;
-    const marks = await markSecrets(this.#house, snapshot.listing, result.secrets, this.salt());
+    const marks = await markSecrets(this.#deps, snapshot.listing, result.secrets, this.salt());
     return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);
   }
 }

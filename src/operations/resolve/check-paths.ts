@@ -10,11 +10,11 @@ import type { Scratch } from './scratch.ts';
 
 /** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
 export async function checkUsedPaths(resolution: Resolution, model: string): Promise<void> {
-  const { treeDir, tracked, house } = resolution;
+  const { treeDir, tracked, house: deps } = resolution;
   for (const used of listUsedPaths(model)) {
     const written = pathWithin(treeDir, used.path);
     if (written !== null) await checkRepositoryPath(resolution, used, (await tracked.followLinks(written)) ?? written);
-    else if (isFileUse(used) && pathWithin(homeOf(house.settings.stateDir), used.path) === null)
+    else if (isFileUse(used) && pathWithin(homeOf(deps.settings.stateDir), used.path) === null)
       await checkHostFile(resolution, used);
   }
 }
@@ -37,7 +37,7 @@ export function refuseEscapingBuilds(resolution: Resolution, output: string, scr
 const isFileUse = ({ kind }: UsedPath): boolean => kind === 'secret' || kind === 'config';
 
 async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path: string): Promise<void> {
-  const { tracked, stack, snapshot, house } = resolution;
+  const { tracked, stack, snapshot, house: deps } = resolution;
   const problems = [...tracked.unusable].filter(([entry]) => isBelow(entry, path) || isBelow(path, entry));
   if (problems.length > 0) {
     const dockerignore = used.kind === 'context' ? await readDockerignore(resolution, used) : '';
@@ -62,7 +62,7 @@ async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path:
   if (isFileUse(used) && files.length === 0 && (await resolution.statHost(used.path)) === null)
     resolution.block({
       code: 'REFERENCE_MISSING',
-      summary: `${used.user} needs ${path}, which is not in git${house.hostFiles.overlay === null ? '' : ' or the overlay'}`,
+      summary: `${used.user} needs ${path}, which is not in git${deps.hostFiles.overlay === null ? '' : ' or the overlay'}`,
       help: 'put the file into the overlay (`overlay` in windlass.yaml), or commit it, encrypted with SOPS if it is secret',
     });
 }

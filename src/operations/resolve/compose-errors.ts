@@ -12,8 +12,12 @@ import { replaceScratch, type Scratch } from './scratch.ts';
 const QUOTED_ENV_LINE =
   /(unexpected character|unterminated quoted value|invalid template|key cannot contain|no variable name|invalid utf8|variable(?= '.*contains whitespace)).*/is;
 
-function cleanMessage({ house, desiredFields, maskedValues }: Resolution, message: string, scratch: Scratch): string {
-  let text = house.redact(replaceScratch(message, scratch, '\0').replaceAll('\0/', '').replaceAll('\0', '.'));
+function cleanMessage(
+  { house: deps, desiredFields, maskedValues }: Resolution,
+  message: string,
+  scratch: Scratch,
+): string {
+  let text = deps.redact(replaceScratch(message, scratch, '\0').replaceAll('\0/', '').replaceAll('\0', '.'));
   if (!desiredFields.hasPrivateEnv) return text;
   text = text.replace(QUOTED_ENV_LINE, '$1 (the line is not shown, because it may hold a secret)');
   for (const value of maskedValues) text = text.replaceAll(value, '[redacted]');
@@ -41,12 +45,12 @@ export async function describeComposeError(resolution: Resolution, fault: Fault,
 }
 
 /** Adds the position of the Compose key that the finding names. */
-export async function locateKey({ stack, house }: Resolution, finding: Finding): Promise<Finding> {
+export async function locateKey({ stack, house: deps }: Resolution, finding: Finding): Promise<Finding> {
   if (stack.layout.kind !== 'compose') return finding;
   for (const file of stack.layout.files) {
     const entry = stack.files.find(({ path }) => path === file);
     if (!entry) continue;
-    const { parsed } = parseDocument(file, Buffer.from(await house.source.blob(entry.oid, FILE_BYTES)).toString());
+    const { parsed } = parseDocument(file, Buffer.from(await deps.source.blob(entry.oid, FILE_BYTES)).toString());
     const key = parsed && pathOfWords(finding.summary, parsed);
     if (key) return { ...finding, place: parsed.place(key, 'key') };
   }

@@ -44,7 +44,7 @@ async function runCompose(
   context: ProjectContext,
   scratch: Scratch,
 ): Promise<string> {
-  const { house, stack, variant, treeDir, signal } = resolution;
+  const { house: deps, stack, variant, treeDir, signal } = resolution;
   const { layout } = stack;
   let input = {
     project: context.project,
@@ -57,7 +57,7 @@ async function runCompose(
     environment: declaration.environment,
     ...(signal ? { signal } : {}),
   };
-  let output = await house.runtime.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
+  let output = await deps.runtime.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
 
@@ -65,14 +65,14 @@ async function runCompose(
   if (stripped !== null) {
     const ports = portsOverride(output, variant);
     input = { ...input, files: [], text: stripped, overrides: ports === null ? [] : [ports] };
-    output = await house.runtime.resolve(input);
+    output = await deps.runtime.resolve(input);
   }
 
   const unlabeled = await rewriteModel(resolution, replaceScratch(output, scratch, treeDir));
   await checkServices(resolution, unlabeled);
   await checkUsedPaths(resolution, unlabeled);
   const labels = overrideFor({ ...context, ...resolution.contextFields }, unlabeled);
-  if (labels !== null) output = await house.runtime.resolve({ ...input, overrides: [...input.overrides, labels] });
+  if (labels !== null) output = await deps.runtime.resolve({ ...input, overrides: [...input.overrides, labels] });
 
   const labeled = replaceScratch(output, scratch, treeDir);
   return rewriteModel(resolution, variant.generation ? withGeneration(labeled, variant.generation, treeDir) : labeled);

@@ -44,9 +44,9 @@ export function assertLocalCompose({ name, node, runtime, place }: LoadedStack):
     {
       severity: 'error',
       code: 'SPEC_INVALID',
-      summary: `\`${node === 'local' ? `runtime: ${runtime}` : `node: ${node}`}\` is not carried out by this version`,
+      summary: `\`${node === 'local' ? `runtime: ${runtime}` : `node: ${node}`}\` is not supported by this version`,
       detail: 'expected `node: local` and `runtime: compose`',
-      help: 'for another engine run a controller of its own, on another branch or repository',
+      help: 'to manage another engine, run a separate controller with its own branch or repository',
       place,
       stack: name,
     },

@@ -3,8 +3,8 @@ import { Fault } from '../../core/fault.ts';
 import type { Workbench } from '../workbench.ts';
 import { InvalidStack } from './invalid-stack.ts';
 
-export async function hideDeployedSecrets({ house, reader, resolver }: Workbench, name: string): Promise<void> {
-  const desired = house.store.applied(name)?.desired;
+export async function hideDeployedSecrets({ house: deps, reader, resolver }: Workbench, name: string): Promise<void> {
+  const desired = deps.store.applied(name)?.desired;
   if (!desired || !(desired.hasPrivateEnv || desired.decrypted || desired.overlay)) return;
   try {
     const snapshot = await reader.read(desired.revision);

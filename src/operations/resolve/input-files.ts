@@ -41,7 +41,7 @@ export async function readInputFile(
   reference: FileReference,
   kind: HostFile['kind'],
 ): Promise<InputFile | null> {
-  const { tracked, snapshot, stack, house } = resolution;
+  const { tracked, snapshot, stack, house: deps } = resolution;
   if (reference.path.startsWith('/'))
     return readHostFile(resolution, { path: reference.path, repositoryPath: null, kind }, reference);
   const path = await tracked.followLinks(reference.path);
@@ -54,7 +54,7 @@ export async function readInputFile(
   if (bytes && problem) throw resolution.invalid(problem);
   if (bytes) return { bytes, isOnHost: false, stagedPath: path };
 
-  const { overlay } = house.hostFiles;
+  const { overlay } = deps.hostFiles;
   let hostPath = overlay === null ? null : join(overlay, path);
   const omitted = snapshot.listing.entries.find((candidate) => candidate.path === path);
   if (omitted?.mode === '120000' && problem) {

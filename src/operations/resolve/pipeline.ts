@@ -26,19 +26,18 @@ export async function runPipeline(
   resolution: Resolution,
   identity: Pick<ProjectContext, 'inputDigest' | 'composeVersion' | 'salt'>,
 ): Promise<{ result: ResolveResult; model: Model }> {
-  const { house, stack, snapshot, variant, treeDir } = resolution;
-  await requireOverlay(house);
+  const { house: deps, stack, snapshot, variant, treeDir } = resolution;
+  await requireOverlay(deps);
   const declaration = renderDeclaration(stack, snapshot);
   // Compose may quote a variable in an error.
-  for (const [name, value] of Object.entries(declaration.environment))
-    if (isSecretValue(name, value)) house.hide(value);
+  for (const [name, value] of Object.entries(declaration.environment)) if (isSecretValue(name, value)) deps.hide(value);
   const declared: ProjectContext = {
     ...identity,
     stack: stack.name,
     revision: snapshot.revision.commit,
     project: stack.name,
     treeDir,
-    projectDir: projectDirOf(house.settings.stateDir, stack),
+    projectDir: projectDirOf(deps.settings.stateDir, stack),
     // Includes the copies in folders that a restore created.
     files: filesInPlace(stack.files, variant.generation ?? null),
     extensions: declaration.extensions,
@@ -61,7 +60,7 @@ export async function runPipeline(
   const openVariables = (variables: Variables): Variables =>
     Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
   const text = openText(context, closed, open);
-  for (const value of secretValuesOf(JSON.parse(text))) house.hide(value);
+  for (const value of secretValuesOf(JSON.parse(text))) deps.hide(value);
 
   const opened = [...values.values(), ...resolution.secretValues];
   const unmasked = desiredOf({ ...context, environment: openVariables(context.environment), opened }, text);
@@ -94,23 +93,24 @@ function findSecretRefs(stack: string, declaration: Declaration, closed: string)
   const byRef = new Map(declaration.secrets.map((secret) => [secret.ref, secret]));
   return findTokens(closed + Object.values(declaration.environment).join('\0')).map((ref) => {
     const secret = byRef.get(ref);
-    if (!secret) throw new Fault('USAGE', `the secret reference ${ref} of stack ${stack} is none that Windlass wrote`);
+    if (!secret)
+      throw new Fault('USAGE', `stack ${stack} contains a secret token for ${ref} that Windlass did not generate`);
     return secret;
   });
 }
 
 async function openSecretRefs(
-  { house, snapshot: { listing }, secretUse }: Resolution,
+  { house: deps, snapshot: { listing }, secretUse }: Resolution,
   secrets: readonly SecretRef[],
   salt: string,
 ): Promise<OpenedSecrets & { readonly marks: SecretMarks }> {
   // Without marks, the cache never gives this result to a caller that needs the values.
   if (secretUse === 'closed') return { values: new Map(), unminted: secrets, marks: {} };
   // Marking comes first, so that the next resolve notices a value that changes in between.
-  const marks = await markSecrets(house, listing, secrets, salt);
-  const opened = await openSecrets(house, listing, secrets, { mint: secretUse === 'mint' });
+  const marks = await markSecrets(deps, listing, secrets, salt);
+  const opened = await openSecrets(deps, listing, secrets, { mint: secretUse === 'mint' });
   const didMint = secretUse === 'mint' && Object.values(marks).includes(null);
-  return { ...opened, marks: didMint ? await markSecrets(house, listing, secrets, salt) : marks };
+  return { ...opened, marks: didMint ? await markSecrets(deps, listing, secrets, salt) : marks };
 }
 
 /** Secrets that Windlass mints count by their reference, all others by the mark of their value. */

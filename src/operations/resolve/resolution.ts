@@ -15,7 +15,7 @@ import { TrackedFiles } from './tracked-files.ts';
 
 /** A file outside git that a stack needs. */
 export interface HostFile {
-  /** Absolute. */
+  /** The absolute path on the host. */
   readonly path: string;
   /** The path that it stands in for; null if the project names it by its absolute path. */
   readonly repositoryPath: string | null;
@@ -45,7 +45,7 @@ export class Resolution implements ResolveRequest {
   readonly tracked: TrackedFiles;
   /** Host path → fingerprint, or null if it was absent. The cache rechecks each before it reuses the result. */
   readonly fingerprints = new Map<string, string | null>();
-  /** By absolute path. */
+  /** The host files that the stack uses, by absolute path. */
   readonly hostFiles = new Map<string, HostFile>();
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();
@@ -64,15 +64,15 @@ export class Resolution implements ResolveRequest {
   desiredFields: Partial<Desired> = {};
   readonly #diagnostics = new Map<string, Diagnostic>();
 
-  constructor(house: House, request: ResolveRequest) {
-    this.house = house;
+  constructor(deps: House, request: ResolveRequest) {
+    this.house = deps;
     this.stack = request.stack;
     this.snapshot = request.snapshot;
     this.variant = request.variant;
     this.secretUse = request.secretUse;
     this.signal = request.signal;
-    this.tracked = new TrackedFiles(house.source, request.stack);
-    this.treeDir = treeDirOf(house.settings.stateDir, request.stack.name);
+    this.tracked = new TrackedFiles(deps.source, request.stack);
+    this.treeDir = treeDirOf(deps.settings.stateDir, request.stack.name);
   }
 
   get diagnostics(): readonly Diagnostic[] {

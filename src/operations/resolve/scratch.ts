@@ -17,7 +17,7 @@ export interface Scratch {
 }
 
 export async function fillScratch(resolution: Resolution, root: string): Promise<Scratch> {
-  const { house, stack, staged, tracked, signal } = resolution;
+  const { house: deps, stack, staged, tracked, signal } = resolution;
   const tree = join(root, '.up/'.repeat(PARENT_FOLDERS), 'windlass-tree');
   const project = join(tree, projectPathOf(stack));
   const files: FileToWrite[] = filesToWrite(stack).filter(({ path }) => !staged.has(path));
@@ -27,7 +27,7 @@ export async function fillScratch(resolution: Resolution, root: string): Promise
     contents.set(oid, bytes);
     files.push({ path, mode: '100644', oid });
   }
-  await house.files.materialize({
+  await deps.files.materialize({
     directory: tree,
     files,
     before: {},
@@ -35,7 +35,7 @@ export async function fillScratch(resolution: Resolution, root: string): Promise
     ...(signal ? { signal } : {}),
   });
   // An app without files of its own has no folder in the repository.
-  await house.files.ensureFolder(project);
+  await deps.files.ensureFolder(project);
   if (tracked.oversized.size > 0)
     resolution.desiredFields = { ...resolution.desiredFields, omittedFiles: [...tracked.oversized] };
   return { root, tree, project };

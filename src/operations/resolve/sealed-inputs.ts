@@ -6,10 +6,13 @@ import { FILE_BYTES } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Stages and returns the archived host file at a repository path; null if there is none. */
-export async function stageSealed({ snapshot, house, staged }: Resolution, path: string): Promise<Uint8Array | null> {
+export async function stageSealed(
+  { snapshot, house: deps, staged }: Resolution,
+  path: string,
+): Promise<Uint8Array | null> {
   const entry = snapshot.listing.entries.find((candidate) => candidate.isSealed && candidate.path === path);
   if (!entry) return null;
-  const bytes = await house.source.blob(entry.oid, FILE_BYTES);
+  const bytes = await deps.source.blob(entry.oid, FILE_BYTES);
   staged.set(path, bytes);
   return bytes;
 }
@@ -19,7 +22,7 @@ export async function stageSealed({ snapshot, house, staged }: Resolution, path:
  * the Compose `file`, in which the path is spelled `written` and relative paths start at `base`.
  */
 export async function redirectEnvFile(
-  { snapshot, house, staged }: Resolution,
+  { snapshot, house: deps, staged }: Resolution,
   path: string,
   { file, written, base }: { readonly file: string; readonly written: unknown; readonly base: string },
 ): Promise<string> {
@@ -29,7 +32,7 @@ export async function redirectEnvFile(
   const composeFile = entries.find((entry) => entry.path === file);
   if (!composeFile || !entries.some((entry) => entry.isSealed && entry.path === archived)) return path;
   const replacement = JSON.stringify(posix.relative(`/${base}`, `/${archived}`).replaceAll('$', '$$$$'));
-  let text = Buffer.from(staged.get(file) ?? (await house.source.blob(composeFile.oid, FILE_BYTES))).toString();
+  let text = Buffer.from(staged.get(file) ?? (await deps.source.blob(composeFile.oid, FILE_BYTES))).toString();
   for (const [start, end] of findEnvFileRanges(text, written))
     text = text.slice(0, start) + replacement + text.slice(end);
   // An app's template and a Compose file behind a link are not edited, so Compose reads the host's file.
@@ -38,7 +41,7 @@ export async function redirectEnvFile(
   return archived;
 }
 
-/** Last first, so that replacing one does not move the others. */
+/** Returns the ranges in reverse order, so that replacing one does not move the others. */
 function findEnvFileRanges(text: string, written: unknown): readonly [number, number][] {
   const ranges = new Map<number, number>();
   for (const document of parseAllDocuments(text)) {

@@ -284,10 +284,10 @@ function isActive(parts: readonly ServicePart[], enabled: readonly string[]): bo
 
 /** Without this check, a lost .env would redeploy the stack with default passwords and data paths. */
 function blockIfVanished(resolution: Resolution, { path, place }: FileReference): void {
-  const { house, stack, snapshot } = resolution;
+  const { house: deps, stack, snapshot } = resolution;
   // An archive brings the files that the stack had when it was backed up.
-  if (house.source.variant?.(snapshot.revision.commit)) return;
-  if (!house.store.applied(stack.name)?.desired.hostDotenvFiles?.includes(path)) return;
+  if (deps.source.variant?.(snapshot.revision.commit)) return;
+  if (!deps.store.applied(stack.name)?.desired.hostDotenvFiles?.includes(path)) return;
   resolution.block({
     code: 'ENV_FILE_VANISHED',
     summary: `${path} was read from the host for the last deploy, and no longer exists`,

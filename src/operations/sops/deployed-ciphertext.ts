@@ -9,8 +9,8 @@ export async function findDeployedCiphertext(
   resolution: Resolution,
   service: DesiredService,
 ): Promise<MountedCiphertext | null> {
-  const { house, stack, treeDir } = resolution;
-  const decrypted = house.store.applied(stack.name)?.desired.decrypted ?? [];
+  const { house: deps, stack, treeDir } = resolution;
+  const decrypted = deps.store.applied(stack.name)?.desired.decrypted ?? [];
   if (service.mounts.some(({ source }) => decrypted.some(({ path }) => path === source.replaceAll('$$', '$'))))
     return null;
   let found: MountedCiphertext | null = null;

@@ -73,8 +73,11 @@ async function findOnHost(resolution: Resolution, source: string): Promise<Mount
 }
 
 /** Subpath → whether it is executable. */
-async function listHostFiles({ house, stack }: Resolution, source: string): Promise<ReadonlyMap<string, boolean>> {
-  const { hostFiles, store } = house;
+async function listHostFiles(
+  { house: deps, stack }: Resolution,
+  source: string,
+): Promise<ReadonlyMap<string, boolean>> {
+  const { hostFiles, store } = deps;
   const files = new Map<string, boolean>();
   const include = (path: string, executable: boolean): void => {
     const subpath = pathWithin(source, path);

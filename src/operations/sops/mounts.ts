@@ -68,8 +68,8 @@ class MountPlanner {
   }
 
   async #keepDeployedCiphertext(project: Project): Promise<void> {
-    const { house, stack } = this.#resolution;
-    for (const service of house.store.applied(stack.name)?.desired.services ?? []) {
+    const { house: deps, stack } = this.#resolution;
+    for (const service of deps.store.applied(stack.name)?.desired.services ?? []) {
       if (!project.services?.[service.name] || this.#decrypts(service.name) !== undefined) continue;
       const file = await findDeployedCiphertext(this.#resolution, service);
       if (!file) continue;
@@ -114,8 +114,8 @@ class MountPlanner {
 
   /** Covers the job's own `volumes`. What it inherits from its service is already rewritten in the model. */
   async #planJob(job: ContainerJob): Promise<void> {
-    const { house, stack, desiredFields } = this.#resolution;
-    const layout = { ...desiredFields, projectDir: projectDirOf(house.settings.stateDir, stack) };
+    const { house: deps, stack, desiredFields } = this.#resolution;
+    const layout = { ...desiredFields, projectDir: projectDirOf(deps.settings.stateDir, stack) };
     const declared = job.volumes ?? [];
     const volumes = declared
       .flatMap((line) => mountOf(line) ?? [])
@@ -162,14 +162,14 @@ class MountPlanner {
 
   /** Returns where the plaintext will be. */
   async #add(mountSource: string, file: MountedCiphertext): Promise<string> {
-    const { house, stack, treeDir, hostFiles } = this.#resolution;
+    const { house: deps, stack, treeDir, hostFiles } = this.#resolution;
     const { name, bytes, oid, executable } = file;
     const source = join(mountSource, file.subpath);
-    const directory = decryptedDirOf(house.settings.stateDir, stack.name);
+    const directory = decryptedDirOf(deps.settings.stateDir, stack.name);
     const path = join(directory, pathWithin(treeDir, source) ?? source);
     if (!this.#files.has(path)) await decryptOrBlock(this.#resolution, file, 'mount');
     // Archives then hold the ciphertext as an input, so that a restored stack decrypts it too.
-    const repositoryPath = house.hostFiles.overlay === null ? null : pathWithin(house.hostFiles.overlay, source);
+    const repositoryPath = deps.hostFiles.overlay === null ? null : pathWithin(deps.hostFiles.overlay, source);
     if (oid === null && repositoryPath !== null && !hostFiles.has(source))
       hostFiles.set(source, { path: source, repositoryPath, kind: 'secret' });
     this.#files.set(path, { path, name, source, oid, executable, digest: digestCiphertext(bytes, executable) });

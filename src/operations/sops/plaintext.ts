@@ -27,38 +27,38 @@ export async function decryptFile({ providers }: House, name: string, bytes: Uin
 }
 
 /** Plaintext files that were deleted or edited since they were written. This costs one `lstat` per file and needs no key. */
-export async function findDamagedPlaintext(house: House, { stack, decrypted }: Desired): Promise<readonly string[]> {
+export async function findDamagedPlaintext(deps: House, { stack, decrypted }: Desired): Promise<readonly string[]> {
   if (!decrypted) return [];
-  const written = readWritten(house, stack);
+  const written = readWritten(deps, stack);
   const damaged: string[] = [];
   for (const { path } of decrypted)
-    if (written[path] && written[path].fingerprint !== (await house.plaintextFiles.fingerprint(path)))
+    if (written[path] && written[path].fingerprint !== (await deps.plaintextFiles.fingerprint(path)))
       damaged.push(path);
   return damaged;
 }
 
-export async function isPlaintextCurrent(house: House, desired: Desired): Promise<boolean> {
+export async function isPlaintextCurrent(deps: House, desired: Desired): Promise<boolean> {
   const { stack, decrypted = [] } = desired;
-  const written = readWritten(house, stack);
+  const written = readWritten(deps, stack);
   return (
     Object.keys(written).length === decrypted.length &&
     decrypted.every(({ path, digest }) => written[path]?.digest === digest) &&
-    (await findDamagedPlaintext(house, desired)).length === 0
+    (await findDamagedPlaintext(deps, desired)).length === 0
   );
 }
 
 /** Writes the files that are missing or outdated, and removes those that are no longer mounted. */
-export async function writePlaintext(house: House, desired: Desired): Promise<void> {
-  const { plaintextFiles, settings, store } = house;
+export async function writePlaintext(deps: House, desired: Desired): Promise<void> {
+  const { plaintextFiles, settings, store } = deps;
   const { stack, decrypted } = desired;
-  if (!decrypted) return removePlaintext(house, stack);
-  const before = readWritten(house, stack);
-  const damaged = await findDamagedPlaintext(house, desired);
+  if (!decrypted) return removePlaintext(deps, stack);
+  const before = readWritten(deps, stack);
+  const damaged = await findDamagedPlaintext(deps, desired);
   // Decrypt everything first, so that a missing key leaves the directory as it is.
   const contents = new Map<string, Uint8Array>();
   for (const file of decrypted)
     if (before[file.path]?.digest !== file.digest || damaged.includes(file.path))
-      contents.set(file.path, await decryptFile(house, file.name, await readCiphertext(house, file)));
+      contents.set(file.path, await decryptFile(deps, file.name, await readCiphertext(deps, file)));
 
   const directory = decryptedDirOf(settings.stateDir, stack);
   await plaintextFiles.prune(

@@ -1,4 +1,4 @@
-// Step: the engine has what the stack desires. Its check is the diff itself, so that after an apply the diff is empty.
+// The deploy step that changes the engine. It is satisfied when the stack's diff is empty.
 import type { Change } from '../../core/diff/change.ts';
 import { reloadedOf } from '../../core/diff/mounts.ts';
 import { Fault } from '../../core/fault.ts';
@@ -8,33 +8,51 @@ import { converge as carryOut } from '../converge.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
 import { editedKey, type Judged, reloadedKey } from '../survey.ts';
 
-/** A repair may uncover another (a started container shows its lost alias); more rounds than this is a fight with somebody. */
-const ROUNDS = 3;
+/**
+ * One repair may reveal another, as when a started container lacks an alias. Needing more rounds means that something
+ * is undoing them.
+ */
+const MAX_ROUNDS = 3;
 
-/** What ended again right after its start is for settle to report: starting it twice would run a failing migration twice. */
-const isForUs = (change: Change): boolean => change.repair !== 'start' || change.cause === 'never-started';
+/**
+ * The settle step reports a container that exits right after starting. Starting it again would rerun a failing
+ * migration.
+ */
+const isRepeatable = (change: Change): boolean => change.repair !== 'start' || change.cause === 'never-started';
 
-function stillDiffers(changes: readonly Change[]): Fault {
-  const said = `still differs after ${ROUNDS} rounds: ${changes.map(formatChange).join('; ')}`;
+function createStillDiffersFault(changes: readonly Change[]): Fault {
+  const message = `the stack still differs after ${MAX_ROUNDS} repair rounds: ${changes.map(formatChange).join('; ')}`;
   return changes.every((change) => change.cause === 'file-edited')
-    ? new Fault('FILE_REWRITTEN', `the service writes into a file of git each time it starts; ${said}`)
-    : new Fault('STILL_DIFFERS', said);
+    ? new Fault('FILE_REWRITTEN', `the service modifies a tracked file each time it starts; ${message}`)
+    : new Fault('STILL_DIFFERS', message);
 }
 
-const TOLD_LOOKED_AT = 100;
+const MAX_EVENTS_SEARCHED = 100;
 
-/** Before the new volume is there: from then on nothing tells that it was empty. Each try says it, and one event of a revision. */
-function tellOfLeft({ house }: DeployRun, judged: Judged, ctx: { note(line: string): void }): void {
-  const revision = judged.at.revision.commit;
-  const leaves = judged.diff.leaves ?? [];
-  const told = leaves.length === 0 ? [] : house.store.events({ stack: judged.name, limit: TOLD_LOOKED_AT });
-  for (const message of leaves) {
+/**
+ * Warns that a service is switching to a new, empty volume. This can only be detected before that volume exists. Every
+ * attempt prints the warning, but each revision gets one event.
+ */
+function warnAboutDetachedVolumes(
+  { house: deps }: DeployRun,
+  evaluated: Judged,
+  ctx: { note(line: string): void },
+): void {
+  const revision = evaluated.at.revision.commit;
+  const warnings = evaluated.diff.leaves ?? [];
+  const recentEvents =
+    warnings.length === 0 ? [] : deps.store.events({ stack: evaluated.name, limit: MAX_EVENTS_SEARCHED });
+  for (const message of warnings) {
     ctx.note(message);
-    if (told.some((one) => one.reason === 'VolumeLeft' && one.message === message && one.revision === revision))
+    if (
+      recentEvents.some(
+        (event) => event.reason === 'VolumeLeft' && event.message === message && event.revision === revision,
+      )
+    )
       continue;
-    house.store.appendEvent({
-      atMs: house.clock.nowMs(),
-      stack: judged.name,
+    deps.store.appendEvent({
+      atMs: deps.clock.nowMs(),
+      stack: evaluated.name,
       level: 'warning',
       reason: 'VolumeLeft',
       message,
@@ -52,8 +70,8 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
     deadlineMs,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const judged = await judgedOf(run, ctx, payload.stack);
-      const { changes } = judged.diff;
+      const evaluated = await judgedOf(run, ctx, payload.stack);
+      const { changes } = evaluated.diff;
       return {
         satisfied: changes.length === 0,
         ...(changes.length > 0 ? { note: changes.map(formatChange).join('\n') } : {}),
@@ -63,19 +81,19 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (let round = 1; ; round++) {
-          const judged = await judgedOf(run, { cache: ctx.cache, fresh: round > 1 || ctx.fresh }, payload.stack);
-          const changes = round === 1 ? judged.diff.changes : judged.diff.changes.filter(isForUs);
+          const evaluated = await judgedOf(run, { cache: ctx.cache, fresh: round > 1 || ctx.fresh }, payload.stack);
+          const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           if (changes.length === 0) break;
-          if (round === 1) await run.makeRoom?.(judged, ctx);
-          if (round > ROUNDS) throw stillDiffers(changes);
+          if (round === 1) await run.makeRoom?.(evaluated, ctx);
+          if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (round === 1) {
             const attempt = store.attempt(payload.stack);
             if (attempt) store.putAttempt({ ...attempt, touched: true });
-            tellOfLeft(run, judged, ctx);
+            warnAboutDetachedVolumes(run, evaluated, ctx);
           }
-          await carryOut(run.house, { ...judged, diff: { ...judged.diff, changes } }, ctx);
+          await carryOut(run.house, { ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
           store.deleteValue(editedKey(payload.stack));
-          const reloaded = reloadedOf(judged.resolved.desired);
+          const reloaded = reloadedOf(evaluated.resolved.desired);
           if (reloaded) store.putValue(reloadedKey(payload.stack), reloaded);
         }
         const attempt = store.attempt(payload.stack);
@@ -84,7 +102,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
         release?.();
       }
     },
-    // What a container does by itself right after it started is for settle to judge.
+    // The settle step checks what the containers do after they start.
     verify: () => {},
   };
 }

@@ -1,4 +1,4 @@
-// Step: the stack's project folder holds the files of the revision.
+// The deploy step that writes the revision's files to the stack's project folder.
 
 import { join } from 'node:path';
 import { parseLine, recordIntent } from '../../core/state/file-record.ts';
@@ -19,88 +19,93 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
   const { files, store } = run.house;
   return {
     name: 'materialize',
-    title: 'write the files of the revision',
+    title: 'write project files',
     touches: 'runtime',
     deadlineMs: 10 * 60_000,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const judged = await judgedOf(run, ctx, payload.stack);
-      const edited = judged.diff.changes.some((change) => change.cause === 'file-edited');
-      // After an execute the folder was just written: what is edited again meanwhile is the next pass's.
-      const there = await files.exists(judged.resolved.desired.projectDir);
-      const isRecorded = areWritten(store, judged.stack) && areWritableFilesRecorded(run.house, judged);
-      const isOverlayWritten = openOverlayRoot(run.house, judged.name)?.isWritten(judged) ?? true;
-      const isDecrypted = await isPlaintextCurrent(run.house, judged.resolved.desired);
-      return { satisfied: isRecorded && isDecrypted && isOverlayWritten && there && (ctx.fresh || !edited) };
+      const evaluated = await judgedOf(run, ctx, payload.stack);
+      const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
+      // A fresh check follows the write, and leaves any new edit to the next reconcile.
+      const folderExists = await files.exists(evaluated.resolved.desired.projectDir);
+      const isRecorded = areWritten(store, evaluated.stack) && areWritableFilesRecorded(run.house, evaluated);
+      const isOverlayWritten = openOverlayRoot(run.house, evaluated.name)?.isWritten(evaluated) ?? true;
+      const isDecrypted = await isPlaintextCurrent(run.house, evaluated.resolved.desired);
+      return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
     },
     async execute(ctx, { payload }) {
-      const judged = await judgedOf(run, ctx, payload.stack);
+      const evaluated = await judgedOf(run, ctx, payload.stack);
       // The service may have written since the plan was made.
-      const conflict = await findConflictFault(run.house, judged);
+      const conflict = await findConflictFault(run.house, evaluated);
       if (conflict) throw conflict;
-      await noteFound(run, judged);
-      await writeFiles(run, judged, ctx.signal);
+      await recordPreexistingFiles(run, evaluated);
+      await writeFiles(run, evaluated, ctx.signal);
     },
   };
 }
 
 const foundKey = (stack: string): string => `found/${stack}`;
 
-/** Which files of the revision lie there already, though it is not known that we wrote them: the record of what is written cannot tell later, and
- * were the service's the very same, they would be taken from it when the deploy fails and others are put back. */
-async function noteFound(
+/**
+ * Records which of the revision's files already exist although Windlass did not write them. If a service's file is
+ * identical to git's, the write record cannot tell them apart later, and reverting a failed deploy would delete it.
+ */
+async function recordPreexistingFiles(
   { house: { files, store, settings } }: Pick<DeployRun, 'house'>,
-  judged: Judged,
+  evaluated: Judged,
 ): Promise<void> {
-  const { name, stack } = judged;
-  // Nothing is put back then.
+  const { name, stack } = evaluated;
+  // A failed first deploy is not reverted.
   if (!store.applied(name)) return store.deleteValue(foundKey(name));
   const directory = treeDirOf(settings.stateDir, name);
   const written = store.written(name);
-  const before = foundIn(store, name);
+  const before = readPreexistingFiles(store, name);
   const found: string[] = [];
   for (const { path } of filesInPlace(stack.files, generationOf(store, name))) {
     const isNew = parseLine(written[path] ?? '').facts === '';
-    // What cannot be looked at may be there. What an earlier try found is on record as written since.
+    // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
+    // as written.
     if (isNew ? await files.exists(join(directory, path)).catch(() => true) : before.has(path)) found.push(path);
   }
   if (found.length > 0 || before.size > 0) store.putValue(foundKey(name), found);
 }
 
-const foundIn = (store: Store, stack: string): ReadonlySet<string> =>
+const readPreexistingFiles = (store: Store, stack: string): ReadonlySet<string> =>
   new Set((store.value(foundKey(stack)) as readonly string[] | undefined) ?? []);
 
-/** The files of what is deployed, in place of those of a revision that failed; what was there before that one stays. Answers why some could not
- * be written, each by itself: what the service wrote meanwhile keeps none of the others. */
+/**
+ * Replaces a failed revision's files with the applied revision's, and keeps files that existed before. A file that the
+ * service has changed is skipped without blocking the others. Returns the reason for each skipped file.
+ */
 export async function writeFilesBack(
   run: Pick<DeployRun, 'house' | 'bench'>,
-  judged: Judged,
+  evaluated: Judged,
 ): Promise<readonly string[]> {
   const { store } = run.house;
-  const { name, stack } = judged;
+  const { name, stack } = evaluated;
   const wanted = new Set(filesInPlace(stack.files, generationOf(store, name)).map(({ path }) => path));
-  const found = foundIn(store, name);
+  const found = readPreexistingFiles(store, name);
   const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
   store.putWritten(name, Object.fromEntries(written));
-  const left: string[] = [];
-  await writeFiles(run, judged, undefined, (_path, why) => left.push(why));
+  const conflicts: string[] = [];
+  await writeFiles(run, evaluated, undefined, (_path, detail) => conflicts.push(detail));
   store.deleteValue(foundKey(name));
-  return left;
+  return conflicts;
 }
 
 async function writeFiles(
-  { house, bench }: Pick<DeployRun, 'house' | 'bench'>,
-  judged: Judged,
+  { house: deps, bench: ctx }: Pick<DeployRun, 'house' | 'bench'>,
+  evaluated: Judged,
   signal?: AbortSignal,
-  left?: (path: string, why: string) => void,
+  onConflict?: (path: string, detail: string) => void,
 ): Promise<void> {
-  const { files, store, settings, source } = house;
-  const { name } = judged;
-  // On record before the files are mended: the containers that saw the edit are still to be made anew, also after a crash.
-  const edits = await bench.surveyor.edited(judged);
+  const { files, store, settings, source } = deps;
+  const { name } = evaluated;
+  // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
+  const edits = await ctx.surveyor.edited(evaluated);
   if (edits.length > 0) store.putValue(editedKey(name), edits);
-  const input = await describeFiles(house, judged);
-  const writable = await listWritablePaths(judged, input.directory, signal);
+  const input = await describeFiles(deps, evaluated);
+  const writable = await listWritablePaths(evaluated, input.directory, signal);
   store.putWritten(name, recordIntent(input.before, input.files));
   const written = await files.materialize({
     ...input,
@@ -108,12 +113,12 @@ async function writeFiles(
     saveTo: savedDirOf(settings.stateDir, name),
     read: (oid) => source.blob(oid, FILE_BYTES),
     cut: (placed) => store.putWritten(name, placed),
-    ...(left ? { left } : {}),
+    ...(onConflict ? { left: onConflict } : {}),
     ...(signal ? { signal } : {}),
   });
   store.putWritten(name, written);
-  await recordWritableFiles(house, judged);
-  await writePlaintext(house, judged.resolved.desired);
-  await openOverlayRoot(house, name)?.write(judged, signal, left);
-  await files.ensureFolder(judged.resolved.desired.projectDir);
+  await recordWritableFiles(deps, evaluated);
+  await writePlaintext(deps, evaluated.resolved.desired);
+  await openOverlayRoot(deps, name)?.write(evaluated, signal, onConflict);
+  await files.ensureFolder(evaluated.resolved.desired.projectDir);
 }

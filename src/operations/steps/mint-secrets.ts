@@ -1,30 +1,30 @@
-// Step: every secret that the stack asks Windlass to make is in the vault, and what is desired is known with it. Changes the vault only.
+// The deploy step that generates the stack's missing secrets in the vault, and resolves the stack again with them.
 import type { Step } from '../../engine/step.ts';
 import { type DeployRun, type DeployTarget, judgedOf, setJudged } from '../deploy-run.ts';
 
 export function mintSecrets(run: DeployRun): Step<DeployTarget> {
   const { store } = run.house;
-  const unmintedOf = async (ctx: Parameters<typeof judgedOf>[1], stack: string) =>
+  const listUnminted = async (ctx: Parameters<typeof judgedOf>[1], stack: string) =>
     (await judgedOf(run, { cache: ctx.cache, fresh: false }, stack)).resolved.unminted;
   return {
     name: 'mint-secrets',
-    title: 'make the secrets',
+    title: 'generate secrets',
     touches: 'vault',
     deadlineMs: 2 * 60_000,
-    applicable: async (ctx, { payload }) => (await unmintedOf(ctx, payload.stack)).length > 0,
+    applicable: async (ctx, { payload }) => (await listUnminted(ctx, payload.stack)).length > 0,
     async check(ctx, { payload }) {
-      const unminted = await unmintedOf(ctx, payload.stack);
-      const note = unminted.map(({ key, scopes }) => `mint ${key} of ${scopes[0] ?? 'fleet'}`).join('\n');
+      const unminted = await listUnminted(ctx, payload.stack);
+      const note = unminted.map(({ key, scopes }) => `generate ${key} of ${scopes[0] ?? 'fleet'}`).join('\n');
       return { satisfied: unminted.length === 0, ...(note === '' ? {} : { note }) };
     },
     async execute(ctx, { payload }) {
       const planned = await judgedOf(run, { cache: ctx.cache, fresh: false }, payload.stack);
-      const judged = await run.bench.surveyor.mint(planned, ctx.signal);
-      setJudged(run, ctx, judged);
-      // The attempt was begun with what was desired as far as it was known.
+      const evaluated = await run.bench.surveyor.mint(planned, ctx.signal);
+      setJudged(run, ctx, evaluated);
+      // The attempt was stored with the digest from before the secrets existed.
       const attempt = store.attempt(payload.stack);
-      if (attempt) store.putAttempt({ ...attempt, digest: judged.resolved.desired.digest });
+      if (attempt) store.putAttempt({ ...attempt, digest: evaluated.resolved.desired.digest });
     },
-    verify: async (ctx, { payload }) => (await unmintedOf(ctx, payload.stack)).length === 0,
+    verify: async (ctx, { payload }) => (await listUnminted(ctx, payload.stack)).length === 0,
   };
 }

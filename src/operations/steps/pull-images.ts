@@ -1,4 +1,4 @@
-// Steps: every image that a new container needs is on the engine, pulled or built, before any container is touched.
+// The deploy steps that pull and build all required images before any container is changed.
 import { imageNamed, normalTag, type ObservedIndex } from '../../core/diff/index-observed.ts';
 import { Fault } from '../../core/fault.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
@@ -10,35 +10,35 @@ import type { Judged } from '../survey.ts';
 
 const DEADLINE_MS = 30 * 60_000;
 
-interface Needs {
+interface RequiredImages {
   readonly pull: readonly string[];
   readonly build: readonly DesiredService[];
 }
 
 /** `pull_policy: always` pulls once per deploy of a changed stack, not at each heal. */
-function needsOf(judged: Judged, index: ObservedIndex, pulled: ReadonlySet<string>): Needs {
+function listRequiredImages(evaluated: Judged, index: ObservedIndex, pulled: ReadonlySet<string>): RequiredImages {
   const pull = new Set<string>();
   const build: DesiredService[] = [];
-  const { services } = judged.resolved.desired;
+  const { services } = evaluated.resolved.desired;
   for (const service of services) {
-    const changes = judged.diff.changes.filter(
+    const changes = evaluated.diff.changes.filter(
       (change) => change.service === service.name && (change.repair === 'create' || change.repair === 'recreate'),
     );
     if (changes.length === 0) continue;
-    const there = imageNamed(index, service.image);
+    const localImage = imageNamed(index, service.image);
     // A worker often runs the image that another service builds.
     const builder = [service, ...services].find(
-      (one) => one.build && normalTag(one.image) === normalTag(service.image),
+      (candidate) => candidate.build && normalTag(candidate.image) === normalTag(service.image),
     );
     if (builder) {
-      if (there?.labels[LABELS.build] !== builder.build?.digest && !build.includes(builder)) build.push(builder);
-    } else if (!there) {
+      if (localImage?.labels[LABELS.build] !== builder.build?.digest && !build.includes(builder)) build.push(builder);
+    } else if (!localImage) {
       if (service.pullPolicy === 'never')
         throw new Fault('IMAGE_MISSING', `image ${service.image} is not on the engine and its pull_policy is never`, {
           data: { image: service.image, service: service.name },
         });
       pull.add(service.image);
-    } else if (service.pullPolicy === 'always' && judged.diff.situation !== 'drift' && !pulled.has(service.image))
+    } else if (service.pullPolicy === 'always' && evaluated.diff.situation !== 'drift' && !pulled.has(service.image))
       pull.add(service.image);
   }
   return { pull: [...pull], build };
@@ -46,38 +46,48 @@ function needsOf(judged: Judged, index: ObservedIndex, pulled: ReadonlySet<strin
 
 const pulledKey = planKey<ReadonlySet<string>>('pulled images');
 
-async function lookFor(run: DeployRun, ctx: StepContext, stack: string): Promise<{ judged: Judged; needs: Needs }> {
-  const judged = await judgedOf(run, ctx, stack);
-  const index = ctx.fresh ? await run.bench.look.fresh('known') : judged.index;
-  return { judged, needs: needsOf(judged, index, ctx.cache.get(pulledKey.at(stack)) ?? new Set()) };
+async function checkImages(
+  run: DeployRun,
+  ctx: StepContext,
+  stack: string,
+): Promise<{ judged: Judged; needs: RequiredImages }> {
+  const evaluated = await judgedOf(run, ctx, stack);
+  const index = ctx.fresh ? await run.bench.look.fresh('known') : evaluated.index;
+  return {
+    judged: evaluated,
+    needs: listRequiredImages(evaluated, index, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
+  };
 }
 
-const noteOf = (words: readonly string[]) => ({
-  satisfied: words.length === 0,
-  ...(words.length > 0 ? { note: words.join('\n') } : {}),
+const toCheckResult = (actions: readonly string[]) => ({
+  satisfied: actions.length === 0,
+  ...(actions.length > 0 ? { note: actions.join('\n') } : {}),
 });
 
-/** Before the files are written: a pull takes minutes and fails often, and what runs sees its mounted files. */
+/**
+ * Runs before the files are written, because pulls are slow and often fail, and running containers see mounted files
+ * immediately.
+ */
 export function pullImages(run: DeployRun): Step<DeployTarget> {
-  const { runtime } = run.house;
+  const { runtime: engine } = run.house;
   return {
     name: 'pull-images',
-    title: 'pull the images',
+    title: 'pull images',
     touches: 'runtime',
     deadlineMs: DEADLINE_MS,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const { needs } = await lookFor(run, ctx, payload.stack);
-      return noteOf(needs.pull.map((image) => `pull ${image}`));
+      const { needs } = await checkImages(run, ctx, payload.stack);
+      return toCheckResult(needs.pull.map((image) => `pull ${image}`));
     },
     async execute(ctx, { payload }) {
-      const { judged, needs } = await lookFor(run, ctx, payload.stack);
+      const { judged: evaluated, needs } = await checkImages(run, ctx, payload.stack);
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (const image of needs.pull) {
           ctx.note(`pull ${image}`);
-          const user = judged.resolved.desired.services.find((one) => one.image === image);
-          await runtime.pull(image, ctx.signal, user?.fields['platform']);
+          const user = evaluated.resolved.desired.services.find((service) => service.image === image);
+          await engine.pull(image, ctx.signal, user?.fields['platform']);
         }
         ctx.cache.set(pulledKey.at(payload.stack), new Set(needs.pull));
       } finally {
@@ -88,26 +98,26 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
 }
 
 export function buildImages(run: DeployRun): Step<DeployTarget> {
-  const { runtime } = run.house;
+  const { runtime: engine } = run.house;
   return {
     name: 'build-images',
-    title: 'build the images',
+    title: 'build images',
     touches: 'runtime',
     deadlineMs: DEADLINE_MS,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const { needs } = await lookFor(run, ctx, payload.stack);
-      return noteOf(needs.build.map((one) => `build ${one.image}`));
+      const { needs } = await checkImages(run, ctx, payload.stack);
+      return toCheckResult(needs.build.map((service) => `build ${service.image}`));
     },
     async execute(ctx, { payload }) {
-      const { judged, needs } = await lookFor(run, ctx, payload.stack);
-      const { desired } = judged.resolved;
+      const { judged: evaluated, needs } = await checkImages(run, ctx, payload.stack);
+      const { desired } = evaluated.resolved;
       const release = await run.worker?.acquire(ctx.signal);
       try {
-        await runtime.build({
+        await engine.build({
           project: desired.project,
           projectDir: desired.projectDir,
-          model: await judged.resolved.model(ctx.signal),
+          model: await evaluated.resolved.model(ctx.signal),
           services: needs.build.map((service) => service.name),
           signal: ctx.signal,
           note: (line) => ctx.note(line),

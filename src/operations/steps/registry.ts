@@ -1,4 +1,4 @@
-// Registry of the deploy's steps, by name.
+// Creates the steps of a deploy, in order.
 import type { Step } from '../../engine/step.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { converge } from './converge.ts';
@@ -11,8 +11,8 @@ import { settle } from './settle.ts';
 
 export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
   const { timeoutMs } = run.house.settings;
-  const timeoutOf = (stack: string): number => run.judged.get(stack)?.stack.timeoutMs ?? timeoutMs;
-  const longest = Math.max(timeoutMs, ...[...run.judged.keys()].map(timeoutOf));
+  const getTimeout = (stack: string): number => run.judged.get(stack)?.stack.timeoutMs ?? timeoutMs;
+  const maxTimeoutMs = Math.max(timeoutMs, ...[...run.judged.keys()].map(getTimeout));
   return [
     finishHooks(run),
     mintSecrets(run),
@@ -20,8 +20,8 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     materialize(run),
     buildImages(run),
     runHooks(run, 'before'),
-    converge(run, longest),
-    settle(run, timeoutOf),
+    converge(run, maxTimeoutMs),
+    settle(run, getTimeout),
     runHooks(run, 'after'),
     record(run),
   ];

@@ -1,4 +1,5 @@
-// Step: the stack is well and stays well for the settle window. "The command exited 0" is not success.
+// The deploy step that waits until the stack has stayed healthy for the settle period. A successful `up` does not prove
+// that.
 
 import { projectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
@@ -10,58 +11,58 @@ import { lastLines } from '../last-lines.ts';
 
 export const settledKey = planKey<Health>('settled');
 
-export function settle(run: DeployRun, timeoutOf: (stack: string) => number): Step<DeployTarget> {
+export function settle(run: DeployRun, getTimeout: (stack: string) => number): Step<DeployTarget> {
   const { clock, settings } = run.house;
   return {
     name: 'settle',
-    title: 'wait until it is stable',
+    title: 'wait until stable',
     touches: 'nothing',
     applicable: () => true,
     async check(ctx, { payload }) {
-      const judged = await judgedOf(run, ctx, payload.stack);
-      const known = ctx.cache.get(settledKey.at(payload.stack)) !== undefined;
+      const evaluated = await judgedOf(run, ctx, payload.stack);
+      const hasSettled = ctx.cache.get(settledKey.at(payload.stack)) !== undefined;
       const inSync =
-        judged.diff.changes.length === 0 && judged.applied?.desired.digest === judged.resolved.desired.digest;
-      return { satisfied: known || (inSync && judged.health.state === 'healthy') };
+        evaluated.diff.changes.length === 0 && evaluated.applied?.desired.digest === evaluated.resolved.desired.digest;
+      return { satisfied: hasSettled || (inSync && evaluated.health.state === 'healthy') };
     },
     async execute(ctx, { payload }) {
       const superseded = run.superseded?.get(payload.stack);
-      const either = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
-      const begun = clock.nowMs();
-      const deadline = begun + timeoutOf(payload.stack);
-      const first = new Map<string, number>();
-      let goodSince: number | null = null;
+      const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
+      const startMs = clock.nowMs();
+      const deadline = startMs + getTimeout(payload.stack);
+      const initialRestarts = new Map<string, number>();
+      let healthySinceMs: number | null = null;
       let samples = 0;
-      const pause = Math.max(50, Math.floor(settings.settleMs / settings.settleSamples));
+      const intervalMs = Math.max(50, Math.floor(settings.settleMs / settings.settleSamples));
       for (;;) {
         ctx.signal.throwIfAborted();
-        // Nobody needs to know whether a revision is stable that is to be replaced.
+        // Do not wait for a revision that is about to be replaced.
         if (superseded?.aborted) throw supersededFault();
-        const judged = await judgedOf(run, { cache: ctx.cache, fresh: true }, payload.stack);
-        const { desired } = judged.resolved;
-        const containers = projectContainers(judged.index, desired.project);
+        const evaluated = await judgedOf(run, { cache: ctx.cache, fresh: true }, payload.stack);
+        const { desired } = evaluated.resolved;
+        const containers = projectContainers(evaluated.index, desired.project);
         const restarts = new Map<string, number>();
-        for (const one of containers) {
-          const count = one.detail?.restartCount ?? 0;
-          if (!first.has(one.id)) first.set(one.id, count);
-          restarts.set(one.id, count - (first.get(one.id) ?? 0));
+        for (const container of containers) {
+          const count = container.detail?.restartCount ?? 0;
+          if (!initialRestarts.has(container.id)) initialRestarts.set(container.id, count);
+          restarts.set(container.id, count - (initialRestarts.get(container.id) ?? 0));
         }
-        const health = healthOf(desired, containers, judged.applied, restarts);
+        const health = healthOf(desired, containers, evaluated.applied, restarts);
         const now = clock.nowMs();
-        if (health.state === 'failed') throw await faultOf(run, health.problems);
+        if (health.state === 'failed') throw await createHealthFault(run, health.problems);
         if (health.state === 'healthy') {
-          goodSince ??= now;
+          healthySinceMs ??= now;
           samples++;
-          if (now - goodSince >= settings.settleMs && samples >= settings.settleSamples) {
+          if (now - healthySinceMs >= settings.settleMs && samples >= settings.settleSamples) {
             ctx.cache.set(settledKey.at(payload.stack), health);
             return;
           }
         } else {
-          goodSince = null;
+          healthySinceMs = null;
           samples = 0;
         }
-        if (now >= deadline) throw await faultOf(run, health.problems);
-        await clock.sleep(Math.min(pause, Math.max(10, deadline - now)), either).catch(() => {
+        if (now >= deadline) throw await createHealthFault(run, health.problems);
+        await clock.sleep(Math.min(intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
           ctx.signal.throwIfAborted();
         });
       }
@@ -70,7 +71,7 @@ export function settle(run: DeployRun, timeoutOf: (stack: string) => number): St
   };
 }
 
-async function faultOf(run: DeployRun, problems: readonly Problem[]): Promise<Fault> {
+async function createHealthFault(run: DeployRun, problems: readonly Problem[]): Promise<Fault> {
   const [worst] = [...problems].sort(
     (a, b) => Number(a.code === 'SETTLE_TIMEOUT') - Number(b.code === 'SETTLE_TIMEOUT'),
   );
