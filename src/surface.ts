@@ -62,7 +62,7 @@ import { maskModel } from './operations/mask-model.ts';
 import type { ServiceFile } from './operations/mounted-files/ownership.ts';
 import { type Resolution, resolveConflicts } from './operations/mounted-files/resolve-conflicts.ts';
 import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
-import { clashesOf, type Succession, successionsOf } from './operations/ports-claimed.ts';
+import { clashesOf, ownClash, type Succession, successionsOf } from './operations/ports-claimed.ts';
 import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
 import { hideDeployedSecrets } from './operations/resolve/deployed-secrets.ts';
 import { InvalidStack } from './operations/resolve/invalid-stack.ts';
@@ -244,10 +244,11 @@ export class Surface {
         }
       }),
     );
-    for (const [name, { code, message, help, data }] of clashesOf(claimants, NOTHING_OBSERVED)) {
+    const selfConflicting = new Set(claimants.filter((stack) => ownClash(stack) !== null).map(({ name }) => name));
+    for (const [name, { code, message, help }] of clashesOf(claimants, NOTHING_OBSERVED)) {
       const place = snapshot.fleet.stacks.get(name)?.place;
       // A conflict between two stacks is only a warning, because one of them may be stopped.
-      const severity = data['holder'] === `stack ${name}` ? 'error' : 'warning';
+      const severity = selfConflicting.has(name) ? 'error' : 'warning';
       diagnostics.push({ severity, code, summary: message, help, ...(place ? { place } : {}), stack: name });
     }
     return { at: snapshot, diagnostics, faults };

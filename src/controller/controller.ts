@@ -31,7 +31,7 @@ import { cutOf, type TakenUp } from '../operations/hooks/resume-interrupted.ts';
 import type { House } from '../operations/house.ts';
 import { endRunsLeft, endRunsOfTheDead } from '../operations/interrupted-runs.ts';
 import { isHeld, isShut } from '../operations/leases.ts';
-import { accept, acceptedKey, brokenLineage } from '../operations/lineage.ts';
+import { accept, acceptedKey, brokenLineage, readRewrittenTip, recordRewrittenTip } from '../operations/lineage.ts';
 import { type Leaving, type Succession, successionsOf } from '../operations/ports-claimed.ts';
 import { rollBack } from '../operations/rollback.ts';
 import { healsOf, settleStack, untouchedOutcome } from '../operations/settle-stack.ts';
@@ -82,11 +82,10 @@ const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((acti
 const UNQUIESCE_RETRY_MS = 60_000;
 
 /** Returns the message of the SourceRecovered event, which depends on the problem that ended. */
-function describeRecovery({ reason, message }: Pick<Condition, 'reason' | 'message'>, tip: string): string {
+function describeRecovery(reason: Condition['reason'], isRewrittenTip: boolean): string {
   if (reason === 'NotVerified') return 'the newest commit is accepted';
   if (reason !== 'HistoryRewritten') return 'the source is reachable again';
-  const rejection = / is at ([0-9a-f]{12}),/.exec(message)?.[1];
-  return rejection !== undefined && tip.startsWith(rejection)
+  return isRewrittenTip
     ? 'the rewritten history was accepted'
     : 'the newest commit descends from an accepted commit again';
 }
@@ -323,6 +322,7 @@ export class Controller {
       rejection ??= snapshot ? await unverified(this.#ctx, snapshot, this.#snapshot) : null;
       this.#verified = verificationOf(this.#deps, rejection, tip);
       if (rejection) {
+        if (rejection.code === 'HISTORY_REWRITTEN') recordRewrittenTip(this.#deps, tip);
         this.#setSourceState({ kind: 'source-unreachable', fault: rejection });
         // The last accepted commit stays in effect. After a restart it is read from the state.
         if (this.#snapshot) return void (rejection.code === 'NOT_VERIFIED' && (await this.sweep(trigger)));
@@ -752,7 +752,12 @@ export class Controller {
     store.putConditions(FLEET, [condition]);
     if (this.#sourceError) this.#emit(FLEET, 'error', reason, message);
     else if (before?.status === 'False')
-      this.#emit(FLEET, 'info', 'SourceRecovered', describeRecovery(before, this.#snapshot?.revision.commit ?? ''));
+      this.#emit(
+        FLEET,
+        'info',
+        'SourceRecovered',
+        describeRecovery(before.reason, readRewrittenTip(this.#deps) === condition.revision),
+      );
   }
 
   /**

@@ -8,6 +8,17 @@ export const acceptedKey = (source: string): string => `accepted/${source}`;
 /** The key of the SourceSpec that this state directory was last deployed from. */
 export const SOURCE_KEY = 'source';
 
+const rewrittenTipKey = (source: string): string => `rewritten-tip/${source}`;
+
+/** Returns the last tip that the controller rejected for its rewritten history, or null. */
+export const readRewrittenTip = ({ store, source }: House): string | null =>
+  (store.value(rewrittenTipKey(source.spec.name)) as string | undefined) ?? null;
+
+/** The record tells the controller later, even after a restart, whether this tip was accepted or replaced. */
+export function recordRewrittenTip(deps: House, tip: string): void {
+  if (readRewrittenTip(deps) !== tip) deps.store.putValue(rewrittenTipKey(deps.source.spec.name), tip);
+}
+
 /**
  * Returns HISTORY_REWRITTEN unless `tip` descends from the accepted commit or none was accepted yet. It checks the
  * ledger as well as the state, because restoring the state does not roll the ledger back.
