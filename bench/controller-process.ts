@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openSimRuntime } from '../src/adapters/sim/runtime.ts';
 import { SimWorld } from '../src/adapters/sim/world.ts';
-import { HEAP_LOOK_MS, keepHeapSmall } from '../src/cli/commands/run.ts';
+import { HEAP_LOOK_MS, keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
 import { openHouse } from '../src/wire.ts';
 

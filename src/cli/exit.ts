@@ -1,5 +1,6 @@
-// The process exit codes, and the mapping from faults to them.
+// The process exit codes, and the mapping from faults and plan errors to them.
 import type { Fault } from '../core/fault.ts';
+import type { PlanView } from '../surface.ts';
 
 export const EXIT = { done: 0, failed: 1, changes: 2, usage: 3, declined: 4, refused: 5, locked: 6 } as const;
 
@@ -17,3 +18,20 @@ const FAULT_EXITS: Partial<Record<Fault['code'], number>> = {
 export function exitOf(fault: Fault): number {
   return FAULT_EXITS[fault.code] ?? EXIT.failed;
 }
+
+/** Returns the exit code for the plan's errors, or 0 if it has none. An invalid spec outranks a stack's fault. */
+export function errorExit(view: PlanView): number {
+  if (view.denied) return exitOf(view.denied);
+  if (isInvalid(view)) return EXIT.usage;
+  const refused = view.surveyed.find((stack) => stack.kind === 'refused');
+  return refused?.kind === 'refused' ? exitOf(refused.fault) : EXIT.done;
+}
+
+/** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */
+export function leftOutExit(view: PlanView): number {
+  return isInvalid(view) ? EXIT.failed : errorExit(view);
+}
+
+const isInvalid = (view: PlanView): boolean =>
+  view.surveyed.some((stack) => stack.kind === 'invalid') ||
+  view.at.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');

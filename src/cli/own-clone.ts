@@ -1,7 +1,8 @@
 // Shared by the commands that sign in the user's clone: opens the clone and checks the signing key and flags.
 import { parseDuration } from '../core/spec/duration.ts';
 import { formatInstant, parseInstant } from '../core/spec/request.ts';
-import type { CloneAuthority, CloneDesk, Signer } from '../surface/clone-desk.ts';
+import type { CloneAuthority } from '../surface/clone-authority.ts';
+import type { CloneDesk, Signer } from '../surface/clone-desk.ts';
 import { type CommandContext, type Flags, textFlag, UsageError } from './command.ts';
 
 export async function deskOf({ clone }: Pick<CommandContext, 'clone'>): Promise<CloneDesk> {
@@ -12,7 +13,7 @@ export async function deskOf({ clone }: Pick<CommandContext, 'clone'>): Promise<
 
 /** Returns null if the current directory is not in a git clone. */
 export async function deskIfThere(context: Pick<CommandContext, 'clone'>): Promise<CloneDesk | null> {
-  const { unlessRefused } = await import('../surface/clone-desk.ts');
+  const { unlessRefused } = await import('../surface/clone-authority.ts');
   return deskOf(context).catch(unlessRefused);
 }
 

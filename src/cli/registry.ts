@@ -4,6 +4,9 @@ import type { Command } from './command.ts';
 import { command as apply } from './commands/apply.ts';
 import * as approval from './commands/approve.ts';
 import * as backups from './commands/backups.ts';
+import * as backupsRemove from './commands/backups-remove.ts';
+import * as backupsTransfer from './commands/backups-transfer.ts';
+import { verify as verifyBackups } from './commands/backups-verify.ts';
 import * as catalog from './commands/catalog.ts';
 import { command as check } from './commands/check.ts';
 import { command as completion } from './commands/completion.ts';
@@ -77,12 +80,12 @@ export const COMMANDS: readonly Command[] = [
   backups.backup,
   backups.list,
   backups.show,
-  backups.verify,
+  verifyBackups,
   backups.drill,
-  backups.prune,
-  backups.remove,
-  backups.exportOne,
-  backups.importOne,
+  backupsRemove.prune,
+  backupsRemove.remove,
+  backupsTransfer.exportOne,
+  backupsTransfer.importOne,
   replicas.replicate,
   replicas.fetchOne,
   request.restore,

@@ -3,19 +3,12 @@ import { readFile, stat } from 'node:fs/promises';
 import type { Fault } from '../../core/fault.ts';
 import type { SavedPlan } from '../../surface.ts';
 import { type Command, listFlag, textFlag, UsageError } from '../command.ts';
-import { EXIT, exitOf } from '../exit.ts';
+import { EXIT, errorExit, exitOf, leftOutExit } from '../exit.ts';
 import { progressOf } from '../progress.ts';
 import { plural } from '../views/diagnostic.ts';
 import { formatFault } from '../views/fault.ts';
-import {
-  errorExit,
-  formatKept,
-  formatPlan,
-  formatRemoved,
-  hasChanges,
-  leftOutExit,
-  leftOutJson,
-} from '../views/plan.ts';
+import { formatKept, formatPlan, formatRemoved, hasChanges } from '../views/plan.ts';
+import { leftOutJson } from '../views/plan-json.ts';
 import { oneLine } from '../views/table.ts';
 
 const MAX_PLAN_BYTES = 1024 * 1024;

@@ -1,12 +1,14 @@
 // `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
 import { helpOf } from '../../core/state/trust/authority.ts';
 import { idOfPath, requestPath } from '../../core/state/trust/request-file.ts';
-import type { CloneDesk, RequestHere, TrustChanges } from '../../surface/clone-desk.ts';
+import type { CloneDesk, RequestHere } from '../../surface/clone-desk.ts';
+import type { TrustChanges } from '../../surface/clone-trust-changes.ts';
 import { type Command, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { deskIfThere, deskOf } from '../own-clone.ts';
 import { formatDiagnostic, inReadingOrder, plural } from '../views/diagnostic.ts';
-import { formatPlan, planJson } from '../views/plan.ts';
+import { formatPlan } from '../views/plan.ts';
+import { planJson } from '../views/plan-json.ts';
 import { oneLine } from '../views/table.ts';
 
 interface RequestRow {

@@ -1,8 +1,9 @@
 // `windlass plan`: shows what `apply` would change, without changing anything.
 import { writeFile } from 'node:fs/promises';
 import { type Command, textFlag } from '../command.ts';
-import { EXIT } from '../exit.ts';
-import { errorExit, formatPlan, hasChanges, planJson } from '../views/plan.ts';
+import { EXIT, errorExit } from '../exit.ts';
+import { formatPlan, hasChanges } from '../views/plan.ts';
+import { planJson } from '../views/plan-json.ts';
 
 export const command: Command = {
   words: ['plan'],

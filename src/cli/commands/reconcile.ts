@@ -2,11 +2,11 @@
 import { Fault } from '../../core/fault.ts';
 import type { Surface } from '../../surface.ts';
 import { type Command, type CommandContext, durationFlag, UsageError } from '../command.ts';
-import { EXIT, exitOf } from '../exit.ts';
+import { EXIT, exitOf, leftOutExit } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { progressOf } from '../progress.ts';
 import { formatFault } from '../views/fault.ts';
-import { formatPlan, leftOutExit } from '../views/plan.ts';
+import { formatPlan } from '../views/plan.ts';
 import { oneLine } from '../views/table.ts';
 
 export const command: Command = {

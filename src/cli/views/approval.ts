@@ -4,7 +4,8 @@ import { ruleInWords } from '../../core/state/trust/policy-words.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import type { RequestRules } from '../../core/state/trust/request-rules.ts';
 import { writtenOut } from '../../core/state/trust/unseen.ts';
-import type { CloneAuthority, Made } from '../../surface/clone-desk.ts';
+import type { CloneAuthority } from '../../surface/clone-authority.ts';
+import type { Made } from '../../surface/clone-desk.ts';
 import type { Painter } from '../io.ts';
 import { KEY } from './fault.ts';
 

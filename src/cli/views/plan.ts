@@ -5,7 +5,6 @@ import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { PlanView, Succession } from '../../surface.ts';
-import { EXIT, exitOf } from '../exit.ts';
 import type { Painter } from '../io.ts';
 import { formatDiagnostic, inReadingOrder, plural } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
@@ -50,23 +49,6 @@ const willDeploy = ({ work }: PlanView, stack: string): boolean => work.some(({ 
 export function hasChanges(view: PlanView): boolean {
   return countChanges(view).size > 0 || view.left.size > 0;
 }
-
-/** Returns the exit code for the plan's errors, or 0 if it has none. An invalid spec outranks a stack's fault. */
-export function errorExit(view: PlanView): number {
-  if (view.denied) return exitOf(view.denied);
-  if (isInvalid(view)) return EXIT.usage;
-  const refused = view.surveyed.find((stack) => stack.kind === 'refused');
-  return refused?.kind === 'refused' ? exitOf(refused.fault) : EXIT.done;
-}
-
-/** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */
-export function leftOutExit(view: PlanView): number {
-  return isInvalid(view) ? EXIT.failed : errorExit(view);
-}
-
-const isInvalid = (view: PlanView): boolean =>
-  view.surveyed.some((stack) => stack.kind === 'invalid') ||
-  view.at.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');
 
 export function formatPlan(io: Painter, view: PlanView): string {
   const lines: string[] = [`revision ${formatRevision(view.at.revision)}  ${oneLine(view.at.revision.subject)}`, ''];
@@ -175,19 +157,6 @@ function formatSummary(view: PlanView): string {
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }
 
-/** Maps each stack that an apply skipped to the error that caused it. */
-export function leftOutJson(view: PlanView): Record<string, unknown> {
-  return Object.fromEntries(
-    view.surveyed.flatMap((stack): [string, unknown][] =>
-      stack.kind === 'invalid'
-        ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
-        : stack.kind === 'refused'
-          ? [[stack.name, { code: stack.fault.code, message: stack.fault.message }]]
-          : [],
-    ),
-  );
-}
-
 export function formatHold(hold: Hold): string {
   const until = hold.untilMs > 0 ? ` until ${new Date(hold.untilMs).toISOString()}` : '';
   return `${hold.kind}${until}${hold.reason ? `: ${oneLine(hold.reason)}` : ''}`;
@@ -206,52 +175,4 @@ export function paintMarks(io: Painter, lines: readonly string[]): string[] {
       | undefined;
     return style && mark ? `  ${io.paint(style, mark)}${text.slice(3)}` : text;
   });
-}
-
-/** Builds the output of `plan -o json`. Its field names are a stable interface, and it contains no secrets. */
-export function planJson(view: PlanView): unknown {
-  const names = new Set(view.gone.removable.map((candidate) => candidate.stack));
-  return {
-    windlass: 'plan-view',
-    version: 1,
-    revision: view.at.revision.commit,
-    digest: view.digest,
-    counts: Object.fromEntries(countChanges(view)),
-    stacks: view.surveyed.map((stack) => {
-      if (stack.kind === 'invalid') return { stack: stack.name, state: 'invalid', diagnostics: stack.diagnostics };
-      if (stack.kind === 'refused')
-        return {
-          stack: stack.name,
-          state: 'refused',
-          code: stack.fault.code,
-          message: stack.fault.message,
-          changes: stack.judged?.diff.changes ?? [],
-        };
-      const { situation, changes, untouched, warnings } = stack.diff;
-      const hold = view.held.get(stack.name);
-      return {
-        stack: stack.name,
-        state: situation,
-        changes,
-        untouched,
-        warnings,
-        desired: stack.resolved.desired.digest,
-        hooks: view.hooks.get(stack.name) ?? [],
-        ...(hold ? { held: hold } : {}),
-      };
-    }),
-    interrupted: Object.fromEntries(view.left),
-    uninstall: [...names],
-    uninstallBefore: Object.fromEntries(
-      view.successions.map(({ leaver, by, what }) => [leaver.stack, { stack: by, takes: what }]),
-    ),
-    uninstallHooks: Object.fromEntries([...names].map((stack) => [stack, view.hooks.get(stack) ?? []])),
-    lostHooks: Object.fromEntries([...view.lostHooks].filter(([stack]) => names.has(stack))),
-    kept: view.gone.kept.map((candidate) => candidate.stack),
-    byRequest: view.byRequest,
-    guard: view.gone.guard,
-    pruneDigest: view.gone.digest,
-    refused: view.denied ? { code: view.denied.code, message: view.denied.message } : null,
-    diagnostics: view.at.fleet.diagnostics,
-  };
 }

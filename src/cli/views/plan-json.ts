@@ -1,0 +1,64 @@
+// Converts a plan to the JSON that `plan`, `apply` and `check` print.
+import type { PlanView } from '../../surface.ts';
+import { countChanges } from './plan.ts';
+
+/** Maps each stack that an apply skipped to the error that caused it. */
+export function leftOutJson(view: PlanView): Record<string, unknown> {
+  return Object.fromEntries(
+    view.surveyed.flatMap((stack): [string, unknown][] =>
+      stack.kind === 'invalid'
+        ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
+        : stack.kind === 'refused'
+          ? [[stack.name, { code: stack.fault.code, message: stack.fault.message }]]
+          : [],
+    ),
+  );
+}
+
+/** Builds the output of `plan -o json`. Its field names are a stable interface, and it contains no secrets. */
+export function planJson(view: PlanView): unknown {
+  const names = new Set(view.gone.removable.map((candidate) => candidate.stack));
+  return {
+    windlass: 'plan-view',
+    version: 1,
+    revision: view.at.revision.commit,
+    digest: view.digest,
+    counts: Object.fromEntries(countChanges(view)),
+    stacks: view.surveyed.map((stack) => {
+      if (stack.kind === 'invalid') return { stack: stack.name, state: 'invalid', diagnostics: stack.diagnostics };
+      if (stack.kind === 'refused')
+        return {
+          stack: stack.name,
+          state: 'refused',
+          code: stack.fault.code,
+          message: stack.fault.message,
+          changes: stack.judged?.diff.changes ?? [],
+        };
+      const { situation, changes, untouched, warnings } = stack.diff;
+      const hold = view.held.get(stack.name);
+      return {
+        stack: stack.name,
+        state: situation,
+        changes,
+        untouched,
+        warnings,
+        desired: stack.resolved.desired.digest,
+        hooks: view.hooks.get(stack.name) ?? [],
+        ...(hold ? { held: hold } : {}),
+      };
+    }),
+    interrupted: Object.fromEntries(view.left),
+    uninstall: [...names],
+    uninstallBefore: Object.fromEntries(
+      view.successions.map(({ leaver, by, what }) => [leaver.stack, { stack: by, takes: what }]),
+    ),
+    uninstallHooks: Object.fromEntries([...names].map((stack) => [stack, view.hooks.get(stack) ?? []])),
+    lostHooks: Object.fromEntries([...view.lostHooks].filter(([stack]) => names.has(stack))),
+    kept: view.gone.kept.map((candidate) => candidate.stack),
+    byRequest: view.byRequest,
+    guard: view.gone.guard,
+    pruneDigest: view.gone.digest,
+    refused: view.denied ? { code: view.denied.code, message: view.denied.message } : null,
+    diagnostics: view.at.fleet.diagnostics,
+  };
+}

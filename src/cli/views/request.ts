@@ -1,0 +1,185 @@
+// Formats a request's state, its signatures, and how to fix the signatures that do not count.
+import { LEFT_BRANCH } from '../../core/request/life.ts';
+import { helpOf, type IgnoredCode } from '../../core/state/trust/authority.ts';
+import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
+import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
+import type { Painter } from '../io.ts';
+import { oneLine } from './table.ts';
+
+const PENDING_STATES = new Set<string>(['observed', 'verifying', 'awaitingApprovals', 'scheduled']);
+/** In these states, the request may have been executed partly or completely. */
+const UNFINISHED_CLAIM_STATES = new Set<string>(['claimed', 'executing', 'indeterminate']);
+
+/** Returns the stored state of a claimed or finished request, and the current evaluation of a pending one. */
+const resolveStatus = ({ snapshot, evaluation }: RequestView): { state: string; reason: string; detail: string } => {
+  const isPastPending = snapshot !== null && !PENDING_STATES.has(snapshot.state);
+  if (!isPastPending && evaluation === null && snapshot !== null) {
+    const isRecorded = snapshot.reason === LEFT_BRANCH;
+    const detail = isRecorded ? snapshot.detail : 'the request file is not in the latest commit';
+    return { state: 'gone', reason: LEFT_BRANCH, detail };
+  }
+  if (isPastPending || evaluation === null) return snapshot ?? { state: 'unknown', reason: '', detail: '' };
+  if (snapshot?.reason === 'waits' && evaluation.state === 'ready') return snapshot;
+  return evaluation;
+};
+
+/** Returns the request as it was when claimed, or else as it is in the latest commit. */
+const getRequest = ({ evaluation, claimed }: RequestView) => claimed?.request ?? evaluation?.request ?? null;
+
+export const formatRequestRow = (view: RequestView): string[] => {
+  const { state, reason, detail } = resolveStatus(view);
+  return [
+    oneLine(view.id),
+    getRequest(view)?.kind ?? '-',
+    state,
+    oneLine([reason, detail].filter((part) => part !== '').join(': ')),
+  ];
+};
+
+type Remedy = 'sign-again' | 'use-unrevoked-key' | 'use-policy-key' | 'fix-revocation-list';
+
+/** Reasons for ignoring a statement that have a common remedy, which is printed once per request. */
+const IGNORED_CAUSES: readonly {
+  readonly reasons: ReadonlySet<IgnoredCode>;
+  readonly key: string;
+  readonly message: string;
+  readonly remedy: Remedy;
+}[] = [
+  {
+    reasons: new Set<IgnoredCode>(['bad-revocation-list']),
+    key: 'unverified',
+    message: "cannot be verified: the controller's revocation list is unreadable, so no signature counts",
+    remedy: 'fix-revocation-list',
+  },
+  {
+    reasons: new Set<IgnoredCode>(['revoked', 'revoked-authority', 'revoked-certificate', 'key-retired-since']),
+    key: 'revoked',
+    message: 'is signed with a revoked key',
+    remedy: 'use-unrevoked-key',
+  },
+  {
+    reasons: new Set<IgnoredCode>(['unknown-key', 'unknown-authority', 'signer-unnamed']),
+    key: 'untrusted',
+    message: 'is signed with a key that is not in the current policy',
+    remedy: 'use-policy-key',
+  },
+  {
+    reasons: new Set<IgnoredCode>(['no-signature']),
+    key: 'unsigned',
+    message: 'has an unsigned statement about this request: a squash or rebase drops signatures',
+    remedy: 'sign-again',
+  },
+  {
+    reasons: new Set<IgnoredCode>(['trailers-not-last', 'trailer-duplicated']),
+    key: 'altered',
+    message: 'has an altered statement about this request: its commit message was squashed or edited',
+    remedy: 'sign-again',
+  },
+];
+
+const MAX_IDS_SHOWN = 5;
+
+/**
+ * Explains why statements were ignored and how to fix that. Returns nothing if the request has enough signatures or may
+ * already have run.
+ */
+function formatRemedies(id: string, { reason, requester, ignored, missing }: RequestEvaluation): readonly string[] {
+  if (reason === 'request-predates-ledger' || (requester !== null && missing === 0)) return [];
+  const formatRow = (key: string, text: string): string => `  ${key.padEnd(10)} ${text}`;
+  const needsRequester = requester === null;
+  const lines: string[] = [];
+  const remedies = new Set<Remedy>();
+  for (const { reasons, key, message, remedy } of IGNORED_CAUSES) {
+    const statements = ignored.filter((statement) => reasons.has(statement.reason));
+    if (statements.length === 0) continue;
+    remedies.add(remedy);
+    const more = statements.length > MAX_IDS_SHOWN ? ` and ${statements.length - MAX_IDS_SHOWN} more` : '';
+    const ids = statements.slice(0, MAX_IDS_SHOWN).map(({ oid }) => oid.slice(0, 12));
+    lines.push(formatRow(key, `${ids.join(', ')}${more} ${message}`));
+  }
+  // No new signature can count until the revocation list is readable.
+  if (remedies.has('fix-revocation-list'))
+    return [
+      ...lines,
+      formatRow('fix', "repair the trust.revokedFile on the controller's host; nobody needs to sign again"),
+    ];
+  if (remedies.has('sign-again')) {
+    if (needsRequester)
+      lines.push(formatRow('fix', `windlass request sign ${id} --tag, by the requester, before any approval`));
+    lines.push(formatRow('fix', `git fetch --tags, then windlass approve ${id} --tag, by each approver`));
+  }
+  const signCommand = needsRequester
+    ? `windlass request sign ${id} or windlass approve ${id}`
+    : `windlass approve ${id}`;
+  if (remedies.has('use-unrevoked-key'))
+    lines.push(
+      formatRow(
+        'fix',
+        `${signCommand} with a policy key that is not revoked; adding a key requires a new policy version`,
+      ),
+    );
+  else if (remedies.has('use-policy-key'))
+    lines.push(
+      formatRow('fix', `${signCommand} with a key that is in the policy; adding a key requires a new policy version`),
+    );
+  return lines;
+}
+
+export function formatRequest(io: Painter, view: RequestView): string {
+  const { evaluation, snapshot, claimed } = view;
+  const status = resolveStatus(view);
+  const lines = [
+    `${io.paint('bold', oneLine(view.id))}  ${getRequest(view)?.kind ?? ''}`,
+    `  state      ${status.state}`,
+    ...(status.reason === ''
+      ? []
+      : [`  why        ${status.reason}${status.detail === '' ? '' : `: ${oneLine(status.detail)}`}`]),
+  ];
+  const subject = (claimed === null ? evaluation?.subject : null) ?? snapshot?.subject ?? '';
+  const request = getRequest(view);
+  if (subject) lines.push(`  file       sha256:${subject}`);
+  if (request) lines.push(`  reason     ${oneLine(request.reason)}`, `  expires    ${request.expires}`);
+  if (claimed !== null && evaluation?.subject != null && evaluation.subject !== snapshot?.subject)
+    lines.push(
+      `  changed    the file was edited (sha256:${evaluation.subject}) and will not run again; create a request with a new ID`,
+    );
+  // For a claimed request, show the signatures that counted at the time of the claim.
+  for (const { type, principal, oid } of claimed?.signatures ?? [])
+    lines.push(`  ${type === 'request' ? 'requester' : 'approved '}  ${principal} (${oid.slice(0, 12)})`);
+  if (evaluation && claimed === null) {
+    const { requester, approvals, missing, mayStillSign, ignored } = evaluation;
+    if (requester) lines.push(`  requester  ${requester.principal} (${requester.oid.slice(0, 12)})`);
+    for (const approval of approvals) lines.push(`  approved   ${approval.principal} (${approval.oid.slice(0, 12)})`);
+    if (missing > 0) lines.push(`  missing    ${missing}, of ${mayStillSign.join(', ')}`);
+    const remedies = formatRemedies(view.id, evaluation);
+    lines.push(...remedies);
+    for (const statement of ignored)
+      lines.push(
+        `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
+        `             ${helpOf(statement.reason)}`,
+      );
+    // Omit the generic help for an unsigned request if a specific cause was printed above.
+    const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
+    if (status === evaluation && evaluation.state === 'refused' && !isExplained)
+      lines.push(`  help       ${helpOf(evaluation.reason)}`);
+  }
+  for (const { type, principal, oid, reason } of view.said)
+    if (type !== 'request' || reason !== request?.reason)
+      lines.push(`  comment    ${principal} (${type}, ${oid.slice(0, 12)}): ${oneLine(reason)}`);
+  for (const discard of view.discards ?? [])
+    if (claimed === null || UNFINISHED_CLAIM_STATES.has(status.state))
+      lines.push(`  discards   ${oneLine(formatDiscard(discard))}`);
+    else if (status.state === 'succeeded') lines.push(`  discarded  ${oneLine(formatDiscarded(discard))}`);
+    // A failed restore replaced no data, but a failed purge may have deleted some of its volumes.
+    else if (discard.sinceMs === null) lines.push(`  targeted   ${oneLine(formatDiscarded(discard))}`);
+  if (view.discards === null && claimed === null && evaluation?.request)
+    lines.push(
+      `  discards   unknown, because its ${evaluation.request.kind === 'Purge' ? 'volumes cannot be found' : 'archive cannot be read'}`,
+    );
+  for (const { item, state } of view.items) lines.push(`  item       ${oneLine(item)}: ${oneLine(state)}`);
+  for (const transition of snapshot?.history ?? [])
+    lines.push(
+      `  ${new Date(transition.atMs).toISOString()}  ${transition.state}${transition.reason ? ` (${transition.reason})` : ''}`,
+    );
+  return lines.join('\n');
+}
