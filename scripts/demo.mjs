@@ -1,6 +1,4 @@
-// `npm run demo`: the main job end to end on a scratch fleet, in about a minute, leaving nothing behind: a push, the plan, converge,
-// a second plan that is empty, an edited mounted file, drift and heal, a failing push that disturbs nothing else, a hook sequence, a backup,
-// and a restore that runs only once two people have signed for it.
+// `npm run demo`: shows plan, apply, drift repair, hooks, a backup and an approved restore on a temporary fleet.
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -16,8 +14,8 @@ import {
   scratchFolder,
 } from './set-up.mjs';
 
-const say = (text = '') => process.stdout.write(`${text}\n`);
-const title = (text) => say(process.stdout.isTTY ? `\n\x1b[1m── ${text}\x1b[0m` : `\n── ${text}`);
+const print = (text = '') => process.stdout.write(`${text}\n`);
+const title = (text) => print(process.stdout.isTTY ? `\n\x1b[1m── ${text}\x1b[0m` : `\n── ${text}`);
 const WEB = (version) => `services:
   site:
     image: windlass-test/web:${version}
@@ -44,7 +42,7 @@ hooks:
 const REINDEX = `apiVersion: windlass/v1
 kind: Job
 service: worker
-script: echo "nobody works while the index is made"
+script: echo "rebuilding the index while the worker is stopped"
 `;
 const JOBS = (command) => `services:
   migrate:
@@ -85,25 +83,25 @@ await main(async () => {
     git('add', '-A');
     git('commit', '-q', '-m', subject);
     git('push', '-q', 'origin', 'HEAD:main');
-    say(`$ git push    # ${subject}`);
+    print(`$ git push    # ${subject}`);
   };
   const docker = (...args) => {
-    say(`$ docker ${args.join(' ')}`);
+    print(`$ docker ${args.join(' ')}`);
     return execFileSync('docker', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
   };
-  const asPerson = (name) => {
-    say(`# ${name} signs`);
+  const signAs = (name) => {
+    print(`# ${name} signs`);
     git('config', 'user.signingkey', path.join(folder, `${name}.pub`));
   };
   const quiet = (...args) =>
     execFileSync('docker', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
-  /** Runs the CLI as a user would; `expected` is the exit code that this moment of the demo stands for. */
+  /** Runs the CLI as a user would; `expected` is the exit code that this step must return. */
   const windlass = (expected, ...args) =>
     program(expected, folder, [...args, '--source', bare, '--state', state, '--settle', '2s'], args);
-  /** In the clone of a person; answers what it prints. */
+  /** Runs the CLI in the user's clone and returns its stdout. */
   const inClone = (...args) => program(0, clone, args, args);
   const program = async (expected, cwd, command, shown) => {
-    say(`$ windlass ${shown.join(' ')}`);
+    print(`$ windlass ${shown.join(' ')}`);
     let out = '';
     const code = await new Promise((resolve, reject) => {
       const main = path.join(root, 'src/main.ts');
@@ -122,13 +120,13 @@ await main(async () => {
     if (code !== expected) throw new SetUpError(`demo: expected exit code ${expected}, got ${code}`, 1);
     return out.trim();
   };
-  const healed = async (look, what) => {
+  const waitUntil = async (isDone, what) => {
     const began = Date.now();
-    while (!look()) {
+    while (!isDone()) {
       if (Date.now() - began > 30_000) throw new SetUpError(`demo: ${what} did not happen in 30 s`, 1);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    say(`  ${what} after ${Date.now() - began} ms`);
+    print(`  ${what} after ${Date.now() - began} ms`);
   };
   const isRunning = (name) => {
     try {
@@ -139,7 +137,7 @@ await main(async () => {
   };
   const canSign = (process.env.PATH ?? '')
     .split(path.delimiter)
-    .some((one) => existsSync(path.join(one, 'ssh-keygen')));
+    .some((directory) => existsSync(path.join(directory, 'ssh-keygen')));
   let controller;
   try {
     execFileSync('git', ['init', '-q', '--bare', '-b', 'main', bare]);
@@ -155,18 +153,18 @@ await main(async () => {
       },
       'Two stacks',
     );
-    title('2. What would happen');
+    title('2. Preview the changes');
     await windlass(2, 'plan', '--detailed-exitcode');
-    title('3. Make it so');
+    title('3. Apply them');
     await windlass(0, 'apply', '--yes');
-    title('4. Nothing left to do, and nothing is done');
+    title('4. A second plan is empty');
     await windlass(0, 'plan', '--detailed-exitcode');
     title('5. A mounted file changes: only the service that mounts it is recreated, and the plan says why');
     push({ 'stacks/wlt-demo-shop/motd': 'hello again\n' }, 'Another greeting');
     await windlass(2, 'plan', '--detailed-exitcode');
 
     if (canSign) {
-      title('   Three people who may destroy data together, never alone; the controller is told who they are');
+      title('   Set up a trust policy: destructive operations need two approvals');
       for (const name of PEOPLE)
         execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', name, '-f', path.join(folder, name)]);
       for (const [key, value] of Object.entries({
@@ -175,15 +173,15 @@ await main(async () => {
         'gpg.format': 'ssh',
       }))
         git('config', key, value);
-      asPerson('anna');
+      signAs('anna');
       const admins = PEOPLE.flatMap((name) => ['--admin', `${name}=${path.join(folder, `${name}.pub`)}`]);
       const anchor = await inClone('trust', 'init', ...admins, '--threshold', '2');
       writeFileSync(path.join(folder, 'windlass.yaml'), `apiVersion: windlass/v1\nkind: Controller\n${anchor}\n`);
       git('push', '-q', 'origin', 'HEAD:main');
-    } else say('\n  (no ssh-keygen on this machine: what needs signatures is left out)');
+    } else print('\n  (no ssh-keygen on this machine: skipping the steps that need signatures)');
 
     title('6. The controller takes over: pushes converge and drift heals without a command');
-    say('$ windlass run');
+    print('$ windlass run');
     controller = spawn(
       projectNode,
       [
@@ -207,24 +205,24 @@ await main(async () => {
         return false;
       }
     };
-    await healed(() => sees('hello again'), 'the new file is mounted');
+    await waitUntil(() => sees('hello again'), 'the new file is mounted');
     push({ 'stacks/wlt-demo-shop/compose.yaml': WEB(2) }, 'Version 2');
-    await healed(
+    await waitUntil(
       () => quiet('inspect', '-f', '{{.Config.Image}}', shop).endsWith(':2') && isRunning(shop),
       'version 2 runs',
     );
     await windlass(0, 'wait', 'wlt-demo-shop', '--for', 'Ready', '--revision', 'head', '--timeout', '30s');
     docker('kill', 'wlt-demo-shop-side-1');
-    await healed(() => isRunning('wlt-demo-shop-side-1'), 'the killed container runs again');
+    await waitUntil(() => isRunning('wlt-demo-shop-side-1'), 'the killed container runs again');
 
     title('7. A failing migration stops its own stack and nothing else');
     push({ 'stacks/wlt-demo-jobs/compose.yaml': JOBS('echo cannot migrate; exit 1') }, 'A bad migration');
     await windlass(1, 'wait', 'wlt-demo-jobs', '--for', 'Ready', '--revision', 'head', '--timeout', '8s');
     await windlass(0, 'get');
-    push({ 'stacks/wlt-demo-jobs/compose.yaml': JOBS('echo migrated again') }, 'Mend it');
+    push({ 'stacks/wlt-demo-jobs/compose.yaml': JOBS('echo migrated again') }, 'Fix the migration');
     await windlass(0, 'wait', 'wlt-demo-jobs', '--for', 'Ready', '--revision', 'head', '--timeout', '60s');
 
-    title('8. A hook sequence: after each update the worker rests while its index is made, and comes back');
+    title('8. A hook sequence: after each update the worker is stopped, reindexed and restarted');
     push(
       {
         'stacks/wlt-demo-jobs/stack.yaml': HOOKS,
@@ -244,15 +242,15 @@ await main(async () => {
     docker('exec', notes, 'sh', '-c', 'echo "oops" > /notes/orders');
 
     if (canSign) {
-      title('10. A restore is asked for in git, and runs only when two others have signed it; once');
-      asPerson('anna');
+      title('10. A restore is requested in git and runs once, after two approvals');
+      signAs('anna');
       const about = ['--archive', archive, '--reason', 'the orders were overwritten', '--id', 'orders', '--yes'];
       await inClone('request', 'restore', 'wlt-demo-shop', ...about);
-      asPerson('bert');
+      signAs('bert');
       await inClone('approve', 'orders', '--yes');
       git('push', '-q', 'origin', 'HEAD:main');
       await windlass(0, 'requests', 'orders');
-      asPerson('cleo');
+      signAs('cleo');
       await inClone('approve', 'orders', '--yes');
       git('push', '-q', 'origin', 'HEAD:main');
       const orders = () => {
@@ -262,11 +260,11 @@ await main(async () => {
           return '';
         }
       };
-      await healed(() => orders() === 'three orders', 'the orders are back');
+      await waitUntil(() => orders() === 'three orders', 'the orders are back');
       await windlass(0, 'requests', 'orders');
     }
     await windlass(0, 'history');
-    say('\nThat is the main job. Point it at your own repository:  npm run windlass -- plan --source URL-OR-PATH');
+    print('\nDone. Try it on your own repository:  npm run windlass -- plan --source URL-OR-PATH');
     return 0;
   } finally {
     if (controller && controller.exitCode === null) {

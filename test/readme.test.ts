@@ -1,5 +1,4 @@
-// The README and the pages under docs/ are true: every npm script, command and flag that they name exists, their documents are valid, their links
-// lead somewhere, and no command is left out.
+// Checks the README and docs/ against the code: npm scripts, commands, flags, example documents and links.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -11,10 +10,10 @@ const ROOT = resolve(import.meta.dirname, '..');
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 const PAGES = ['README.md', ...readdirSync(join(ROOT, 'docs')).map((file) => `docs/${file}`)];
 const ALL = PAGES.map(read).join('\n');
-const KNOWN = COMMANDS.map((command) => command.words.join(' '));
+const COMMAND_NAMES = COMMANDS.map((command) => command.words.join(' '));
 
-/** What GitHub and GitLab call the place of a heading. */
-const anchorsOf = (text: string): readonly string[] =>
+/** Returns the anchors that GitHub and GitLab generate for the headings. */
+const listAnchors = (text: string): readonly string[] =>
   [...text.matchAll(/^#+ (.+)$/gm)].map((match) =>
     match[1]!
       .toLowerCase()
@@ -49,7 +48,7 @@ describe('the README and its pages', () => {
     expect(examples.length).toBeGreaterThan(100);
     for (const example of examples) {
       expect(
-        KNOWN.some((words) => example === words || example.startsWith(`${words} `)),
+        COMMAND_NAMES.some((name) => example === name || example.startsWith(`${name} `)),
         example,
       ).toBe(true);
       for (const [, flag] of example.matchAll(/--([a-z-]+)/g))
@@ -57,9 +56,9 @@ describe('the README and its pages', () => {
     }
   });
 
-  it('tell of every command', () => {
+  it('document every command', () => {
     const page = read('docs/commands.md');
-    expect(KNOWN.filter((words) => !page.includes(`\`windlass ${words}`))).toEqual([]);
+    expect(COMMAND_NAMES.filter((name) => !page.includes(`\`windlass ${name}`))).toEqual([]);
   });
 
   it('show only documents that are valid', () => {
@@ -78,12 +77,12 @@ describe('the README and its pages', () => {
     }
   });
 
-  it.each([...PAGES, 'apps/README.md'])('%s links only to what is there', (page) => {
+  it.each([...PAGES, 'apps/README.md'])('%s has no broken links', (page) => {
     for (const [, link = ''] of read(page).matchAll(/\]\(([^):]+)\)/g)) {
       const [file = '', anchor] = link.split('#');
       const target = file === '' ? page : join(dirname(page), file);
       expect(existsSync(join(ROOT, target)), link).toBe(true);
-      if (anchor !== undefined) expect(anchorsOf(read(target)), link).toContain(anchor);
+      if (anchor !== undefined) expect(listAnchors(read(target)), link).toContain(anchor);
     }
   });
 });

@@ -1,4 +1,4 @@
-// `windlass check` on what a branch makes of trust/, and in clones as the CI of a forge leaves them.
+// Tests `windlass check` on branches that change trust/, and in the kinds of clone that CI systems create.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { People } from './trust-people.ts';
 const people = new People();
 afterAll(() => people.close());
 
-/** In this process, for what starts one takes seconds on a busy machine. */
+/** Runs `check` in this process, because starting a new one takes seconds on a busy machine. */
 async function check(folder = people.fleet): Promise<Ran> {
   const house = await openHouse({
     stateDir: mkdtempSync(join(people.folder, 'scratch-')),
@@ -29,11 +29,11 @@ async function check(folder = people.fleet): Promise<Ran> {
   }
 }
 
-/** As a CI starts it. */
-const started = (cwd: string) => {
+/** Runs `check` as a separate process, as CI does. */
+const spawnCheck = (cwd: string) => {
   const env = { ...people.env, DOCKER_HOST: 'unix:///nowhere.sock', PATH: process.env['PATH'] ?? '' };
-  const ran = spawnSync(process.execPath, [PROGRAM, 'check'], { cwd, env, encoding: 'utf8' });
-  return { code: ran.status, out: ran.stdout, err: ran.stderr };
+  const result = spawnSync(process.execPath, [PROGRAM, 'check'], { cwd, env, encoding: 'utf8' });
+  return { code: result.status, out: result.stdout, err: result.stderr };
 };
 
 async function nextVersion(number: number, edit = (text: string) => text): Promise<void> {
@@ -42,7 +42,7 @@ async function nextVersion(number: number, edit = (text: string) => text): Promi
   people.commitFile(path, edit(people.read(path)), `Draft version ${number}`);
 }
 
-/** Main with version 2 in effect, as it was fetched last. */
+/** The last fetched commit of main, where policy version 2 is in effect. */
 let main = '';
 beforeAll(async () => {
   await people.begin();
@@ -54,26 +54,26 @@ beforeAll(async () => {
 }, 60_000);
 beforeEach(() => people.git('switch', '-q', '-C', 'branch', main));
 
-const anchor = (text: string) => text.replace(/fleet-[0-9a-f]+/, 'fleet-000000000000000000000000');
+const replaceFleetId = (text: string) => text.replace(/fleet-[0-9a-f]+/, 'fleet-000000000000000000000000');
 
-describe('windlass check of a branch', () => {
-  it('says nothing of trust/ where that is left alone', async () => {
+describe('windlass check on a branch', () => {
+  it('does not mention trust/ if it is unchanged', async () => {
     people.commitFile('stacks/blog/compose.yaml', 'services: { web: { image: "nginx:1" } }\n');
     expect(await check()).toMatchObject({ code: 0, out: '2 stacks, 0 errors; 0 requests\n' });
   });
 
-  it('lists a request that waits on main already, and ends with 5 only for one that the branch brings', async () => {
-    const ask = (id: string) =>
+  it('lists a request already pending on main, and exits with 5 only for one that the branch adds', async () => {
+    const requestPurge = (id: string) =>
       people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', id, '--id', id);
-    await ask('old');
+    await requestPurge('old');
     people.git('update-ref', 'refs/remotes/origin/main', 'HEAD');
     people.commitFile('stacks/blog/compose.yaml', 'services: { web: { image: "nginx:1" } }\n');
-    const waits = /- \*\*old\*\*: awaitingApprovals, [^\n]*\(it is on origin\/main already\)\n/;
+    const pending = /- \*\*old\*\*: awaitingApprovals, [^\n]*\(already on origin\/main\)\n/;
     const unrelated = await check();
-    expect([unrelated.code, unrelated.out]).toEqual([0, expect.stringMatching(waits)]);
-    await ask('new');
+    expect([unrelated.code, unrelated.out]).toEqual([0, expect.stringMatching(pending)]);
+    await requestPurge('new');
     const { code, out } = await check();
-    expect([code, out]).toEqual([5, expect.stringMatching(waits)]);
+    expect([code, out]).toEqual([5, expect.stringMatching(pending)]);
     expect(out).toMatch(/- \*\*new\*\*: awaitingApprovals, [^(]*\n/);
     people.git('update-ref', 'refs/remotes/origin/main', main);
   });
@@ -85,7 +85,7 @@ describe('windlass check of a branch', () => {
       /- \*\*trust\/policy\/v0002\.yaml\*\* is altered, and is in effect[^\n]*\n {2}refused: put it back/,
     ],
     [
-      'an edit of the version that the anchor names',
+      'an edit of the version that the anchor pins',
       () => people.commitFile('trust/policy/v0001.yaml', `${people.read('trust/policy/v0001.yaml')}# mine\n`),
       /v0001\.yaml\*\* is altered/,
     ],
@@ -99,11 +99,11 @@ describe('windlass check of a branch', () => {
     ],
     [
       'another fleet in the anchor',
-      () => people.commitFile('trust/anchor.yaml', anchor(people.read('trust/anchor.yaml'))),
+      () => people.commitFile('trust/anchor.yaml', replaceFleetId(people.read('trust/anchor.yaml'))),
       /- \*\*trust\/anchor\.yaml\*\* names another anchor than before[^\n]*\n {2}refused: the anchor is never changed/,
     ],
     [
-      'another branch in the anchor, though no remote has that',
+      'another branch in the anchor, even if no remote has it',
       () =>
         people.commitFile('trust/anchor.yaml', people.read('trust/anchor.yaml').replace('heads/main', 'heads/mine')),
       /names another anchor/,
@@ -116,16 +116,16 @@ describe('windlass check of a branch', () => {
       },
       /v0003\.yaml\*\* is ignored: policy-back-hash/,
     ],
-  ])('refuses %s', async (_, edit, says) => {
+  ])('refuses %s', async (_, edit, expected) => {
     edit();
-    // Another commit on top hides nothing.
+    // A later commit must not hide the change.
     people.commitFile('README.md', 'words\n');
     const { code, out } = await check();
-    expect([code, out]).toEqual([5, expect.stringMatching(says)]);
+    expect([code, out]).toEqual([5, expect.stringMatching(expected)]);
     expect(out).toContain(`trust/ against origin/main (${main.slice(0, 12)}):\n`);
   });
 
-  it('tells who must sign a next version, and refuses nothing', async () => {
+  it('passes a new policy version and lists who must sign it', async () => {
     await nextVersion(3);
     const { code, out } = await check();
     expect(out).toMatch(
@@ -137,13 +137,13 @@ describe('windlass check of a branch', () => {
     expect(await check()).toMatchObject({ code: 0, out: expect.stringMatching(/v0003\.yaml\*\* has all signatures/) });
   }, 60_000);
 
-  it('takes what came into main since the branch was made for no change of the branch', async () => {
+  it('does not attribute later changes on main to the branch', async () => {
     people.git('switch', '-q', '-C', 'branch', `${main}~3`);
     people.commitFile('README.md', 'words\n');
     expect(await check()).toMatchObject({ code: 0, out: expect.not.stringMatching(/trust\//) });
   });
 
-  it('compares main itself with the commit before', async () => {
+  it('compares main itself with its parent commit', async () => {
     people.commitFile('trust/policy/v0002.yaml', `${people.read('trust/policy/v0002.yaml')}# mine\n`);
     people.git('update-ref', 'refs/remotes/origin/main', 'HEAD');
     try {
@@ -157,14 +157,14 @@ describe('windlass check of a branch', () => {
   });
 });
 
-describe('windlass check in the clone of a CI', () => {
-  it('takes a detached HEAD as it is', () => {
-    people.commitFile('trust/anchor.yaml', anchor(people.read('trust/anchor.yaml')));
+describe('windlass check in a CI clone', () => {
+  it('accepts a detached HEAD', () => {
+    people.commitFile('trust/anchor.yaml', replaceFleetId(people.read('trust/anchor.yaml')));
     people.git('checkout', '-q', '--detach');
-    expect(started(people.fleet)).toMatchObject({ code: 5, out: expect.stringMatching(/against origin\/main/) });
+    expect(spawnCheck(people.fleet)).toMatchObject({ code: 5, out: expect.stringMatching(/against origin\/main/) });
   }, 60_000);
 
-  it('does not take a clone that git refuses to read for none', async () => {
+  it('does not treat an unreadable clone as absent', async () => {
     const folder = people.file('refused');
     mkdirSync(folder);
     writeFileSync(join(folder, '.git'), 'gitdir: /nowhere\n');
@@ -173,7 +173,7 @@ describe('windlass check in the clone of a CI', () => {
     expect(err).toMatch(/error\[CLONE_REFUSED\]: git does not read the clone around .*\n(?:.*\n)*? {2}\| fatal: /);
   });
 
-  it('does not take a base that git fails to read for one where nothing was trusted', async () => {
+  it('does not treat an unreadable base as having no trust policy', async () => {
     people.commitFile('trust/policy/v0003.yaml', 'of main alone\n');
     const tree = people.git('rev-parse', 'HEAD:trust/policy');
     people.git('update-ref', 'refs/remotes/origin/main', 'HEAD');
@@ -190,14 +190,14 @@ describe('windlass check in the clone of a CI', () => {
     }
   });
 
-  it('finds the clone from a folder below its top', () => {
-    expect(started(people.at('stacks/shop'))).toMatchObject({ code: 0, out: '1 stack, 0 errors; 0 requests\n' });
+  it('finds the clone from a subdirectory', () => {
+    expect(spawnCheck(people.at('stacks/shop'))).toMatchObject({ code: 0, out: '1 stack, 0 errors; 0 requests\n' });
   }, 60_000);
 
-  it('has one line for a shallow clone', () => {
+  it('prints a single error for a shallow clone', () => {
     people.sh('git', 'clone', '-q', '--depth', '1', `file://${people.fleet}`, people.file('shallow'));
-    const { code, err } = started(people.file('shallow'));
+    const { code, err } = spawnCheck(people.file('shallow'));
     expect([code, err.match(/help/g)?.length]).toEqual([3, 1]);
-    expect(err).toMatch(/this clone is shallow: .*\n {2}help {5}git fetch --unshallow\n/);
+    expect(err).toMatch(/error\[USAGE\].*shallow\n {2}help {5}git fetch --unshallow\n/);
   }, 60_000);
 });

@@ -1,4 +1,4 @@
-// `windlass check` as the CI of a pull request runs it: in a clone, without an engine.
+// Tests `windlass check` as CI runs it for a pull request: in a clone, without a Docker engine.
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openClone } from '../../src/adapters/git/clone.ts';
@@ -11,8 +11,12 @@ describe('windlass check', () => {
   let people: People;
   const check = (...more: string[]) => {
     const env = { ...people.env, DOCKER_HOST: 'unix:///nowhere.sock', PATH: process.env['PATH'] ?? '' };
-    const ran = spawnSync(process.execPath, [PROGRAM, 'check', ...more], { cwd: people.fleet, env, encoding: 'utf8' });
-    return { code: ran.status, out: ran.stdout, err: ran.stderr };
+    const result = spawnSync(process.execPath, [PROGRAM, 'check', ...more], {
+      cwd: people.fleet,
+      env,
+      encoding: 'utf8',
+    });
+    return { code: result.status, out: result.stdout, err: result.stderr };
   };
   beforeAll(async () => {
     people = new People();
@@ -20,11 +24,11 @@ describe('windlass check', () => {
   });
   afterAll(() => people.close());
 
-  it('is content with what is right, and needs no engine', () => {
+  it('passes a valid fleet without an engine', () => {
     expect(check()).toMatchObject({ code: 0, out: '1 stack, 0 errors; 0 requests\n' });
   });
 
-  it('names the approvals that are missing and ends with 5 until they are there', async () => {
+  it('lists missing approvals and exits with 5 until they are given', async () => {
     await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'closed', '--id', 'one');
     expect(check()).toMatchObject({
       code: 5,
@@ -39,7 +43,7 @@ describe('windlass check', () => {
     ]);
   }, 60_000);
 
-  it('refuses, exit 5, two requests of the same bytes that stand side by side: neither runs until one is removed', async () => {
+  it('exits with 5 for two identical request files', async () => {
     people.commitFile('requests/before-one.yaml', people.read('requests/one.yaml'));
     const { code, out } = check();
     expect(code).toBe(5);
@@ -47,12 +51,12 @@ describe('windlass check', () => {
     expect(out).toMatch(/\*\*one\*\*: refused, request-copied: the same bytes as requests\/before-one\.yaml/);
     expect(out).toMatch(/until all but one are removed/);
     for (const id of ['one', 'before-one']) {
-      const said = await people.say('bert', 'approve', id);
-      expect([said.code, said.json['refused']]).toEqual([5, 'request-copied']);
+      const result = await people.say('bert', 'approve', id);
+      expect([result.code, result.json['refused']]).toEqual([5, 'request-copied']);
     }
   }, 60_000);
 
-  it('warns of a request whose bytes stood under another name before, for that may have run', () => {
+  it('warns about a request whose content existed under another ID and may have run', () => {
     people.git('rm', '-q', 'requests/one.yaml');
     people.git('commit', '-q', '-m', 'It ran');
     const { code, out } = check();
@@ -60,44 +64,46 @@ describe('windlass check', () => {
     expect(out).toMatch(/\*\*before-one\*\*: ready[\s\S]*warning: requests\/one\.yaml held these very bytes before/);
   });
 
-  const doubts = async (id: string): Promise<string> => {
-    const desk = new CloneDesk(await openClone({ folder: people.fleet, run, env: people.env }));
-    return (await desk.evaluate(await desk.authority(), id))?.doubts.join('\n') ?? 'no such request';
+  const readWarnings = async (id: string): Promise<string> => {
+    const service = new CloneDesk(await openClone({ folder: people.fleet, run, env: people.env }));
+    return (await service.evaluate(await service.authority(), id))?.doubts.join('\n') ?? 'no such request';
   };
 
-  it('warns of a name that was removed and is there again', async () => {
+  it('warns about an ID that was removed and added again', async () => {
     const text = people.read('requests/before-one.yaml');
     people.git('rm', '-q', 'requests/before-one.yaml');
     people.git('commit', '-q', '-m', 'It ran');
     people.commitFile('requests/one.yaml', text);
-    expect(await doubts('one')).toMatch(/requests\/one\.yaml was removed and is there again[\s\S]*request-claimed/);
+    expect(await readWarnings('one')).toMatch(
+      /requests\/one\.yaml was removed and is there again[\s\S]*request-claimed/,
+    );
     people.git('rm', '-q', 'requests/one.yaml');
     people.git('commit', '-q', '-m', 'Tidy');
   });
 
-  it('warns of a name that was approved with other words, and of no new one', async () => {
+  it('warns about an ID that was approved with different content, but not about a new ID', async () => {
     await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'two', '--id', 'two');
-    expect(await doubts('two')).toBe('');
+    expect(await readWarnings('two')).toBe('');
     await people.say('bert', 'approve', 'two');
     people.commitFile('requests/two.yaml', people.read('requests/two.yaml').replace('two', 'three'));
-    expect(await doubts('two')).toMatch(
+    expect(await readWarnings('two')).toMatch(
       /requests\/two\.yaml was approved with other words before[\s\S]*request-claimed/,
     );
     people.git('rm', '-q', 'requests/two.yaml');
     people.git('commit', '-q', '-m', 'Tidy');
   });
 
-  it('says that nobody reads a request whose name is none', () => {
+  it('reports a request file with an invalid path', () => {
     people.commitFile('requests/old/Two.yml', 'kind: Purge\n');
     expect(check()).toMatchObject({
       code: 3,
-      err: expect.stringMatching(/requests\/old\/Two\.yml is no path of a request/),
+      err: expect.stringMatching(/error\[REQUEST_INVALID\].*requests\/old\/Two\.yml/),
     });
     people.git('rm', '-q', 'requests/old/Two.yml');
     people.git('commit', '-q', '-m', 'Tidy');
   });
 
-  it('tells what is declared wrongly with its place, and ends with 3', () => {
+  it('reports a spec error with its position and exits with 3', () => {
     people.commitFile('stacks/bad/stack.yaml', 'apiVersion: windlass/v1\nkind: Stack\nnonsense: 1\n');
     expect(check()).toMatchObject({ code: 3, err: expect.stringMatching(/stacks\/bad\/stack\.yaml:3:1/) });
   });

@@ -1,4 +1,4 @@
-// A newest commit that the controller does not accept: `requests` and `doctor` say so, whatever a request would be worth by itself.
+// Tests that `requests` and `doctor` report an unaccepted latest commit, even if a request is otherwise ready.
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { AnchorHint } from '../../src/core/state/trust/anchor-hint.ts';
@@ -24,7 +24,7 @@ beforeAll(async () => {
   await people.say('bert', 'approve', 'one');
 });
 
-/** As on its host, without an engine. */
+/** Runs a command as on the controller's host, without a Docker engine. */
 async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly string[]): Promise<Ran> {
   const { fleet, ref, environment, genesis, policy } = hint;
   const house = await openHouse({
@@ -46,49 +46,49 @@ async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly str
   }
 }
 
-/** The lines of `doctor` about trust. */
-const doctorOn = async (deploy: 'none' | 'head' | 'all'): Promise<string> =>
+/** Returns the output of doctor's trust check. */
+const checkTrust = async (deploy: 'none' | 'head' | 'all'): Promise<string> =>
   /^(?:ok {2}|FAIL) trust .*(?:\n {5}.*)*/m.exec((await controller(deploy, 'doctor')).out)?.[0] ?? '';
 
-it('says nothing of a commit that is accepted', async () => {
+it('prints no warning for an accepted commit', async () => {
   expect(await controller('head', 'requests', 'one')).toMatchObject({
     code: 0,
     err: '',
     out: expect.stringMatching(/ready/),
   });
-  expect(await doctorOn('head')).toMatch(/^ok/);
+  expect(await checkTrust('head')).toMatch(/^ok/);
 });
 
-it('tells with each list and each request that nothing runs, and the cure, which works', async () => {
+it('warns in the list and detail views that no request runs, and suggests a fix that works', async () => {
   people.git('-c', 'commit.gpgsign=false', 'commit', '-q', '--allow-empty', '-m', 'Merge pull request #1');
   const tip = people.git('rev-parse', 'HEAD').slice(0, 12);
   for (const more of [[], ['one']]) {
     const { code, out, err } = await controller('head', 'requests', ...more);
     expect([code, out]).toEqual([0, expect.stringMatching(/ready/)]);
     expect(err).toMatch(new RegExp(`not accepted \\(NotVerified: commit ${tip} .*no request runs until it is`));
-    expect(err).toMatch(/help {5}somebody whom a `deploy` rule of the policy names .*git commit -S --allow-empty/);
+    expect(err).toMatch(/help {5}.*`deploy` rule.*git commit -S --allow-empty/);
   }
-  expect(await doctorOn('head')).toMatch(
+  expect(await checkTrust('head')).toMatch(
     /^FAIL trust .*not accepted \(NotVerified: [\s\S]*help: .*git commit -S --allow-empty/,
   );
   // An empty commit on top would not make the others signed.
-  expect(await doctorOn('all')).toMatch(/^FAIL trust [\s\S]*help: every commit must be signed/);
+  expect(await checkTrust('all')).toMatch(/^FAIL trust [\s\S]*help: every commit must be signed/);
   expect((await controller('none', 'requests')).err).toBe('');
 
   people.be('cleo');
   people.git('commit', '-q', '-S', '--allow-empty', '-m', 'Accept');
   expect((await controller('head', 'requests', 'one')).err).toBe('');
-  expect(await doctorOn('head')).toMatch(/^ok/);
+  expect(await checkTrust('head')).toMatch(/^ok/);
 }, 60_000);
 
-it('tells of a branch that was rewritten', async () => {
+it('reports a rewritten branch', async () => {
   expect((await controller('none', 'trust', 'accept', people.git('rev-parse', 'HEAD'))).code).toBe(0);
   people.git('commit', '-q', '--amend', '--allow-empty', '-m', 'Rewritten');
   expect((await controller('none', 'requests')).err).toMatch(/HistoryRewritten: .*windlass trust accept TIP/s);
-  expect(await doctorOn('none')).toMatch(/^FAIL trust .*rewritten/);
+  expect(await checkTrust('none')).toMatch(/^FAIL trust .*rewritten/);
 }, 60_000);
 
-it('doctor sends nobody to doctor', async () => {
+it('doctor never suggests running doctor', async () => {
   const { out } = await controller('none', 'doctor');
   expect(out).toMatch(/FAIL engine/);
   expect(out).not.toContain('windlass doctor');

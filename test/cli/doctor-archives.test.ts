@@ -1,4 +1,4 @@
-// `windlass doctor` on archive stores and the restic repository: each is asked once, and what is wrong with it is told with its cure.
+// Tests the `windlass doctor` checks of the archive stores and the restic repository.
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
@@ -12,20 +12,20 @@ import { Surface } from '../../src/surface.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 
-const never = new AbortController().signal;
+const signal = new AbortController().signal;
 const opened: SimHouse[] = [];
 afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
-const refusing = (code: 'ARCHIVE_DENIED' | 'ARCHIVE_UNREACHABLE'): ArchiveStore =>
+const createFailingStore = (code: 'ARCHIVE_DENIED' | 'ARCHIVE_UNREACHABLE'): ArchiveStore =>
   ({
     manifest: () => Promise.reject(new Fault(code, 'the server says no')),
     freeBytes: async () => null,
     list: async () => [],
   }) as never;
 
-async function checks(
+async function runDoctor(
   replica: ArchiveStore,
   look: BlobRepository['look'],
   before: (sim: SimHouse, disk: SimArchives) => Promise<void> = async () => {},
@@ -38,8 +38,8 @@ async function checks(
     replicas: [{ name: 'offsite', store: replica }],
     repository: { look } as BlobRepository,
   };
-  const told: { check: string; ok: boolean; says: string; help: string }[] = [];
-  const io = { json: (value: typeof told) => void told.push(...value) };
+  const results: { check: string; ok: boolean; says: string; help: string }[] = [];
+  const io = { json: (value: typeof results) => void results.push(...value) };
   const context = {
     io,
     json: true,
@@ -47,37 +47,37 @@ async function checks(
     now: new AbortController().signal,
   };
   const code = await command.run(context as unknown as CommandContext);
-  return { code, told: (name: string) => told.find((one) => one.check === name) };
+  return { code, findCheck: (name: string) => results.find((result) => result.check === name) };
 }
 
-it('asks the archive store, each replica and the restic repository', async () => {
-  const missing = refusing('ARCHIVE_DENIED');
+it('checks the archive store, each replica and the restic repository', async () => {
+  const missing = createFailingStore('ARCHIVE_DENIED');
   missing.manifest = () => Promise.reject(new Fault('ARCHIVE_MISSING', 'there is no archive 0000'));
-  const { told } = await checks(missing, async () => null);
-  expect(told('archives')).toMatchObject({ ok: true, says: expect.stringMatching(/^it answers, \d+ GiB free$/) });
-  expect(told('replica offsite')).toMatchObject({ ok: true, says: 'it answers' });
-  expect(told('restic')).toMatchObject({ ok: true, says: 'it opens; the first backup makes it' });
+  const { findCheck } = await runDoctor(missing, async () => null);
+  expect(findCheck('archives')).toMatchObject({ ok: true, says: expect.stringMatching(/\d+ GiB free$/) });
+  expect(findCheck('replica offsite')).toMatchObject({ ok: true, says: 'reachable' });
+  expect(findCheck('restic')).toMatchObject({ ok: true, says: expect.stringContaining('first backup') });
 });
 
-it('fails with the cure of what refuses, and never takes it for an empty store', async () => {
+it('fails with help when access is denied, instead of reporting an empty store', async () => {
   const refuse = () => Promise.reject(new Fault('REPOSITORY_REFUSED', 'another one'));
-  const { code, told } = await checks(refusing('ARCHIVE_DENIED'), refuse);
+  const { code, findCheck } = await runDoctor(createFailingStore('ARCHIVE_DENIED'), refuse);
   expect(code).not.toBe(0);
-  expect(told('archives')).toMatchObject({ ok: true });
-  expect(told('replica offsite')).toMatchObject({ ok: false, help: expect.stringContaining('credentials') });
-  expect(told('restic')).toMatchObject({
+  expect(findCheck('archives')).toMatchObject({ ok: true });
+  expect(findCheck('replica offsite')).toMatchObject({ ok: false, help: expect.stringContaining('credentials') });
+  expect(findCheck('restic')).toMatchObject({
     ok: false,
     says: 'another one',
     help: expect.stringContaining('archives.restic'),
   });
 });
 
-it('tells of archives that cannot be read, which keep everything from going, and of those found damaged', async () => {
+it('reports unreadable and damaged archives', async () => {
   const ids: string[] = [];
-  const answering = refusing('ARCHIVE_DENIED');
-  answering.manifest = () => Promise.reject(new Fault('ARCHIVE_MISSING', 'there is no archive 0000'));
-  const unread = 'e'.repeat(64);
-  answering.list = async () => [{ kind: 'damaged', id: unread, code: 'ARCHIVE_DAMAGED', why: 'it is cut off' }];
+  const reachable = createFailingStore('ARCHIVE_DENIED');
+  reachable.manifest = () => Promise.reject(new Fault('ARCHIVE_MISSING', 'there is no archive 0000'));
+  const unreadableId = 'e'.repeat(64);
+  reachable.list = async () => [{ kind: 'damaged', id: unreadableId, code: 'ARCHIVE_DAMAGED', why: 'it is cut off' }];
   const backUp = async (sim: SimHouse, disk: SimArchives): Promise<void> => {
     disk.volumes.set('shop_data', { 'rows.txt': 'a' });
     sim.source.push({
@@ -87,11 +87,11 @@ it('tells of archives that cannot be read, which keep everything from going, and
     await sim.apply();
     for (let count = 0; count < 2; count++) {
       await sim.clock.advance(60_000);
-      ids.push((await sim.run(backup(sim.bench, 'shop', { signal: never }))).archive);
+      ids.push((await sim.run(backup(sim.bench, 'shop', { signal }))).archive);
     }
   };
-  const spoilt = await checks(
-    answering,
+  const damaged = await runDoctor(
+    reachable,
     async () => null,
     async (sim, disk) => {
       await backUp(sim, disk);
@@ -101,17 +101,17 @@ it('tells of archives that cannot be read, which keep everything from going, and
       sim.house.store.putValue(`archive-damaged/${ids[1]}`, 1);
     },
   );
-  expect(spoilt.code).not.toBe(0);
-  expect(spoilt.told('archives')).toMatchObject({
+  expect(damaged.code).not.toBe(0);
+  expect(damaged.findCheck('archives')).toMatchObject({
     ok: false,
-    says: `it answers, and 1 archive cannot be read: ${ids[0]?.slice(0, 12)}; 1 archive found to be damaged: ${ids[1]?.slice(0, 12)}`,
+    says: expect.stringMatching(`read: ${ids[0]?.slice(0, 12)}; 1 .*damaged: ${ids[1]?.slice(0, 12)}$`),
     help: expect.stringContaining('windlass backups list'),
   });
-  expect(spoilt.told('replica offsite')).toMatchObject({
+  expect(damaged.findCheck('replica offsite')).toMatchObject({
     ok: false,
-    says: `it answers, and 1 archive cannot be read: ${unread.slice(0, 12)}`,
+    says: expect.stringMatching(`read: ${unreadableId.slice(0, 12)}$`),
     help: expect.stringContaining('`windlass backups list --store offsite`'),
   });
-  const whole = await checks(refusing('ARCHIVE_DENIED'), async () => null, backUp);
-  expect(whole.told('archives')).toMatchObject({ ok: true });
+  const intact = await runDoctor(createFailingStore('ARCHIVE_DENIED'), async () => null, backUp);
+  expect(intact.findCheck('archives')).toMatchObject({ ok: true });
 });

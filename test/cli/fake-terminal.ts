@@ -1,4 +1,4 @@
-// The command line in one process: streams in memory, a simulated house behind it.
+// Runs the CLI in the test process, with in-memory streams and simulated dependencies.
 import { PassThrough } from 'node:stream';
 import { type CliOptions, runCli } from '../../src/cli/cli.ts';
 import { Io } from '../../src/cli/io.ts';
@@ -12,11 +12,11 @@ export interface Ran {
 }
 
 export interface TerminalOptions {
-  /** stdout and stderr are a terminal, stdin too when `answer` is given. */
+  /** Makes stdout and stderr terminals. Stdin is a terminal if `answer` is given. */
   readonly tty?: boolean;
-  /** What the person types at the first question; '' = end of input. */
+  /** The reply to the first prompt. An empty string closes the input instead. */
   readonly answer?: string;
-  /** What is piped in; stdin is no terminal then. */
+  /** Text to pipe to stdin. */
   readonly input?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly redact?: (text: string) => string;
@@ -39,7 +39,7 @@ class Sink extends PassThrough {
   }
 }
 
-/** `sim` null = nothing may be opened. */
+/** If `sim` is null, the command fails when it tries to open the state directory. */
 export async function windlass(
   sim: SimHouse | null,
   argv: readonly string[],

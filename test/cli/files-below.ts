@@ -1,4 +1,4 @@
-// Source files of a folder, for tests that read the code.
+// Lists the TypeScript files below a folder, for tests that scan the source.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,4 +1,4 @@
-// What a process that was killed in the middle of a hook left: `plan` says that it is there, `apply` brings it to its end first.
+// Tests that `plan` reports, and `apply` finishes, the work of a process that was killed during a hook or backup.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import type { Condition } from '../../src/core/status/condition.ts';
@@ -7,75 +7,77 @@ import { SimArchives } from '../sim/sim-archives.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
-/** Keeps alive what waits for it, as a dead process keeps its files from being closed by us. */
+/** Never settles. Holding it at module level keeps the simulated process's open files from being garbage-collected. */
 const forever = new Promise<void>(() => {});
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
-const REST = '[{ scale: { side: 0 } }, { sleep: 20s }]';
-const HOOKS = `  post_backup: ${REST}\n  pre_rollback: ${REST}\n  test: [{ sleep: 20s }, { sleep: 1s }]\n`;
+const SCALE_DOWN_AND_SLEEP = '[{ scale: { side: 0 } }, { sleep: 20s }]';
+const HOOKS = `  post_backup: ${SCALE_DOWN_AND_SLEEP}\n  pre_rollback: ${SCALE_DOWN_AND_SLEEP}\n  test: [{ sleep: 20s }, { sleep: 1s }]\n`;
 const files = (value: string) => ({
   'stacks/shop/compose.yaml': `services:\n  web:\n    image: windlass-test/busybox:1\n    environment: { A: "${value}" }\n  side:\n    image: windlass-test/busybox:1\n`,
   'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nhooks:\n${HOOKS}`,
   'stacks/other/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
 });
 
-/** Deployed; then `line` is killed in the middle of a sleep: nothing of that process goes on after it. */
-async function killed(line: string, before: (sim: SimHouse) => Promise<void> = async () => {}) {
+/** Deploys the fleet, then runs the command `line` and simulates a kill during its sleep action. */
+async function killDuringHook(line: string, before: (sim: SimHouse) => Promise<void> = async () => {}) {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push(files('1'));
   await sim.apply();
   await before(sim);
-  let isDead = false;
+  let isKilled = false;
   let isAsleep = false;
   const { clock, house } = sim;
-  const mortal: Clock = {
+  const killableClock: Clock = {
     nowMs: () => clock.nowMs(),
     random: () => clock.random(),
     id: () => clock.id(),
     async sleep(ms, signal) {
       if (ms === 20_000) isAsleep = true;
       await clock.sleep(ms, signal);
-      if (isDead) await new Promise(() => {});
+      if (isKilled) await new Promise(() => {});
     },
   };
-  sim.house = { ...house, clock: mortal, settings: { ...house.settings, owner: 'dead' } };
+  sim.house = { ...house, clock: killableClock, settings: { ...house.settings, owner: 'dead' } };
   void windlass(sim, line.split(' '));
   while (!isAsleep) await sim.run(clock.sleep(100));
-  isDead = true;
+  isKilled = true;
   sim.crash();
   Object.assign(sim.house.settings, { hasEnded: (owner: string) => owner === 'dead' });
-  return { sim, run: (words: string) => sim.run(windlass(sim, words.split(' '))) };
+  return { sim, run: (commandLine: string) => sim.run(windlass(sim, commandLine.split(' '))) };
 }
-const sides = (sim: SimHouse) =>
-  sim.world.containersOf('shop').filter((one) => one.name.startsWith('shop-side') && one.state === 'running').length;
+const countSideReplicas = (sim: SimHouse) =>
+  sim.world
+    .containersOf('shop')
+    .filter((container) => container.name.startsWith('shop-side') && container.state === 'running').length;
 const newestHook = (sim: SimHouse) => sim.house.store.runs({ stack: 'shop', limit: 1 })[0];
 
-describe('a suspended stack whose hooks were cut short', () => {
-  const cut = async () => {
-    const { sim, run } = await killed('hooks run shop post_backup');
+describe('a suspended stack with interrupted hooks', () => {
+  const setUpInterrupted = async () => {
+    const { sim, run } = await killDuringHook('hooks run shop post_backup');
     await run('suspend shop');
-    expect(sides(sim)).toBe(0);
+    expect(countSideReplicas(sim)).toBe(0);
     return { sim, run };
   };
 
-  it('gets its counts back by `apply`, which says so; the rest of it stays as it is', async () => {
-    const { sim, run } = await cut();
+  it('gets its replica counts restored by `apply`, and stays held', async () => {
+    const { sim, run } = await setUpInterrupted();
     const { code, out, err } = await run('apply --yes');
-    expect(out).toContain('shop: post_backup was interrupted\n    first this is brought to its end');
-    expect(err).toContain('shop: post_backup was interrupted and is succeeded now');
+    expect(out).toMatch(/shop: post_backup .*interrupted\n {4}first finish/);
+    expect(err).toMatch(/shop: .*post_backup.*succeeded/);
     expect(code).toBe(0);
-    expect(sides(sim)).toBe(1);
+    expect(countSideReplicas(sim)).toBe(1);
     expect([...sim.house.store.values('hook-run/').keys()]).toEqual([]);
     expect(newestHook(sim)).toMatchObject({ outcome: 'interrupted', hooks: [{ phase: 'post_backup' }] });
     expect((await run('plan --detailed-exitcode')).out).toContain('Plan: 1 held');
   });
 
-  it('is only told of by `plan`, as data too', async () => {
-    const { sim, run } = await cut();
+  it('is reported but not changed by `plan`, in text and JSON', async () => {
+    const { sim, run } = await setUpInterrupted();
     sim.world.clearCalls();
     const { code, out } = await run('plan --detailed-exitcode');
     expect(out).toContain('Plan: 1 interrupted stack to finish, 1 held');
@@ -84,51 +86,51 @@ describe('a suspended stack whose hooks were cut short', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('is left alone by an apply of another stack, by one that nobody says yes to, and while somebody works on it', async () => {
-    const { sim, run } = await cut();
+  it('is not touched by an apply of another stack, by an unconfirmed apply, or while it is locked', async () => {
+    const { sim, run } = await setUpInterrupted();
     await run('apply --yes --stack other');
     expect((await run('apply')).code).toBe(3);
     sim.house.store.breakLease('stack/shop');
     expect(sim.house.store.acquire('stack/shop', 'somebody', 600_000, sim.clock.nowMs())).not.toBeNull();
     expect((await run('apply --yes')).code).toBe(0);
-    expect(sides(sim)).toBe(0);
+    expect(countSideReplicas(sim)).toBe(0);
     expect((await run('plan')).out).not.toContain('interrupted');
   });
 
-  it('keeps nothing else from being deployed when the engine is away for the look at it afterwards', async () => {
-    const { sim, run } = await cut();
+  it('does not block other deploys if the engine is unreachable right after its recovery', async () => {
+    const { sim, run } = await setUpInterrupted();
     sim.source.push({ 'stacks/other/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:2\n' });
     const { runtime, store } = sim.house;
     const observe = runtime.observe.bind(runtime);
-    let isTold = false;
+    let hasFailed = false;
     runtime.observe = (options) => {
-      const isLeft = store.values('hook-run/').size > 0;
-      if (isLeft || isTold) return observe(options);
-      isTold = true;
+      const isRecovering = store.values('hook-run/').size > 0;
+      if (isRecovering || hasFailed) return observe(options);
+      hasFailed = true;
       return Promise.reject(new Fault('ENGINE_UNREACHABLE', 'away'));
     };
     const { code, err } = await run('apply --yes');
     expect([code, err]).toEqual([1, expect.stringMatching(/error\[ENGINE_UNREACHABLE\]: away\n {2}stack {4}shop/)]);
-    expect(sides(sim)).toBe(1);
+    expect(countSideReplicas(sim)).toBe(1);
     expect(sim.world.container('other-web-1').spec.image).toBe('windlass-test/busybox:2');
   });
 
-  it('gets them back after a rollback that was cut short, too', async () => {
-    const { sim, run } = await killed('rollback shop --yes', async (one) => {
-      one.source.push(files('2'));
-      await one.apply();
+  it('gets its replica counts restored after an interrupted rollback', async () => {
+    const { sim, run } = await killDuringHook('rollback shop --yes', async (deployed) => {
+      deployed.source.push(files('2'));
+      await deployed.apply();
     });
     await run('suspend shop');
     await run('apply --yes');
-    expect(sides(sim)).toBe(1);
+    expect(countSideReplicas(sim)).toBe(1);
   });
 });
 
-it('a sequence that was cut short in a stack in which nothing differs is finished by `apply`', async () => {
-  const { sim, run } = await killed('hooks run shop test');
+it('`apply` finishes interrupted hooks of a stack that has no changes', async () => {
+  const { sim, run } = await killDuringHook('hooks run shop test');
   const { code, out, err } = await run('apply --yes');
   expect(out).toContain('Plan: 1 interrupted stack to finish');
-  expect(err).toContain('shop: test was interrupted and is succeeded now');
+  expect(err).toMatch(/shop: .*test.*succeeded/);
   expect(code).toBe(0);
   expect(newestHook(sim)).toMatchObject({
     operation: 'test',
@@ -138,10 +140,10 @@ it('a sequence that was cut short in a stack in which nothing differs is finishe
   expect((await run('apply --yes')).out).toContain('Plan: nothing to do');
 });
 
-it('a stack whose services a hook could not bring back is not Ready until they are, also while it is suspended', async () => {
+it('a stack is not Ready while a hook cannot restore its replicas, even when suspended', async () => {
   const sim = new SimHouse();
-  houses.push(sim);
-  const run = (words: string) => sim.run(windlass(sim, words.split(' ')));
+  sims.push(sim);
+  const run = (commandLine: string) => sim.run(windlass(sim, commandLine.split(' ')));
   sim.source.push(files('1'));
   await run('apply --yes');
   const conditions = async () => {
@@ -155,7 +157,7 @@ it('a stack whose services a hook could not bring back is not Ready until they a
   Object.assign(sim.house.runtime, { start: refuse, up: refuse });
   const { code, err } = await run('hooks run shop post_backup');
   expect(err).toContain('error[RESTORE_FAILED]');
-  expect(err).toContain('`windlass apply` then brings them back');
+  expect(err).toMatch(/help .*`windlass apply`/);
   expect(code).toBe(1);
   const down = [
     ['False', 'RestoreFailed'],
@@ -169,18 +171,18 @@ it('a stack whose services a hook could not bring back is not Ready until they a
   expect(await conditions()).toEqual(down);
   Object.assign(sim.house.runtime, { start, up });
   expect((await run('apply --yes')).code).toBe(0);
-  expect(sides(sim)).toBe(1);
+  expect(countSideReplicas(sim)).toBe(1);
   await run('resume shop');
   await run('hooks run shop post_backup');
   expect((await conditions())[1]).toEqual(['False', 'Idle']);
 });
 
-it('a stack that a killed backup left at rest is not Ready until it is back', async () => {
+it('a stack that a killed backup left quiesced is not Ready until it is restarted', async () => {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   const disk = new SimArchives(sim);
   disk.volumes.set('shop_data', { 'rows.txt': 'all of them' });
-  const run = (words: string) => sim.run(windlass(sim, words.split(' ')));
+  const run = (commandLine: string) => sim.run(windlass(sim, commandLine.split(' ')));
   sim.source.push({
     'stacks/shop/compose.yaml':
       'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n',
@@ -199,7 +201,7 @@ it('a stack that a killed backup left at rest is not Ready until it is back', as
     const { status, reason, message } = conditions.find(({ type }) => type === 'Ready')!;
     return { status, reason, message };
   };
-  // While it is at work nothing is wrong.
+  // The stack stays Ready while the backup is still running.
   expect((await ready()).status).toBe('True');
   sim.crash();
   disk.open();

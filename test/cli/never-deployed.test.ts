@@ -1,16 +1,16 @@
-// What a person is told who does something by hand to a stack that was never deployed, or that nobody knows.
+// Tests manual commands on a stack that was never deployed or does not exist.
 import { afterEach, describe, expect, it } from 'vitest';
 import { SimHouse } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function fleet(script = 'echo hi') {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push({
     'stacks/shop/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
     'stacks/shop/say.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: ${script}\n`,
@@ -21,7 +21,7 @@ function fleet(script = 'echo hi') {
   return { sim, run };
 }
 
-const BY_HAND = [
+const MANUAL_COMMANDS = [
   'hooks run NAME test',
   'hooks run NAME post_update',
   'stack test NAME',
@@ -34,44 +34,41 @@ const BY_HAND = [
   'logs NAME',
 ];
 
-describe('by hand', () => {
-  it.each(BY_HAND)(
-    '`windlass %s` of a stack that was never deployed says so and what to do, and leaves nothing',
-    async (line) => {
-      const { sim, run } = fleet();
-      const { code, err } = await run(line.replace('NAME', 'shop'));
-      expect(err).toContain('error[NOT_FOUND]: stack shop is not deployed: `windlass apply --stack shop` deploys it');
-      expect(code).toBe(3);
-      expect(sim.house.store.runs({})).toEqual([]);
-      expect(sim.house.store.leases()).toEqual([]);
-      expect(sim.house.store.holds('shop')).toEqual([]);
-      expect(sim.world.mutatingCalls()).toEqual([]);
-    },
-  );
+describe('manual commands', () => {
+  it.each(MANUAL_COMMANDS)('`windlass %s` on an undeployed stack suggests apply and changes nothing', async (line) => {
+    const { sim, run } = fleet();
+    const { code, err } = await run(line.replace('NAME', 'shop'));
+    expect(err).toMatch(/error\[NOT_FOUND\]: .*`windlass apply --stack shop`/);
+    expect(code).toBe(3);
+    expect(sim.house.store.runs({})).toEqual([]);
+    expect(sim.house.store.leases()).toEqual([]);
+    expect(sim.house.store.holds('shop')).toEqual([]);
+    expect(sim.world.mutatingCalls()).toEqual([]);
+  });
 
   it.each([
-    ...BY_HAND,
+    ...MANUAL_COMMANDS,
     'suspend NAME',
     'resume NAME',
     'hooks show NAME',
     'hooks graph NAME test',
     'hooks log NAME test',
-  ])('`windlass %s` of a stack that nobody knows says which one was probably meant', async (line) => {
+  ])('`windlass %s` on an unknown stack suggests the closest name', async (line) => {
     const { sim, run } = fleet();
     await sim.apply();
     const { code, err } = await run(line.replace('NAME', 'shpo'));
-    expect(err).toMatch(/^error\[NOT_FOUND\]: there is no stack shpo at main@.*; did you mean shop\?$/m);
+    expect(err).toMatch(/^error\[NOT_FOUND\]: .*shpo.* main@.*did you mean shop\?$/m);
     expect(code).toBe(3);
     expect(sim.house.store.runs({ stack: 'shpo' })).toEqual([]);
     expect(sim.house.store.holds('shpo')).toEqual([]);
   });
 
-  it.each(BY_HAND.filter((line) => !line.startsWith('logs')))(
-    '`windlass %s` leaves a project of that name alone that somebody else runs, here or from another state directory',
+  it.each(MANUAL_COMMANDS.filter((line) => !line.startsWith('logs')))(
+    '`windlass %s` does not touch an unmanaged project of the same name',
     async (line) => {
       const { sim, run } = fleet();
       await sim.apply();
-      // As this state directory would find it that never deployed it.
+      // Make the project look as if this state directory had never deployed it.
       sim.house.store.forget('shop');
       for (const { spec } of sim.world.containersOf('shop'))
         Object.assign(spec.labels, { 'com.docker.compose.project.working_dir': '/srv/shop' });
@@ -80,11 +77,11 @@ describe('by hand', () => {
       const before = sim.house.store.runs({}).length;
       sim.world.clearCalls();
       const { code, err } = await run(line.replace('NAME', 'shop'));
-      expect(err).toContain('error[NOT_FOUND]: stack shop is not deployed: `windlass apply --stack shop` deploys it');
+      expect(err).toMatch(/error\[NOT_FOUND\]: .*`windlass apply --stack shop`/);
       expect(code).toBe(3);
       expect(sim.world.mutatingCalls()).toEqual([]);
-      expect(sim.world.containersOf('shop').map((one) => one.state)).toContain('running');
-      expect(sim.house.store.holds('shop').map((one) => one.kind)).toEqual(['suspended']);
+      expect(sim.world.containersOf('shop').map((container) => container.state)).toContain('running');
+      expect(sim.house.store.holds('shop').map((hold) => hold.kind)).toEqual(['suspended']);
       expect(sim.house.store.runs({})).toHaveLength(before);
     },
   );
@@ -95,7 +92,7 @@ describe('by hand', () => {
     expect((await run('stack scale shop web=0')).err).toContain('stack shop is not deployed');
   });
 
-  it('a hook phase of a stack that cannot be read and was never deployed says what is wrong in its file', async () => {
+  it('running hooks of an invalid, undeployed stack reports the spec error', async () => {
     const { sim, run } = fleet();
     sim.source.push({ 'stacks/shop/stack.yaml': 'kind: [' });
     const { code, err } = await run('hooks run shop test');

@@ -1,9 +1,9 @@
-// What the log of `windlass run` says.
+// Tests the log output of `windlass run`.
 import { expect, it } from 'vitest';
 import { SimHouse } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
-it('the log of a controller tells each action of the hooks of a deploy', async () => {
+it('the controller logs each hook action of a deploy', async () => {
   const sim = new SimHouse();
   try {
     sim.source.push({

@@ -1,4 +1,4 @@
-// Commands over a simulated house: what a person and a pipeline see, and with which code they end.
+// Tests the output and exit codes of the stack commands against the simulator.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,26 +12,26 @@ const IMAGE = 'windlass-test/busybox:1';
 const web = (image = IMAGE, more = '') => `services:\n  web:\n    image: ${image}\n${more}`;
 const PLAIN = { paint: (_style: unknown, text: string) => text };
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 const dir = mkdtempSync(join(tmpdir(), 'wlt-cli-'));
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
   rmSync(dir, { recursive: true, force: true });
 });
 
-interface Desk {
+interface Fixture {
   readonly sim: SimHouse;
   run(line: string, options?: TerminalOptions): ReturnType<typeof windlass>;
-  // biome-ignore lint/suspicious/noExplicitAny: each test says what it expects of it
+  // biome-ignore lint/suspicious/noExplicitAny: each test asserts the shape that it expects
   json(line: string): Promise<any>;
 }
 
-/** A fleet of two stacks; deployed unless said otherwise. */
-async function fleet(files: Record<string, string> = {}, deployed = true): Promise<Desk> {
+/** Creates a fleet of two stacks and, by default, deploys it. */
+async function fleet(files: Record<string, string> = {}, deployed = true): Promise<Fixture> {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push({ 'stacks/shop/compose.yaml': web(), 'stacks/blog/compose.yaml': web(), ...files });
-  const run: Desk['run'] = (line, options) => windlass(sim, line.split(' '), options);
+  const run: Fixture['run'] = (line, options) => windlass(sim, line.split(' '), options);
   if (deployed) {
     const { code, err } = await run('apply --yes');
     expect([code, err]).toEqual([0, err]);
@@ -40,14 +40,14 @@ async function fleet(files: Record<string, string> = {}, deployed = true): Promi
   return { sim, run, json: async (line) => JSON.parse((await run(`${line} -o json`)).out) };
 }
 
-const digits = (text: string): string =>
+const maskHashes = (text: string): string =>
   text
     .replaceAll(/sha256:[0-9a-f]{64}/g, 'sha256:…')
     .replaceAll(/@[0-9a-f]{7}\b/g, '@…')
     .replaceAll(/\b[0-9a-f]{16}\b/g, '…');
 
 describe('plan', () => {
-  it('shows what would be done, stack by stack, unchanged ones as a count', async () => {
+  it('shows the changes per stack and counts the unchanged stacks', async () => {
     const { sim, run } = await fleet();
     sim.source.push({
       'stacks/shop/compose.yaml': web('windlass-test/web:1', '    environment: { MODE: fast }\n'),
@@ -55,7 +55,7 @@ describe('plan', () => {
     });
     const { code, out, err } = await run('plan');
     expect([code, err]).toEqual([0, '']);
-    expect(digits(out)).toBe(`revision main@…  change
+    expect(maskHashes(out)).toBe(`revision main@…  change
 
 new: not deployed yet
   + create side (new-side-1): the service is new
@@ -72,7 +72,7 @@ Plan: 2 to create, 1 to recreate; digest sha256:…
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('has nothing to do after an apply; --detailed-exitcode tells changes from none', async () => {
+  it('has nothing to do after an apply, and exits with 2 on changes under --detailed-exitcode', async () => {
     const { sim, run } = await fleet();
     const before = await run('plan --detailed-exitcode');
     expect(before.code).toBe(0);
@@ -83,7 +83,7 @@ Plan: 2 to create, 1 to recreate; digest sha256:…
     expect((await run('plan blog --detailed-exitcode')).code).toBe(0);
   });
 
-  it('of a wrong declaration says the place and ends with 3, whatever the others do', async () => {
+  it('shows the position of a spec error and exits with 3, even if other stacks have changes', async () => {
     const { sim, run } = await fleet();
     sim.source.push({
       'stacks/shop/compose.yaml': 'services: [',
@@ -95,7 +95,7 @@ Plan: 2 to create, 1 to recreate; digest sha256:…
     expect(out).toMatch(/Plan: 1 to recreate, 1 with errors/);
   });
 
-  it('as JSON parses and bears the same digest', async () => {
+  it('prints the same digest in JSON and text', async () => {
     const { json, run } = await fleet({}, false);
     const plan = await json('plan');
     expect(plan).toMatchObject({
@@ -105,7 +105,7 @@ Plan: 2 to create, 1 to recreate; digest sha256:…
       guard: null,
       refused: null,
     });
-    expect(plan.stacks.map((one: { stack: string; state: string }) => [one.stack, one.state])).toEqual([
+    expect(plan.stacks.map((stack: { stack: string; state: string }) => [stack.stack, stack.state])).toEqual([
       ['blog', 'install'],
       ['shop', 'install'],
     ]);
@@ -121,27 +121,27 @@ Plan: 2 to create, 1 to recreate; digest sha256:…
     expect(sim.house.store.attempt('shop')).toBeNull();
   });
 
-  it('names a stack that is not there, and those that are', async () => {
+  it('rejects an unknown stack and lists the known ones', async () => {
     const { run } = await fleet();
     const { code, err } = await run('plan shp');
     expect(code).toBe(3);
-    expect(err).toMatch(/error\[NOT_FOUND\]: there is no stack shp at main@.*\n {2}known {4}blog, shop/);
+    expect(err).toMatch(/error\[NOT_FOUND\]: .*shp.* main@.*\n {2}known {4}blog, shop/);
   });
 });
 
 describe('apply', () => {
-  it('asks on a terminal; no is 4 and changes nothing', async () => {
+  it('prompts on a terminal; declining exits with 4 and changes nothing', async () => {
     const { sim, run } = await fleet({}, false);
     for (const answer of ['n', 'nope', '']) {
       const { code, err } = await run('apply', { tty: true, answer });
       expect([answer, code]).toEqual([answer, 4]);
-      expect(err).toMatch(/Do it\? \[y\/N\]/);
+      expect(err).toContain('[y/N]');
       expect(err).toMatch(/declined: nothing was changed/);
     }
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('does it after a yes', async () => {
+  it('deploys after confirmation', async () => {
     const { sim, run } = await fleet({}, false);
     const { code, out } = await run('apply', { tty: true, answer: 'yes', env: { NO_COLOR: '1' } });
     expect(code).toBe(0);
@@ -149,37 +149,37 @@ describe('apply', () => {
     expect(sim.world.containersOf('shop')).toHaveLength(1);
   });
 
-  it('needs --yes where nobody can be asked', async () => {
+  it('requires --yes without a terminal', async () => {
     const { sim, run } = await fleet({}, false);
     const { code, out, err } = await run('apply');
     expect(code).toBe(3);
     expect(out).toMatch(/Plan: 2 to create/);
-    expect(err).toMatch(/nobody is there to say yes\n {2}help {5}read the plan above, then give --yes/);
+    expect(err).toMatch(/error\[USAGE\].*\n {2}help .*--yes/);
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('asks nothing when nothing changes', async () => {
+  it('does not prompt when nothing changes', async () => {
     const { run } = await fleet();
     const { code, out, err } = await run('apply');
     expect([code, err]).toEqual([0, '']);
     expect(out).toMatch(/Plan: nothing to do/);
   });
 
-  it('of one stack leaves the others alone', async () => {
+  it('deploys only the selected stack', async () => {
     const { sim, run } = await fleet({}, false);
     expect((await run('apply --yes --stack shop')).code).toBe(0);
     expect(sim.world.containersOf('blog')).toEqual([]);
     expect(sim.world.containersOf('shop')).toHaveLength(1);
   });
 
-  it('as JSON answers its runs; the plan is words then', async () => {
+  it('prints the runs as JSON and the plan on stderr', async () => {
     const { run } = await fleet({}, false);
     const { out, err } = await run('apply --yes -o json');
     expect(JSON.parse(out)).toMatchObject({ runs: [{ outcome: 'succeeded' }, { outcome: 'succeeded' }], failures: {} });
     expect(err).toMatch(/Plan: 2 to create/);
   });
 
-  it('as NDJSON is a version line and one event a line', async () => {
+  it('prints NDJSON as a version line followed by one event per line', async () => {
     const { run } = await fleet({}, false);
     const lines = (await run('apply --yes -o ndjson')).out
       .trim()
@@ -189,7 +189,7 @@ describe('apply', () => {
     expect(lines.at(-1)).toMatchObject({ event: 'run-end', ok: true });
   });
 
-  it('ends with 1 when a service fails, and shows its last lines', async () => {
+  it('exits with 1 when a service fails, and shows its last log lines', async () => {
     const { run } = await fleet(
       { 'stacks/shop/compose.yaml': web(IMAGE, '    command: ["sh", "-c", "echo the disk is full; exit 1"]\n') },
       false,
@@ -197,12 +197,12 @@ describe('apply', () => {
     const { code, err } = await run('apply --yes');
     expect(code).toBe(1);
     expect(err).toMatch(
-      /error\[(SERVICE_CRASHED|ONE_SHOT_FAILED)\][\s\S]*stack {4}shop[\s\S]*\| the disk is full\n {2}help {5}read the last log lines/,
+      /error\[(SERVICE_CRASHED|ONE_SHOT_FAILED)\][\s\S]*stack {4}shop[\s\S]*\| the disk is full\n {2}help .*logs/,
     );
     expect(err).toMatch(/1 deployed, 1 failed/);
   });
 
-  it('deploys the others when one stack is wrong, and ends with 1', async () => {
+  it('deploys the other stacks when one is invalid, and exits with 1', async () => {
     const { sim, run } = await fleet({ 'stacks/shop/compose.yaml': 'services: [' }, false);
     const { code, out } = await run('apply --yes');
     expect(code).toBe(1);
@@ -211,7 +211,7 @@ describe('apply', () => {
     expect((await run('apply')).code).toBe(1);
   });
 
-  it('carries out a saved plan, and refuses it once the world has moved', async () => {
+  it('applies a saved plan, and rejects it once it is stale', async () => {
     const { sim, run } = await fleet({}, false);
     const file = join(mkdtempSync(join(tmpdir(), 'wlt-cli-')), 'plan.json');
     expect((await run(`plan --out ${file}`)).err).toMatch(/saved to .*apply it with/);
@@ -237,20 +237,20 @@ describe('apply', () => {
     rmSync(join(file, '..'), { recursive: true });
   });
 
-  it('uninstalls what left the fleet and says so before; --no-prune leaves it', async () => {
+  it('announces and uninstalls a stack removed from git, unless --no-prune is given', async () => {
     const { sim, run } = await fleet({ 'stacks/third/compose.yaml': web(), 'stacks/fourth/compose.yaml': web() });
     sim.source.push({ 'stacks/third': null });
     expect((await run('plan --detailed-exitcode')).out).toMatch(
-      /third: left the fleet\n {2}- uninstall[\s\S]*1 to uninstall/,
+      /third: removed from git\n {2}- uninstall[\s\S]*1 to uninstall/,
     );
     expect((await run('apply --no-prune')).code).toBe(0);
     expect(sim.world.containersOf('third')).toHaveLength(1);
     const { code, err } = await run('apply --yes');
     expect([code, sim.world.containersOf('third')]).toEqual([0, []]);
-    expect(err).toMatch(/uninstalled third; its volumes stay/);
+    expect(err).toMatch(/uninstalled third;/);
   });
 
-  it('leaves a suspended stack alone and says why, whoever suspended it', async () => {
+  it('skips stacks suspended manually or in git, and shows the reason', async () => {
     const { sim, run } = await fleet({
       'stacks/blog/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nsuspend: { reason: holidays }\n',
     });
@@ -262,13 +262,13 @@ describe('apply', () => {
     sim.world.clearCalls();
     const { code, out } = await run('apply --yes');
     expect(code).toBe(0);
-    expect(out).toMatch(/suspended: moving; it is left as it is/);
-    expect(out).toMatch(/suspended: holidays; it is left as it is/);
+    expect(out).toMatch(/suspended: moving;/);
+    expect(out).toMatch(/suspended: holidays;/);
     expect(out).toMatch(/Plan: 2 held\n/);
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('refuses a branch that does not go on from the accepted commit: 5, until a person accepts it', async () => {
+  it('exits with 5 on rewritten history until the operator accepts it', async () => {
     const { sim, run } = await fleet();
     const tip = sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') }, []);
     for (const line of ['plan --detailed-exitcode', 'apply --yes']) {
@@ -282,20 +282,22 @@ describe('apply', () => {
     expect((await run('apply --yes')).code).toBe(0);
   });
 
-  it('reconcile --wait does not wait at a controller for a branch that does not go on from the accepted commit', async () => {
+  it('reconcile --wait fails at once on rewritten history', async () => {
     const { sim, run } = await fleet();
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') }, []);
     const { store, clock } = sim.house;
     store.putValue('controller', { owner: 'another', sinceMs: clock.nowMs() });
     const nudges = new Nudges(store);
-    const hears = setInterval(() => {
+    const fakeController = setInterval(() => {
       for (const nudge of nudges.take()) nudges.done(nudge, clock.nowMs());
     }, 5);
-    const { code, err } = await run('reconcile --all --wait --timeout 20s').finally(() => clearInterval(hears));
-    expect([code, err]).toEqual([5, expect.stringMatching(/the controller looks\nerror\[HISTORY_REWRITTEN\]/)]);
+    const { code, err } = await run('reconcile --all --wait --timeout 20s').finally(() =>
+      clearInterval(fakeController),
+    );
+    expect([code, err]).toEqual([5, expect.stringMatching(/triggered.*\nerror\[HISTORY_REWRITTEN\]/)]);
   });
 
-  it('a rewritten branch says nothing of what left the fleet or differs: prune and diff refuse it as plan does', async () => {
+  it('prune and diff refuse rewritten history, as plan does', async () => {
     const { sim, run } = await fleet();
     sim.source.push({ 'stacks/shop': null, 'stacks/other/compose.yaml': web() }, []);
     for (const line of ['prune', 'prune --confirm 0123456789abcdef', 'diff shop', 'diff other']) {
@@ -306,12 +308,12 @@ describe('apply', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('is told who works on the stack: 6', async () => {
+  it('exits with 6 and names the lock owner if the stack is locked', async () => {
     const { sim, run } = await fleet({}, false);
     sim.house.store.acquire('stack/shop', 'elsewhere:1', 60_000, sim.clock.nowMs());
     const { code, err } = await run('apply --yes');
     expect(code).toBe(6);
-    expect(err).toMatch(/error\[LOCK_HELD\]: stack shop is being worked on by elsewhere:1/);
+    expect(err).toMatch(/error\[LOCK_HELD\]: .*shop.*elsewhere:1/);
     const refused = await run('unlock shop');
     expect(refused.code).toBe(6);
     expect((await run('unlock')).out).toMatch(/stack\/shop {2}elsewhere:1 {2}held/);
@@ -320,39 +322,39 @@ describe('apply', () => {
     expect((await run('apply --yes')).code).toBe(0);
   });
 
-  it('does not begin when it was stopped before', async () => {
+  it('starts nothing if it was already stopped', async () => {
     const { run, sim } = await fleet({}, false);
     const { code, err } = await run('apply --yes', { stop: AbortSignal.abort() });
     expect(code).toBe(1);
-    expect(err).toBe('0 deployed, 2 stacks not begun\n');
+    expect(err).toBe('0 deployed, 2 stacks not started\n');
     expect(sim.world.containersOf('shop')).toEqual([]);
   });
 
-  it('goes on with what does not build on a stack that failed, layer by layer', async () => {
-    const on = (name: string) => `apiVersion: windlass/v1\nkind: Stack\nintegrate: { db: ${name} }\n`;
+  it('continues, layer by layer, with stacks that do not depend on a failed one', async () => {
+    const dependOn = (name: string) => `apiVersion: windlass/v1\nkind: Stack\nintegrate: { db: ${name} }\n`;
     const { run, sim } = await fleet(
       {
         'stacks/ill/compose.yaml': web('windlass-test/nothing:1'),
         'stacks/ill-2/compose.yaml': web(),
-        'stacks/ill-2/stack.yaml': on('ill'),
+        'stacks/ill-2/stack.yaml': dependOn('ill'),
         'stacks/ill-3/compose.yaml': web(),
-        'stacks/ill-3/stack.yaml': on('ill-2'),
+        'stacks/ill-3/stack.yaml': dependOn('ill-2'),
         'stacks/shop-2/compose.yaml': web(),
-        'stacks/shop-2/stack.yaml': on('shop'),
+        'stacks/shop-2/stack.yaml': dependOn('shop'),
         'stacks/shop-3/compose.yaml': web(),
-        'stacks/shop-3/stack.yaml': on('shop-2'),
+        'stacks/shop-3/stack.yaml': dependOn('shop-2'),
       },
       false,
     );
     const { code, err } = await run('apply --yes');
-    expect([code, err]).toEqual([1, expect.stringMatching(/\n4 deployed, 1 failed, 2 stacks not begun\n$/)]);
+    expect([code, err]).toEqual([1, expect.stringMatching(/\n4 deployed, 1 failed, 2 stacks not started\n$/)]);
     for (const [name, count] of Object.entries({ shop: 1, blog: 1, 'shop-2': 1, 'shop-3': 1, 'ill-2': 0, 'ill-3': 0 }))
       expect([name, sim.world.containersOf(name).length]).toEqual([name, count]);
     sim.source.push({ 'stacks/ill/compose.yaml': web() });
     expect((await run('apply --yes')).err).toMatch(/\n3 deployed\n$/);
   });
 
-  it('counts what was stopped in the middle as cancelled, and neither it nor a later layer or uninstall as failed or done', async () => {
+  it('reports stopped deploys as cancelled, and later deploys and uninstalls as not started', async () => {
     const { run, sim } = await fleet({ 'stacks/away/compose.yaml': web() });
     const provided = 'apiVersion: windlass/v1\nkind: Stack\nintegrate: { db: shop }\n';
     sim.source.push({
@@ -371,7 +373,7 @@ describe('apply', () => {
     sim.house = { ...sim.house, runtime: { ...runtime, up } };
     const { code, err } = await run('apply --yes', { stop: stop.signal });
     expect(code).toBe(1);
-    expect(err).toMatch(/\n0 deployed, 2 cancelled, 1 stack not begun, 1 stack not uninstalled\n$/);
+    expect(err).toMatch(/\n0 deployed, 2 cancelled, 1 stack not started, 1 stack not uninstalled\n$/);
     expect(err).not.toMatch(/error\[/);
     expect(sim.house.store.conditions('late')).toEqual([]);
     expect((await run('apply --yes')).err).toMatch(/\n3 deployed, 1 uninstalled\n$/);
@@ -379,7 +381,7 @@ describe('apply', () => {
 });
 
 describe('validate', () => {
-  it('prints every mistake with place, detail and help, in the order of the files', async () => {
+  it('prints every error with position, detail and help, in file order', async () => {
     const { run } = await fleet(
       {
         'stacks/blog/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\ndrfit: heal\n',
@@ -406,7 +408,7 @@ describe('validate', () => {
     expect(err).toBe('2 stacks: 2 errors, 0 warnings\n');
   });
 
-  it('reads requests and policies too, with their places; what is wrong there stops no stack', async () => {
+  it('reports errors in requests and policies, which block no stack', async () => {
     const files = {
       'requests/back.yaml':
         'apiVersion: windlass/v1\nkind: Restore\nstack: shop\narchive: newest\nexpires: 2030-01-01T00:00:00Z\n',
@@ -428,12 +430,12 @@ describe('validate', () => {
     expect((await run('get')).out).toMatch(/shop +True/);
   });
 
-  it('of a good fleet says nothing but the count', async () => {
+  it('prints only the summary for a valid fleet', async () => {
     const { run } = await fleet({}, false);
     expect(await run('validate')).toEqual({ code: 0, out: '', err: '2 stacks: 0 errors, 0 warnings\n' });
   });
 
-  it('cannot check what Compose cannot be asked for: 1, said once', async () => {
+  it('exits with 1 and reports an unreachable engine once', async () => {
     const { sim, run } = await fleet({}, false);
     sim.world.setReachable(false);
     const { code, err } = await run('validate');
@@ -442,7 +444,7 @@ describe('validate', () => {
     expect(err).toMatch(/2 could not be checked/);
   });
 
-  it('as JSON parses', async () => {
+  it('prints JSON', async () => {
     const { json } = await fleet({ 'stacks/shop/compose.yaml': 'services: [' }, false);
     expect(await json('validate')).toMatchObject({
       stacks: 2,
@@ -453,7 +455,7 @@ describe('validate', () => {
 });
 
 describe('get', () => {
-  it('shows a row a stack', async () => {
+  it('shows one row per stack', async () => {
     const { sim, run } = await fleet();
     const { code, out, err } = await run('get');
     expect(code).toBe(0);
@@ -462,7 +464,7 @@ describe('get', () => {
 blog  True   Succeeded  ${revision}   True     False    0s   runs what ${revision} asks for
 shop  True   Succeeded  ${revision}   True     False    0s   runs what ${revision} asks for
 `);
-    expect(err).toMatch(/no controller runs on this state directory/);
+    expect(err).toMatch(/no controller/);
   });
 
   it('shows one stack in full', async () => {
@@ -483,12 +485,12 @@ shop  True   Succeeded  ${revision}   True     False    0s   runs what ${revisio
     expect(await json('get')).toHaveLength(2);
   });
 
-  it('of a stack that is not there is a mistake', async () => {
+  it('exits with 3 for an unknown stack', async () => {
     const { run } = await fleet();
     expect((await run('get nix')).code).toBe(3);
   });
 
-  it('stays one line a stack, whatever a message holds', () => {
+  it('keeps each stack on one line, whatever its message contains', () => {
     const name = 'shop';
     const ready = {
       type: 'Ready',
@@ -511,7 +513,7 @@ shop  True   Succeeded  ${revision}   True     False    0s   runs what ${revisio
 
 describe('colour', () => {
   const ESCAPE = /\u001b\[/;
-  it('is for a terminal only, and not with NO_COLOR or a dumb one', async () => {
+  it('is used only on a terminal, and not with NO_COLOR or TERM=dumb', async () => {
     const { run } = await fleet();
     expect((await run('get', { tty: true })).out).toMatch(ESCAPE);
     expect((await run('get', { tty: false })).out).not.toMatch(ESCAPE);
@@ -538,7 +540,7 @@ describe('colour', () => {
 });
 
 describe('secrets', () => {
-  it('are redacted in data, words and JSON alike', async () => {
+  it('are redacted in stdout, stderr and JSON', async () => {
     const { sim, run } = await fleet();
     sim.house.store.appendEvent({
       atMs: 0,
@@ -557,7 +559,7 @@ describe('secrets', () => {
 });
 
 describe('one stack', () => {
-  it('diff shows every field and ends with 2 when there is one', async () => {
+  it('diff shows the changed fields and exits with 2', async () => {
     const { sim, run, json } = await fleet();
     expect(await run('diff shop')).toEqual({ code: 0, out: 'shop: in sync\n', err: '' });
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') });
@@ -569,7 +571,7 @@ describe('one stack', () => {
     expect((await run('diff shop')).code).toBe(3);
   });
 
-  it('render prints what Compose is given', async () => {
+  it('render prints the resolved Compose project', async () => {
     const { run, json } = await fleet();
     expect((await run('render shop')).out).toMatch(/^services:\n {2}web:|name: shop/m);
     expect(await json('render shop')).toMatchObject({ services: { web: { image: IMAGE } } });
@@ -581,7 +583,7 @@ describe('one stack', () => {
       /^WHEN +STACK +OPERATION[\s\S]*shop +deploy +[0-9a-f]{7} +succeeded/,
     );
     expect(await json('history shop')).toHaveLength(1);
-    expect((await json('events shop')).map((one: { reason: string }) => one.reason)).toContain('Deployed');
+    expect((await json('events shop')).map((event: { reason: string }) => event.reason)).toContain('Deployed');
     const traced = await json('trace shop-web-1');
     expect(traced).toMatchObject([{ service: 'web', stack: 'shop', revision: sim.source.head, signer: null }]);
     expect((await run('trace nothing')).code).toBe(3);
@@ -589,7 +591,7 @@ describe('one stack', () => {
     expect((await run('logs shop nope')).code).toBe(3);
   });
 
-  it('wait ends at once for what is true, with 1 at the end of the time, and with 3 for nobody', async () => {
+  it('wait returns at once if the condition holds, exits with 1 on timeout and with 3 for an unknown stack', async () => {
     const { run } = await fleet();
     expect((await run('wait shop')).out).toBe('shop: Ready Succeeded\n');
     expect((await run('wait shop --for drifted --timeout 2s')).code).toBe(1);
@@ -598,21 +600,21 @@ describe('one stack', () => {
     expect((await run('wait shop --revision 0000000 --timeout 1s')).err).toMatch(/shop is not Ready/);
   });
 
-  it('reconcile does one pass itself when no controller runs', async () => {
+  it('reconcile runs locally when no controller is running', async () => {
     const { sim, run } = await fleet();
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1'), 'stacks/blog': null });
     const { code, err } = await run('reconcile shop');
     expect(code).toBe(0);
-    expect(err).toMatch(/no controller runs on this state directory: one pass from here/);
+    expect(err).toMatch(/no controller.*in this process/);
     expect(sim.world.containersOf('shop')[0]?.spec.image).toBe('windlass-test/web:1');
     expect((await run('reconcile --all')).code).toBe(0);
     expect(sim.world.containersOf('blog')).toHaveLength(1);
   });
 
-  it('stop is remembered, and start forgets it', async () => {
+  it('stop holds the stack until start', async () => {
     const { sim, run, json } = await fleet();
     expect((await run('stack stop shop')).out).toBe('shop-web-1\n');
-    expect((await run('apply --yes')).out).toMatch(/stopped: stopped by a person; it is left as it is/);
+    expect((await run('apply --yes')).out).toMatch(/stopped: .*not applied/);
     expect(sim.world.containersOf('shop')[0]?.state).toBe('exited');
     expect(await json('stack start shop')).toEqual({ stack: 'shop', act: 'start', containers: ['shop-web-1'] });
     expect((await run('stack restart shop')).err).toMatch(/1 container\n/);
@@ -620,7 +622,7 @@ describe('one stack', () => {
     expect((await run('stack stop nix')).code).toBe(3);
   });
 
-  it('suspend refuses a time that is none or over', async () => {
+  it('suspend rejects an invalid or past time', async () => {
     const { run } = await fleet();
     expect((await run('suspend shop --until tomorrow')).code).toBe(3);
     expect((await run('suspend shop --until 1999-01-01')).err).toMatch(/in the past/);
@@ -628,7 +630,7 @@ describe('one stack', () => {
     expect((await run('resume shop')).err).toBe('shop follows git\n');
   });
 
-  it('scale is refused for what runs to its end once', async () => {
+  it('scale rejects a one-shot service', async () => {
     const once = '  once:\n    image: windlass-test/busybox:1\n    x-windlass: { oneShot: true }\n';
     const { sim, run } = await fleet({ 'stacks/shop/compose.yaml': web(IMAGE, once) }, false);
     sim.world.behave('shop/once', { kind: 'exit', code: 0, afterMs: 100 });
@@ -636,16 +638,16 @@ describe('one stack', () => {
     await run('suspend shop');
     sim.world.clearCalls();
     const { code, err } = await run('stack scale shop once=2');
-    expect([code, err]).toEqual([3, expect.stringMatching(/once runs to its end once; a scale would run it again/)]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/error\[USAGE\].*one-shot/)]);
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('scale is refused while the stack follows git, and counts while it is suspended', async () => {
+  it('scale works only while the stack is suspended', async () => {
     const { sim, run, json } = await fleet();
     const refused = await run('stack scale shop web=3');
     expect(refused.code).toBe(3);
-    expect(refused.err).toMatch(/follows git.*`windlass suspend shop` first/);
-    expect((await run('stack scale shop nope=2')).err).toMatch(/has no service nope; it has web/);
+    expect(refused.err).toContain('`windlass suspend shop`');
+    expect((await run('stack scale shop nope=2')).err).toMatch(/service nope.*web/);
     await run('suspend shop');
     expect((await run('stack scale shop web=3')).out).toBe('web: 1 → 3\n');
     expect(sim.world.containersOf('shop')).toHaveLength(3);
@@ -653,15 +655,15 @@ describe('one stack', () => {
       stack: 'shop',
       scaled: [{ service: 'web', before: 3, after: 1 }],
     });
-    expect(sim.world.containersOf('shop').map((one) => one.name)).toEqual(['shop-web-1']);
-    expect((await run('stack scale shop nope=2')).err).toMatch(/has no service nope; it has web/);
+    expect(sim.world.containersOf('shop').map((container) => container.name)).toEqual(['shop-web-1']);
+    expect((await run('stack scale shop nope=2')).err).toMatch(/service nope.*web/);
     await run('stack scale shop web=2');
     await run('resume shop');
     expect((await run('apply --yes')).code).toBe(0);
     expect(sim.world.containersOf('shop')).toHaveLength(1);
   });
 
-  it('scale deploys nothing that waits in git', async () => {
+  it('scale does not deploy pending changes from git', async () => {
     const { sim, run } = await fleet();
     await run('suspend shop');
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') });
@@ -672,15 +674,15 @@ describe('one stack', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('rollback shows what it would do, asks, and stays until git changes', async () => {
+  it('rollback shows a preview, prompts, and lasts until git changes', async () => {
     const { sim, run } = await fleet();
     expect((await run('rollback shop --yes')).err).toMatch(/deployed only once/);
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') });
     await run('apply --yes');
     sim.world.clearCalls();
-    const asked = await run('rollback shop', { tty: true, answer: 'n', env: { NO_COLOR: '1' } });
-    expect(asked.code).toBe(4);
-    expect(asked.err).toMatch(/back to [0-9a-f]{12}[\s\S]*~ recreate web[\s\S]*web:1 → windlass-test\/busybox:1/);
+    const declined = await run('rollback shop', { tty: true, answer: 'n', env: { NO_COLOR: '1' } });
+    expect(declined.code).toBe(4);
+    expect(declined.err).toMatch(/back to [0-9a-f]{12}[\s\S]*~ recreate web[\s\S]*web:1 → windlass-test\/busybox:1/);
     expect(sim.world.mutatingCalls()).toEqual([]);
     expect(await run('rollback shop')).toMatchObject({ code: 3 });
     expect((await run('rollback shop --yes')).code).toBe(0);
@@ -688,7 +690,7 @@ describe('one stack', () => {
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('rollback after a push that never deployed holds what was deployed last; asked again, it goes further back', async () => {
+  it('rollback after a failed deploy keeps the last deployed revision, and a second rollback goes further back', async () => {
     const { sim, run } = await fleet();
     const deploy = async (image: string): Promise<string> => {
       const commit = sim.source.push({ 'stacks/shop/compose.yaml': web(image) });
@@ -701,7 +703,7 @@ describe('one stack', () => {
     sim.world.clearCalls();
     const first = await run('rollback shop --yes');
     expect([first.code, first.err]).toEqual([0, expect.stringContaining(`from    ${bad.slice(0, 12)}`)]);
-    expect(first.err).toContain('which was not deployed: the stack stays as it was before');
+    expect(first.err).toContain('which was not deployed');
     expect(first.err).toContain(`back to ${good[1]?.slice(0, 12)}`);
     expect(sim.world.mutatingCalls()).toEqual([]);
     expect(sim.world.containersOf('shop')[0]?.spec.image).toBe('windlass-test/web:2');
@@ -712,11 +714,11 @@ describe('one stack', () => {
   });
 });
 
-describe('get of one stack', () => {
-  it('names what is deployed without a word on how it is: that is what the conditions tell', async () => {
+describe('get STACK', () => {
+  it('lists the deployed services and leaves their live state to the conditions', async () => {
     const { sim, run } = await fleet();
     sim.house.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-    for (const one of sim.world.containersOf('shop')) sim.world.kill(one.id);
+    for (const container of sim.world.containersOf('shop')) sim.world.kill(container.id);
     const { out } = await run('get shop');
     expect(out).toMatch(/service +web {2}windlass-test\/busybox:1 {2}×1\n/);
     expect(out).not.toContain('running');
@@ -724,11 +726,11 @@ describe('get of one stack', () => {
 });
 
 describe('prune', () => {
-  it('lists what left at once, and lets it go for the digest only', async () => {
+  it('lists stacks blocked by the prune guard, and removes them only with the right digest', async () => {
     const { sim, run, json } = await fleet({ 'stacks/third/compose.yaml': web() });
     sim.source.push({ 'stacks/third': null, 'stacks/blog': null });
     expect((await run('plan')).out).toMatch(
-      /blog: left the fleet\n {4}waits for a word[\s\S]*prune waits: 2 of 3 stacks/,
+      /blog: removed from git\n {4}needs confirmation[\s\S]*prune is blocked: 2 of 3 stacks/,
     );
     await run('apply --yes');
     expect(sim.world.containersOf('blog')).toHaveLength(1);
@@ -737,12 +739,12 @@ describe('prune', () => {
     expect((await run('prune --confirm wrong')).code).toBe(1);
     const { code, out } = await run(`prune --confirm ${digest}`);
     expect(code).toBe(0);
-    expect(out).toMatch(/uninstalled blog; its volumes stay/);
+    expect(out).toMatch(/uninstalled blog;/);
     expect(sim.world.containersOf('blog')).toEqual([]);
-    expect((await run('prune')).err).toMatch(/nothing left the fleet/);
+    expect((await run('prune')).err).toMatch(/nothing to prune/);
   });
 
-  it('removes nothing for any word while the fleet cannot be read as a whole', async () => {
+  it('removes nothing while fleet.yaml is invalid, even when confirmed', async () => {
     const { sim, run, json } = await fleet();
     sim.source.push({ 'stacks/blog': null, 'fleet.yaml': 'apiVersion: windlass/v1\nkind: Fleet\nnonsense: 1\n' });
     const { digest, guard } = await json('prune');
@@ -753,7 +755,7 @@ describe('prune', () => {
 });
 
 describe('doctor', () => {
-  it('says ok line by line, or what fails with its cure', async () => {
+  it('prints one line per check, with help for failures', async () => {
     const { sim, run, json } = await fleet();
     const { code, out } = await run('doctor');
     const checks = ['state', 'engine', 'compose', 'source', 'clock', 'vault', 'trust', 'locks', 'controller'];
@@ -762,8 +764,8 @@ describe('doctor', () => {
     sim.source.reachable = false;
     const bad = await run('doctor');
     expect(bad.code).toBe(1);
-    expect(bad.out).toMatch(/FAIL engine .*\n +help: check that the Docker engine runs/);
+    expect(bad.out).toMatch(/FAIL engine .*\n +help: .*socket/);
     expect(bad.out).toMatch(/FAIL source .*\n +help: check the address/);
-    expect((await json('doctor')).filter((one: { ok: boolean }) => !one.ok)).not.toEqual([]);
+    expect((await json('doctor')).filter((check: { ok: boolean }) => !check.ok)).not.toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-// What people sign in a clone, as a controller of the same fleet judges it from its own configuration.
+// Tests that a controller, using its own configuration, accepts the statements that users sign in a clone.
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,10 +35,10 @@ async function controller(...argv: readonly string[]): Promise<Record<string, un
   return JSON.parse(stdout) as Record<string, unknown>;
 }
 
-it('the controller takes the printed block, and finds a request ready by a commit and a tag', async () => {
-  // What is signed before a controller has accepted anything counts for nothing.
+it('the controller accepts the printed anchor and counts approvals by commit and by tag', async () => {
+  // Signatures made before the controller accepts its first commit do not count.
   await controller('trust', 'accept', people.git('rev-parse', 'HEAD'));
-  const asked = await people.say(
+  const request = await people.say(
     'anna',
     'request',
     'purge',
@@ -50,19 +50,19 @@ it('the controller takes the printed block, and finds a request ready by a commi
     '--id',
     'one',
   );
-  expect(asked.code).toBe(0);
+  expect(request.code).toBe(0);
   expect(await controller('requests', 'one')).toMatchObject({ evaluation: { state: 'awaitingApprovals', missing: 2 } });
   await people.say('bert', 'approve', 'one');
   await people.say('cleo', 'approve', 'one', '--tag');
   expect(await controller('requests', 'one')).toMatchObject({
-    evaluation: { state: 'ready', requester: { principal: 'anna' }, subject: asked.json['sha256'] },
+    evaluation: { state: 'ready', requester: { principal: 'anna' }, subject: request.json['sha256'] },
   });
 }, 60_000);
 
-it('the program itself works in the clone around it, with the environment of its user', async () => {
+it("the real process signs in the current clone with the user's environment", async () => {
   await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'again', '--id', 'two');
   people.be('bert');
-  // What points git to another repository is not handed on.
+  // Variables that would redirect git to another repository must not be passed on.
   const env = { ...people.env, GIT_DIR: '/nowhere', GIT_AUTHOR_DATE: '2001-01-01T00:00:00Z' };
   const { stdout } = await exec(process.execPath, [PROGRAM, 'approve', 'two', '--yes', '-o', 'json'], {
     env,

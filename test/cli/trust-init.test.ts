@@ -1,17 +1,17 @@
-// Trust init: the first policy and the anchor, in the clone of a person.
+// Tests `windlass trust init`, which creates the first policy and the anchor in a user's clone.
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readAnchorHint } from '../../src/core/state/trust/anchor-hint.ts';
 import { readPolicy, sha256Of } from '../../src/core/state/trust/policy-file.ts';
 import { People } from './trust-people.ts';
 
-const fresh = new People();
+const template = new People();
 let people: People;
 beforeEach(() => {
-  people = new People(fresh);
+  people = new People(template);
 });
 afterEach(() => people.close());
-afterAll(() => fresh.close());
+afterAll(() => template.close());
 
 const admin = (name: string) => ['--admin', `${name}=${people.file(`${name}.pub`)}`];
 const start = () => people.commitFile('README.md', 'a fleet\n');
@@ -38,7 +38,7 @@ describe('windlass trust init', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('prints the block for the controller, with HEAD at the time as genesis and the hash of the committed file', async () => {
+  it('prints the anchor with the previous HEAD as genesis and the hash of the committed policy', async () => {
     start();
     const genesis = people.git('rev-parse', 'HEAD');
     people.be('anna');
@@ -57,26 +57,26 @@ describe('windlass trust init', () => {
         '',
       ].join('\n'),
     );
-    expect(err).toMatch(/windlass\.yaml on the host of the controller, never into this repository/);
-    expect(err).toMatch(/start it before the first request/);
+    expect(err).toMatch(/windlass\.yaml on the controller/);
+    expect(err).toMatch(/before the first request/);
     expect(readAnchorHint(Buffer.from(people.read('trust/anchor.yaml')))).toMatchObject({ hint: { genesis } });
   });
 
-  it('signs its commit when the person’s git signs, in a way that git verifies', async () => {
+  it('signs its commit if git has a signing key', async () => {
     start();
     const { json } = await people.say('anna', 'trust', 'init', ...admin('anna'), ...admin('bert'));
     expect(json['signed']).toBe(true);
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
   });
 
-  it('commits unsigned when the person’s git does not sign', async () => {
+  it('commits unsigned if git has no signing key', async () => {
     start();
     const { code, json } = await people.windlass(['trust', 'init', ...admin('anna'), '-o', 'json']);
     expect([code, json['signed']]).toEqual([0, false]);
     expect(people.tryGit('verify-commit', 'HEAD')).not.toBe(0);
   });
 
-  it('takes an OpenPGP key, and several keys of one person', async () => {
+  it('accepts an OpenPGP key, and several keys for one admin', async () => {
     start();
     const { armored } = people.gpgKey('dora');
     const { code, err } = await people.say(
@@ -93,12 +93,12 @@ describe('windlass trust init', () => {
     expect(policy().principals['dora']?.openpgp).toHaveLength(1);
   });
 
-  it('lets whoever asks approve only where there are too few people, and says so', async () => {
+  it('allows self-approval, with a warning, if there are too few admins', async () => {
     start();
     people.be('anna');
     const { code, err } = await people.windlass(['trust', 'init', ...admin('anna')]);
     expect(code).toBe(0);
-    expect(err).toMatch(/whoever asks may also approve/);
+    expect(err).toMatch(/approve their own/);
     expect(
       policy()
         .rules.slice(0, 5)
@@ -106,7 +106,7 @@ describe('windlass trust init', () => {
     ).toBe(true);
   });
 
-  it('takes another environment and ref', async () => {
+  it('accepts a custom environment and ref', async () => {
     start();
     const { json } = await people.say(
       'anna',
@@ -121,7 +121,7 @@ describe('windlass trust init', () => {
     expect(json['trust']).toMatchObject({ deploy: 'none', anchor: { environment: 'staging', ref: 'refs/heads/live' } });
   });
 
-  it('leaves out of its commit what the person has staged', async () => {
+  it('does not commit staged changes', async () => {
     start();
     writeFileSync(people.at('staged.txt'), 'mine');
     people.git('add', 'staged.txt');
@@ -133,7 +133,7 @@ describe('windlass trust init', () => {
     expect(people.git('status', '--porcelain')).toBe('A  staged.txt');
   });
 
-  it('runs no hook of the clone', async () => {
+  it('runs no git hooks', async () => {
     start();
     writeFileSync(people.at('.git/hooks/post-commit'), '#!/bin/sh\ntouch ran\n', { mode: 0o755 });
     writeFileSync(people.at('.git/hooks/reference-transaction'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
@@ -142,22 +142,26 @@ describe('windlass trust init', () => {
   });
 
   it.each([
-    ['no admin', () => [], /name at least one admin/],
-    ['a file that is not there', () => ['--admin', 'anna=/no/such.pub'], /cannot be read: ENOENT/],
+    ['no admin', () => [], /at least one admin/],
+    ['a missing file', () => ['--admin', 'anna=/no/such.pub'], /cannot be read: ENOENT/],
     ['a secret key', () => ['--admin', `anna=${people.file('anna')}`], /secret key; give the public half/],
-    ['a name with blanks', () => ['--admin', `Anna B=${people.file('anna.pub')}`], /NAME=KEY-FILE/],
+    ['a name with spaces', () => ['--admin', `Anna B=${people.file('anna.pub')}`], /NAME=KEY-FILE/],
     [
       'a key under two names',
       () => [...admin('anna'), '--admin', `bert=${people.file('anna.pub')}`],
       /is also a key of/,
     ],
-    ['a threshold beyond the admins', () => [...admin('anna'), '--threshold', '2'], /--threshold takes 1 to 1/],
-    ['a ref with a blank', () => [...admin('anna'), '--ref', 'a b'], /is no branch/],
-  ])('refuses %s, exit 3, and commits nothing', async (_, argv, words) => {
+    [
+      'a threshold above the number of admins',
+      () => [...admin('anna'), '--threshold', '2'],
+      /--threshold takes 1 to 1/,
+    ],
+    ['a ref with a space', () => [...admin('anna'), '--ref', 'a b'], /--ref a b/],
+  ])('rejects %s with exit code 3 and commits nothing', async (_, argv, expected) => {
     start();
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.windlass(['trust', 'init', ...argv()]);
-    expect(err).toMatch(words);
+    expect(err).toMatch(expected);
     expect(code).toBe(3);
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
     expect(people.git('status', '--porcelain')).toBe('');
@@ -169,7 +173,7 @@ describe('windlass trust init', () => {
     expect([code, /has a policy[\s\S]*windlass trust policy new/.test(err)]).toEqual([3, true]);
   });
 
-  it('refuses a clone where something of trust is not committed', async () => {
+  it('refuses uncommitted changes in trust/', async () => {
     start();
     people.sh('mkdir', '-p', people.at('trust'));
     writeFileSync(people.at('trust/anchor.yaml'), 'mine\n');
@@ -178,7 +182,7 @@ describe('windlass trust init', () => {
     expect(people.read('trust/anchor.yaml')).toBe('mine\n');
   });
 
-  it('refuses a clone without a commit, a detached HEAD, a folder that is no clone, and a merge under way', async () => {
+  it('refuses an empty repository, a detached HEAD, a merge in progress and a folder outside git', async () => {
     expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/no commit yet/);
     start();
     people.git('checkout', '-q', '--detach');
@@ -187,25 +191,25 @@ describe('windlass trust init', () => {
     );
     people.git('checkout', '-q', 'main');
     people.git('update-ref', 'MERGE_HEAD', 'HEAD');
-    expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/under way/);
+    expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/CLONE_REFUSED.*merge/);
     people.git('update-ref', '-d', 'MERGE_HEAD');
     people.sh('rm', '-rf', people.at('.git'));
     const { code, err } = await people.windlass(['trust', 'init', ...admin('anna')]);
-    expect([code, /no work tree of git/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/CLONE_REFUSED.*work(ing)? tree/)]);
   });
 
-  it('refuses a folder of trust that is a link out of the clone', async () => {
+  it('refuses a trust/ that is a symlink out of the clone', async () => {
     start();
     people.sh('mkdir', people.file('elsewhere'));
     people.sh('ln', '-s', people.file('elsewhere'), people.at('trust'));
     people.git('add', 'trust');
     people.git('commit', '-q', '-m', 'Link');
     const { code, err } = await people.say('anna', 'trust', 'init', ...admin('anna'));
-    expect([code, /trust is a link/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/CLONE_REFUSED.*trust .*link/)]);
     expect(people.sh('ls', people.file('elsewhere'))).toBe('');
   });
 
-  it('says what to tell git when git does not know who commits', async () => {
+  it('shows the git configuration to set if the committer is unknown', async () => {
     start();
     people.git('config', '--unset', 'user.name');
     people.git('config', '--unset', 'user.email');

@@ -1,4 +1,4 @@
-// People with a clone of a fleet each step of which they sign with a key of their own: real git, throw-away keys, no home of ours.
+// A real git clone of a fleet with several signers, throwaway keys and an isolated home directory.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ export type PersonName = 'anna' | 'bert' | 'cleo' | 'mallory';
 export const PEOPLE: readonly PersonName[] = ['anna', 'bert', 'cleo', 'mallory'];
 
 export interface Said extends Ran {
-  /** stdout as JSON. */
+  /** The parsed stdout. */
   readonly json: Record<string, unknown>;
 }
 
@@ -26,18 +26,18 @@ export class People {
     TZ: 'UTC',
     GNUPGHOME: join(this.folder, 'g'),
     GIT_CONFIG_NOSYSTEM: '1',
-    // Two programs fewer for each commit.
+    // Disabling automatic maintenance saves two processes per commit.
     ...{ GIT_CONFIG_COUNT: '1', GIT_CONFIG_KEY_0: 'maintenance.auto', GIT_CONFIG_VALUE_0: 'false' },
     ...warmStart,
   };
 
-  /** `like`: other people as they stand now, with copies of all that is theirs. To make them anew takes thirty programs. */
-  constructor(like?: People) {
-    if (like) {
-      cpSync(like.folder, this.folder, { recursive: true, preserveTimestamps: true, verbatimSymlinks: true });
+  /** Copies `template` if it is given, because creating the keys and repository takes about thirty processes. */
+  constructor(template?: People) {
+    if (template) {
+      cpSync(template.folder, this.folder, { recursive: true, preserveTimestamps: true, verbatimSymlinks: true });
       const config = this.at('.git/config');
-      writeFileSync(config, readFileSync(config, 'utf8').replaceAll(like.folder, this.folder));
-      // The index tells by times and inodes whether a file was touched.
+      writeFileSync(config, readFileSync(config, 'utf8').replaceAll(template.folder, this.folder));
+      // The copy has new inodes, so git would otherwise consider every file modified.
       this.git('update-index', '-q', '--refresh');
       return;
     }
@@ -68,7 +68,7 @@ export class People {
     return this.file(`${name}.pub`);
   }
 
-  /** The fingerprint, and the file of the armored public half. */
+  /** Generates an OpenPGP key and returns its fingerprint and the path of the armored public key. */
   gpgKey(name: string): { readonly fingerprint: string; readonly armored: string } {
     const quiet = ['--batch', '--yes', '--quiet', '--no-tty', '--pinentry-mode', 'loopback', '--passphrase', ''];
     this.sh('gpg', ...quiet, '--quick-generate-key', `${name} <${name}@example.org>`, 'ed25519', 'sign', 'never');
@@ -88,12 +88,12 @@ export class People {
     return this.sh('git', '-C', this.fleet, ...args);
   }
 
-  /** Exit code of git. */
+  /** Runs git and returns its exit code. */
   tryGit(...args: readonly string[]): number {
     return spawnSync('git', ['-C', this.fleet, ...args], { env: this.env, cwd: this.folder }).status ?? -1;
   }
 
-  /** Whose key git signs with from now on. */
+  /** Makes git sign with this user's key. */
   be(name: PersonName): void {
     this.git('config', 'gpg.format', 'ssh');
     this.git('config', 'user.signingkey', this.file(`${name}.pub`));
@@ -107,35 +107,35 @@ export class People {
   }
 
   async windlass(argv: readonly string[], options: TerminalOptions = {}): Promise<Said> {
-    const ran = await windlass(null, argv, {
+    const result = await windlass(null, argv, {
       clone: () => openClone({ folder: this.fleet, run, env: this.env }),
       ...options,
     });
     return {
-      ...ran,
+      ...result,
       get json() {
-        return JSON.parse(ran.out) as Record<string, unknown>;
+        return JSON.parse(result.out) as Record<string, unknown>;
       },
     };
   }
 
-  /** As this person, with a yes, answering JSON. */
+  /** Runs a command as the given user, with JSON output and without prompts. */
   async say(name: PersonName, ...argv: readonly string[]): Promise<Said> {
     this.be(name);
     return this.windlass([...argv, '-o', 'json', ...(argv[0] === 'trust' && argv[1] === 'init' ? [] : ['--yes'])]);
   }
 
-  /** A fleet with a first commit and a policy of anna, bert and cleo, two of whom must sign. */
+  /** Creates the first commit and a policy that requires two of anna, bert and cleo. */
   async begin(): Promise<void> {
     this.commitFile('stacks/shop/compose.yaml', 'services: { web: { image: "nginx:1" } }\n', 'Begin');
-    const said = await this.say(
+    const result = await this.say(
       'anna',
       'trust',
       'init',
-      ...(['anna', 'bert', 'cleo'] as const).flatMap((one) => ['--admin', `${one}=${this.file(`${one}.pub`)}`]),
+      ...(['anna', 'bert', 'cleo'] as const).flatMap((name) => ['--admin', `${name}=${this.file(`${name}.pub`)}`]),
       '--threshold',
       '2',
     );
-    if (said.code !== 0) throw new Error(said.err);
+    if (result.code !== 0) throw new Error(result.err);
   }
 }

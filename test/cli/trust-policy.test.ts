@@ -1,18 +1,21 @@
-// The next version of a policy: drafted, edited and signed by admins in their own clones.
+// Tests drafting and signing the next policy version in an admin's clone.
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { openClone } from '../../src/adapters/git/clone.ts';
+import { run } from '../../src/adapters/process/run.ts';
 import { readPolicy, sha256Of } from '../../src/core/state/trust/policy-file.ts';
+import { CloneDesk } from '../../src/surface/clone-desk.ts';
 import { People } from './trust-people.ts';
 
 const SECOND = 'trust/policy/v0002.yaml';
-const begun = new People();
+const template = new People();
 let people: People;
-beforeAll(() => begun.begin());
+beforeAll(() => template.begin());
 beforeEach(() => {
-  people = new People(begun);
+  people = new People(template);
 });
 afterEach(() => people.close());
-afterAll(() => begun.close());
+afterAll(() => template.close());
 
 const draft = async (edit: (text: string) => string = (text) => text) => {
   expect((await people.windlass(['trust', 'policy', 'new'])).code).toBe(0);
@@ -29,7 +32,7 @@ const moreApprovals = (text: string) =>
     );
 
 describe('windlass trust policy new', () => {
-  it('writes the next version with its number and the hash of the one before, and keeps the rest with its comments', async () => {
+  it('writes the next version number and the previous hash, and keeps all other text', async () => {
     const { out, err } = await people.windlass(['trust', 'policy', 'new']);
     expect(out).toBe(`${SECOND}\n`);
     expect(err).toMatch(/edit trust\/policy\/v0002\.yaml[\s\S]*windlass trust policy sign 2, by 2 of anna, bert, cleo/);
@@ -40,7 +43,7 @@ describe('windlass trust policy new', () => {
     expect(people.git('status', '--porcelain')).toBe(`?? ${SECOND}`);
   });
 
-  it('follows a version that is written in another form', async () => {
+  it('handles a previous version that is written as JSON', async () => {
     await draft((text) => JSON.stringify(readPolicy({ path: SECOND, bytes: Buffer.from(text) }).version!.policy));
     await sign('anna');
     await sign('bert');
@@ -50,13 +53,13 @@ describe('windlass trust policy new', () => {
     expect(version?.policy).toMatchObject({ version: 3, previous: sha256Of(Buffer.from(people.read(SECOND))) });
   });
 
-  it('never replaces a draft, nor drafts beyond a version that waits', async () => {
+  it('neither overwrites a draft nor drafts past a pending version', async () => {
     await draft((text) => `${text}# mine\n`);
-    expect((await people.windlass(['trust', 'policy', 'new'])).err).toMatch(/v0002\.yaml is there already/);
+    expect((await people.windlass(['trust', 'policy', 'new'])).err).toMatch(/v0002\.yaml.* exists/);
     expect(people.read(SECOND)).toMatch(/# mine/);
     await sign('anna');
     const { code, err } = await people.windlass(['trust', 'policy', 'new']);
-    expect([code, /version 2 is there and not in effect/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/version 2 .*not in effect/)]);
   });
 });
 
@@ -76,22 +79,22 @@ describe('windlass trust policy sign', () => {
     expect([second.code, second.json['inEffect']]).toEqual([0, true]);
     expect(people.git('show', '--name-only', '--format=', 'HEAD')).toBe('');
     for (const rev of ['HEAD', 'HEAD~1']) expect(people.tryGit('verify-commit', rev)).toBe(0);
-    expect((await sign('cleo', '2')).err).toMatch(/version 2 is in effect already/);
+    expect((await sign('cleo', '2')).err).toMatch(/version 2 is already in effect/);
   });
 
-  it('warns who signs by a commit what takes their own key away, and nobody else', async () => {
+  it('warns only the signer whose key the new version removes', async () => {
     people.sshKey('anna2');
     await draft((text) =>
       text.replace(people.publicKey('anna').split(' ')[1] ?? '', people.publicKey('anna2').split(' ')[1] ?? ''),
     );
-    const warning = /version 2 does not name your key any more[\s\S]*--tag/;
+    const warning = /version 2 removes your key[\s\S]*--tag/;
     people.be('anna');
     expect((await people.windlass(['trust', 'policy', 'sign'], { tty: true, answer: 'n' })).err).toMatch(warning);
     people.be('bert');
     expect((await people.windlass(['trust', 'policy', 'sign'], { tty: true, answer: 'n' })).err).not.toMatch(warning);
   });
 
-  it('shows the difference in words before it asks', async () => {
+  it('describes the changes before prompting', async () => {
     people.sshKey('dora');
     await draft((text) =>
       moreApprovals(text).replace('principals:\n', `principals:\n  dora:\n    ssh: ["${people.publicKey('dora')}"]\n`),
@@ -105,21 +108,21 @@ describe('windlass trust policy sign', () => {
     expect(people.git('status', '--porcelain')).toBe(`?? ${SECOND}`);
   });
 
-  it('makes requests name the version in effect, and not one that waits', async () => {
+  it('makes requests use the effective version, not a pending one', async () => {
     await draft(moreApprovals);
     await sign('anna');
-    const ask = async (reason: string) => {
-      const asked = ['request', 'purge', 'shop', '--volumes', 'all', '--reason', reason];
-      const { code, err } = await people.say('anna', ...asked);
+    const requestPurge = async (reason: string) => {
+      const argv = ['request', 'purge', 'shop', '--volumes', 'all', '--reason', reason];
+      const { code, err } = await people.say('anna', ...argv);
       expect(code, err).toBe(0);
       return err;
     };
-    expect(await ask('before')).toMatch(/policy {3}version 1[\s\S]*version 2 has no effect: policy-unsigned/);
+    expect(await requestPurge('before')).toMatch(/policy {3}version 1[\s\S]*version 2 .*policy-unsigned/);
     await sign('bert');
-    expect(await ask('after')).toMatch(/policy {3}version 2/);
+    expect(await requestPurge('after')).toMatch(/policy {3}version 2/);
   });
 
-  it('by a tag counts where a merge lost the commit', async () => {
+  it('counts a signature made with --tag', async () => {
     await draft(moreApprovals);
     await sign('anna');
     const { code, json } = await sign('bert', '--tag');
@@ -127,7 +130,7 @@ describe('windlass trust policy sign', () => {
     expect(people.tryGit('verify-tag', String(json['tag']))).toBe(0);
   });
 
-  it('lets a new admin sign with the key that only the new version names', async () => {
+  it('lets a new admin sign with a key that only the new version lists', async () => {
     people.sshKey('dora');
     await draft((text) =>
       text
@@ -139,10 +142,10 @@ describe('windlass trust policy sign', () => {
     people.git('config', 'user.signingkey', people.file('dora.pub'));
     const { code, json, err } = await people.windlass(['trust', 'policy', 'sign', '2', '--yes', '-o', 'json']);
     expect([code, json['principal'], json['inEffect']]).toEqual([0, 'dora', true]);
-    expect(err).toMatch(/dora: it counts among the admins of version 2 alone; those of version 1 decide/);
+    expect(err).toMatch(/dora: .*only for the admins of version 2;.* version 1/);
   });
 
-  it('does not count when no admin signs, and says so, exit 5', async () => {
+  it('exits with 5 if the signer is not an admin', async () => {
     await draft(moreApprovals);
     const { code, json, err } = await sign('mallory');
     expect([code, json['inEffect']]).toEqual([5, false]);
@@ -150,52 +153,44 @@ describe('windlass trust policy sign', () => {
   });
 
   it.each([
-    ['an invalid draft', (text: string) => text.replace('threshold: 2', 'threshold: 9'), /can never be met/],
+    ['an invalid draft', (text: string) => text.replace('threshold: 2', 'threshold: 9'), /POLICY_INVALID.*9/],
+    ['another fleet', (text: string) => text.replace(/fleet: ".*"/, 'fleet: "fleet-another"'), /another fleet/],
     [
-      'another fleet',
-      (text: string) => text.replace(/fleet: ".*"/, 'fleet: "fleet-another"'),
-      /written for another fleet/,
-    ],
-    [
-      'a wrong back hash',
-      (text: string) => text.replace(/previous: "../, 'previous: "ff'),
+      'a wrong previous hash',
+      (text: string) => text.replace(/previous: "\w+/, `previous: "${'f'.repeat(64)}`),
       /does not follow version 1/,
     ],
-  ])('refuses %s, exit 3, and commits nothing', async (_, edit, words) => {
+  ])('rejects %s with exit code 3 and commits nothing', async (_, edit, expected) => {
     await draft(edit);
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await sign('anna');
-    expect(err).toMatch(words);
+    expect(err).toMatch(expected);
     expect(code).toBe(3);
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  it('refuses a version that was edited since it was committed, one that is not next, and one that is not there', async () => {
-    expect((await sign('anna')).err).toMatch(
-      /there is no trust\/policy\/v0002\.yaml\n {2}help {5}windlass trust policy new/,
-    );
+  it('refuses a version that is missing, out of order or has uncommitted changes', async () => {
+    expect((await sign('anna')).err).toMatch(/trust\/policy\/v0002\.yaml.*\n {2}help {5}windlass trust policy new/);
     expect((await sign('anna', '1')).err).toMatch(/needs no signatures/);
-    expect((await sign('anna', '3')).err).toMatch(/version 2 comes first/);
+    expect((await sign('anna', '3')).err).toMatch(/version 2 first/);
     await draft(moreApprovals);
     await sign('anna');
     writeFileSync(people.at(SECOND), `${people.read(SECOND)}# more\n`);
     const { code, err } = await sign('bert');
-    expect([code, /changed since it was committed[\s\S]*git restore/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/uncommitted changes[\s\S]*git restore/)]);
   });
 
   it('stays in effect in a clone after its signatures have expired', async () => {
     await draft(moreApprovals);
-    await sign('anna', '--expires', '3s');
-    expect((await sign('bert', '--expires', '3s')).json['inEffect']).toBe(true);
-    await new Promise((resolve) => setTimeout(resolve, 3_500));
-    const { err } = await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'x');
-    expect(err).toMatch(/policy {3}version 2/);
+    await sign('anna', '--expires', '1h');
+    expect((await sign('bert', '--expires', '1h')).json['inEffect']).toBe(true);
+    const clone = await openClone({ folder: people.fleet, run, env: people.env });
+    const twoHoursLater = new CloneDesk(clone, () => Date.now() + 2 * 3_600_000);
+    expect((await twoHoursLater.authority()).policy.version).toBe(2);
   });
 
-  it('says what there is to say for wrong words', async () => {
-    expect((await people.windlass(['trust', 'policy', 'sing'])).err).toMatch(
-      /policy new, or windlass trust policy sign/,
-    );
-    expect((await people.windlass(['trust', 'policy', 'sign', 'v2'])).err).toMatch(/by its number/);
+  it('rejects invalid arguments', async () => {
+    expect((await people.windlass(['trust', 'policy', 'sing'])).err).toMatch(/USAGE.*policy new.*policy sign/);
+    expect((await people.windlass(['trust', 'policy', 'sign', 'v2'])).err).toMatch(/USAGE.*not v2/);
   });
 });

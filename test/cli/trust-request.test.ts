@@ -1,22 +1,23 @@
-// Requests that people make in their own clone: what is written, what is shown before, and what a controller would say of the signature.
+// Tests `windlass request`: the file that it writes, the preview, and whether the signature counts.
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
+import { helpOf } from '../../src/core/state/trust/authority.ts';
 import { sha256Of } from '../../src/core/state/trust/policy-file.ts';
 import { readRequest } from '../../src/core/state/trust/request-file.ts';
 import { parseStatement } from '../../src/core/state/trust/statement.ts';
 import { People } from './trust-people.ts';
 
 const ARCHIVE = 'ab12'.repeat(16);
-const begun = new People();
+const template = new People();
 let people: People;
-beforeAll(() => begun.begin());
+beforeAll(() => template.begin());
 beforeEach(() => {
-  people = new People(begun);
+  people = new People(template);
 });
 afterEach(() => people.close());
-afterAll(() => begun.close());
+afterAll(() => template.close());
 
 const purge = (...more: readonly string[]) => [
   'request',
@@ -28,16 +29,16 @@ const purge = (...more: readonly string[]) => [
   'closed',
   ...more,
 ];
-const requestOf = (id: string) => {
+const loadRequest = (id: string) => {
   const path = `requests/${id}.yaml`;
   const { file, diagnostics } = readRequest(path, Buffer.from(people.read(path)));
   expect(diagnostics).toEqual([]);
   return file!.request;
 };
-const bytesOf = (rev: string) => Buffer.from(`${people.git('cat-file', 'commit', rev)}\n`);
+const readCommit = (rev: string) => Buffer.from(`${people.git('cat-file', 'commit', rev)}\n`);
 
-/** As if the fleet had begun with this policy. */
-const beganWith = (edit: (text: string) => string): void => {
+/** Edits the first policy and updates the anchor hint to match. */
+const replaceFirstPolicy = (edit: (text: string) => string): void => {
   const text = edit(people.read('trust/policy/v0001.yaml'));
   const hint = people.read('trust/anchor.yaml');
   people.commitFile('trust/policy/v0001.yaml', text);
@@ -53,34 +54,34 @@ describe('windlass request', () => {
     expect(err).not.toMatch(/warning/);
     expect([code, json['counts'], json['principal']]).toEqual([0, true, 'anna']);
     expect(json).toMatchObject({ missing: 2, mayStillSign: ['bert', 'cleo'] });
-    // Whoever asks is not among those who are told to approve.
+    // The requester is not listed among the remaining approvers.
     expect(err).toMatch(/ missing +2 of bert, cleo\n[\s\S]*then +windlass approve \S+, by 2 of bert, cleo\n/);
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
     expect(people.git('show', '--name-only', '--format=', 'HEAD')).toBe(json['path']);
     expect(people.git('status', '--porcelain')).toBe('');
-    expect(parseStatement({ type: 'commit', bytes: bytesOf('HEAD') })).toMatchObject({
+    expect(parseStatement({ type: 'commit', bytes: readCommit('HEAD') })).toMatchObject({
       kind: 'claims',
       claims: { type: 'request', ref: 'refs/heads/main', environment: 'production', subject: json['sha256'] },
     });
   });
 
-  it('names it by kind, stack and date, and makes another name for a second one', async () => {
+  it('generates a unique ID from the kind, stack and date', async () => {
     const first = (await people.say('anna', ...purge())).json['id'];
     const second = (await people.say('anna', ...purge('--expires', '2d'))).json['id'];
     expect(first).toMatch(/^purge-shop-\d{8}-[0-9a-f]{4}$/);
     expect(second).not.toBe(first);
   });
 
-  it('writes every kind as it was asked for', async () => {
-    const ask = async (...argv: readonly string[]) => {
+  it('writes the flags of every request kind to the file', async () => {
+    const createRequest = async (...argv: readonly string[]) => {
       const { code, json, err } = await people.say('anna', 'request', ...argv, '--reason', 'needed');
       if (code !== 0) throw new Error(err);
-      return requestOf(String(json['id']));
+      return loadRequest(String(json['id']));
     };
-    expect(await ask('purge', 'shop', '--volumes', 'all')).toMatchObject({ kind: 'Purge', volumes: 'all' });
-    expect(await ask('purge', 'shop', '--volumes', 'a, b')).toMatchObject({ volumes: ['a', 'b'] });
+    expect(await createRequest('purge', 'shop', '--volumes', 'all')).toMatchObject({ kind: 'Purge', volumes: 'all' });
+    expect(await createRequest('purge', 'shop', '--volumes', 'a, b')).toMatchObject({ volumes: ['a', 'b'] });
     expect(
-      await ask(
+      await createRequest(
         ...['restore', 'shop', '--archive', ARCHIVE, '--target', 'shop2', '--safety', 'none', '--then', 'follow-git'],
         ...['--var', 'port=8080', '--var', 'version=1.10', '--var', 'debug=true', '--var', 'text="7"'],
         ...[
@@ -100,40 +101,42 @@ describe('windlass request', () => {
       target: 'shop2',
       archive: ARCHIVE,
       safety: 'none',
-      // biome-ignore lint/suspicious/noThenProperty: the word of the file format
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
       then: 'follow-git',
       vars: { port: 8080, version: '1.10', debug: true, text: '7' },
       ports: { web: ['8443:8443', '80:80'] },
       integrate: { database: 'pg' },
       skipIntegration: ['mail'],
     });
-    expect(await ask('recover', '--archive', ARCHIVE, '--stacks', 'pg,sso', '--rename', 'pg=pg2')).toMatchObject({
+    expect(
+      await createRequest('recover', '--archive', ARCHIVE, '--stacks', 'pg,sso', '--rename', 'pg=pg2'),
+    ).toMatchObject({
       kind: 'Recover',
       stacks: ['pg', 'sso'],
       rename: { pg: 'pg2' },
     });
     const ports = ['--port', 'pg.db=5433', '--port', 'pg.db.stats=9187:9187', '--port', 'sso.web=127.0.0.1:8081:80'];
-    expect(await ask('recover', '--archive', ARCHIVE, '--stacks', 'pg,sso', ...ports)).toMatchObject({
+    expect(await createRequest('recover', '--archive', ARCHIVE, '--stacks', 'pg,sso', ...ports)).toMatchObject({
       ports: { pg: { db: ['5433'], 'db.stats': ['9187:9187'] }, sso: { web: ['127.0.0.1:8081:80'] } },
     });
     const bare = ['request', 'recover', '--archive', ARCHIVE, '--stacks', 'pg', '--port', 'db=5433'];
     expect((await people.windlass([...bare, '--reason', 'needed'])).err).toMatch(
       /--port takes STACK\.SERVICE=PORT here, not db=5433/,
     );
-    expect(await ask('clone', 'shop', '--target', 'shop2', '--secrets', 'copy')).toMatchObject({
+    expect(await createRequest('clone', 'shop', '--target', 'shop2', '--secrets', 'copy')).toMatchObject({
       kind: 'Clone',
       secrets: 'copy',
     });
-    expect(await ask('move', 'shop', '--node', 'edge-1')).toMatchObject({ kind: 'Move', node: 'edge-1' });
+    expect(await createRequest('move', 'shop', '--node', 'edge-1')).toMatchObject({ kind: 'Move', node: 'edge-1' });
   });
 
-  it('shows the file, what would be lost and who decides before it asks, and a no leaves no trace', async () => {
+  it('previews the file, data loss and approvers, and changes nothing if declined', async () => {
     people.be('anna');
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.windlass(purge(), { tty: true, answer: 'n' });
     expect(err).toMatch(/\| kind: "Purge"/);
-    expect(err).toMatch(/The volumes pgdata of shop are removed with all data in them, for good\./);
-    expect(err).toMatch(/rule 5 {3}purge of \*: asked for by anna, bert, cleo; 2 of anna, bert, cleo approve/);
+    expect(err).toMatch(/pgdata of shop are permanently deleted/);
+    expect(err).toMatch(/rule 5 {3}purge of \*: .*anna, bert, cleo; .*2 of anna, bert, cleo/);
     expect(err).toMatch(/you {6}anna \(ssh SHA256:/);
     expect(err).toMatch(/environment production, fleet fleet-/);
     expect(code).toBe(4);
@@ -141,40 +144,40 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('asks nobody who is not there', async () => {
+  it('requires --yes without a terminal', async () => {
     people.be('anna');
     const { code, err } = await people.windlass(purge());
-    expect([code, /nobody is there to say yes/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/USAGE.*\n {2}help .*--yes/)]);
   });
 
-  it('says plainly that a purge makes no archive, and that safety none loses what is live', async () => {
+  it('warns that a purge takes no backup and that --safety none loses the live data', async () => {
     people.be('anna');
-    expect((await people.windlass(purge())).err).toMatch(/No archive is made first/);
+    expect((await people.windlass(purge())).err).toMatch(/No backup is taken/);
     const restore = ['request', 'restore', 'shop', '--archive', ARCHIVE, '--reason', 'x'];
-    expect((await people.windlass(restore)).err).toMatch(/An archive of the live data is made first/);
-    expect((await people.windlass([...restore, '--safety', 'none'])).err).toMatch(/lost for good/);
+    expect((await people.windlass(restore)).err).toMatch(/is backed up first/);
+    expect((await people.windlass([...restore, '--safety', 'none'])).err).toMatch(/permanently lost/);
   });
 
-  it('shows which volumes of the engine a purge means, warns of a name the stack does not declare, and what to do first', async () => {
+  it('shows the Docker volumes of a purge, and warns about undeclared volumes and a stack still in git', async () => {
     const compose =
       'services: { db: { image: "postgres:17" } }\nvolumes: { pgdata: {}, up: { name: uploads }, nfs: { external: true } }\n';
     people.commitFile('stacks/shop/compose.yaml', compose);
     people.be('anna');
-    const shown = async (volumes: string) =>
+    const preview = async (volumes: string) =>
       (await people.windlass(['request', 'purge', 'shop', '--volumes', volumes, '--reason', 'x'])).err;
-    const first = await shown('pgdata,uploads,nfs');
-    expect(first).toMatch(/pgdata is shop_pgdata on the engine; so are older/);
-    expect(first).toMatch(/declares no volume nfs: if the engine has none either, it waits/);
+    const first = await preview('pgdata,uploads,nfs');
+    expect(first).toMatch(/pgdata is shop_pgdata on the engine; older/);
+    expect(first).toMatch(/declares no volume nfs/);
     expect(first).not.toMatch(/declares no volume (?:pgdata|uploads)/);
     expect(first).toMatch(/Remove the stack shop from the fleet first/);
     people.git('rm', '-q', 'stacks/shop/compose.yaml');
     people.git('commit', '-q', '-m', 'Remove shop');
-    const second = await shown('all');
+    const second = await preview('all');
     expect(second).toMatch(/pgdata is shop_pgdata on the engine, up is uploads on the engine/);
     expect(second).not.toMatch(/from the fleet first/);
   });
 
-  it('makes a branch for it, and leaves the one it came from alone', async () => {
+  it('commits on a new branch and leaves the original branch unchanged', async () => {
     const main = people.git('rev-parse', 'main');
     const { code, err } = await people.say('anna', ...purge('--branch', 'ask/purge-shop'));
     expect(code).toBe(0);
@@ -182,12 +185,12 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'main')).toBe(main);
     expect(people.git('status', '--porcelain')).toBe('');
     expect(err).toMatch(/git push -u origin ask\/purge-shop/);
-    expect(err).toMatch(/pull request into main, merged by a true merge or a fast-forward/);
-    expect((await people.say('anna', ...purge('--branch', 'main'))).err).toMatch(/--branch main is there already/);
+    expect(err).toMatch(/pull request into main.*fast-forward/);
+    expect((await people.say('anna', ...purge('--branch', 'main'))).err).toMatch(/--branch main already exists/);
     expect((await people.say('anna', ...purge('--branch', '-x..y'))).code).toBe(3);
   });
 
-  it('leaves what is staged and what is edited as it was', async () => {
+  it('preserves staged and unstaged changes', async () => {
     writeFileSync(people.at('staged.txt'), 'a');
     people.git('add', 'staged.txt');
     writeFileSync(people.at('stacks/shop/compose.yaml'), 'edited');
@@ -196,7 +199,7 @@ describe('windlass request', () => {
     expect(people.git('show', '--name-only', '--format=', 'HEAD')).toMatch(/^requests\/purge-shop-/);
   });
 
-  it('keeps the exact bytes that were signed where git would change line ends', async () => {
+  it('keeps the signed bytes even if git is configured to rewrite text', async () => {
     people.git('config', 'core.autocrlf', 'true');
     people.git('config', 'commit.cleanup', 'strip');
     people.git('config', 'i18n.commitEncoding', 'ISO-8859-1');
@@ -205,37 +208,36 @@ describe('windlass request', () => {
     expect([code, json['counts']]).toEqual([0, true]);
   });
 
-  it('gives the default life way to a shorter rule, and refuses a longer one that was asked for', async () => {
-    beganWith((text) => text.replaceAll('maxLifetime: 7d', 'maxLifetime: 1h'));
+  it('shortens the default lifetime to fit the rule, but refuses an explicit longer one', async () => {
+    replaceFirstPolicy((text) => text.replaceAll('maxLifetime: 7d', 'maxLifetime: 1h'));
     const { code, json } = await people.say('anna', ...purge());
     expect(code).toBe(0);
-    const { expires } = requestOf(String(json['id']));
+    const { expires } = loadRequest(String(json['id']));
     expect(Date.parse(expires)).toBeLessThanOrEqual(Date.now() + 3_600_000);
     const long = await people.say('anna', ...purge('--expires', '2d'));
     expect([long.code, long.json['refused']]).toEqual([5, 'lifetime-too-long']);
   });
 
-  it('refuses, exit 5, what no rule of the policy names', async () => {
-    beganWith((text) =>
+  it('exits with 5 if no policy rule matches', async () => {
+    replaceFirstPolicy((text) =>
       text.replace('- operation: purge\n    stacks: ["*"]', '- operation: purge\n    stacks: ["db-*"]'),
     );
     const before = people.git('rev-parse', 'HEAD');
     const { code, json, err } = await people.say('anna', ...purge());
     expect([code, json['refused'], json['detail']]).toEqual([5, 'rule-absent', 'shop']);
-    expect(err).toMatch(/No rule of the policy names this operation/);
+    expect(err).toContain(helpOf('rule-absent'));
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  it('warns before, and says after, exit 5, that the key of a stranger does not count', async () => {
+  it('warns about a key that is not in the policy and exits with 5', async () => {
     const { code, json, err } = await people.say('mallory', ...purge());
-    expect(err).toMatch(/warning: the policy names nobody with this key/);
-    expect(err).toMatch(
-      /will not count: unknown-key[\s\S]*help {5}The key is in no trust root[\s\S]*git reset --keep HEAD~1/,
-    );
+    expect(err).toMatch(/warning: .*not in the policy/);
+    expect(err).toMatch(/will not count: unknown-key[\s\S]*git reset --keep HEAD~1/);
+    expect(err).toContain(helpOf('unknown-key'));
     expect([code, json['counts']]).toEqual([5, false]);
   });
 
-  it('teaches the lines of configuration when no signing key is set up, and writes nothing', async () => {
+  it('shows the required git configuration if there is no signing key, and writes nothing', async () => {
     people.be('anna');
     people.git('config', '--unset', 'user.signingkey');
     for (const format of ['ssh', 'openpgp', 'x509']) {
@@ -248,7 +250,7 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('says what git said when the key cannot be used, exit 1, and makes neither commit nor branch', async () => {
+  it('exits with 1 if signing fails, and creates neither commit nor branch', async () => {
     people.sshKey('locked', '-N', 'secret words');
     people.be('anna');
     people.git('config', 'user.signingkey', people.file('locked.pub'));
@@ -261,7 +263,7 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('signs through ssh-agent when only the public half is at hand', async () => {
+  it('signs through ssh-agent when only the public key is on disk', async () => {
     const agent = people.sh('ssh-agent', '-s');
     const pid = /SSH_AGENT_PID=(\d+)/.exec(agent)?.[1] ?? '';
     try {
@@ -300,47 +302,47 @@ describe('windlass request', () => {
     ['without volumes', ['request', 'purge', 'shop', '--reason', 'x'], /--volumes is missing/],
     ['with a short archive', ['request', 'restore', 'shop', '--archive', 'ab12', '--reason', 'x'], /archive/],
     [
-      'with a name that is none',
+      'with an invalid stack name',
       ['request', 'purge', 'Shop!', '--volumes', 'all', '--reason', 'x'],
       /SPEC_INVALID[\s\S]*stack/,
     ],
     [
       'to clone onto itself',
       ['request', 'clone', 'shop', '--target', 'shop', '--reason', 'x'],
-      /cannot be cloned onto itself/,
+      /REQUEST_INVALID.*itself/,
     ],
-    ['to move nowhere', ['request', 'move', 'shop', '--reason', 'x'], /neither where to nor under which name/],
+    ['to move without a destination', ['request', 'move', 'shop', '--reason', 'x'], /REQUEST_INVALID.*`target`/s],
     [
-      'with an unknown word for safety',
+      'with an unknown --safety value',
       ['request', 'restore', 'shop', '--archive', ARCHIVE, '--safety', 'yes', '--reason', 'x'],
       /safety|archive, none/,
     ],
-    ['with an id that is none', purge('--id', '../x'), /is no id/],
+    ['with an invalid ID', purge('--id', '../x'), /--id \.\.\/x/],
     ['with a time in the past', purge('--expires', '2020-01-01T00:00:00Z'), /not in the future/],
-    ['with a time that is none', purge('--expires', 'soon'), /takes a duration such as 7d/],
+    ['with an invalid time', purge('--expires', 'soon'), /takes a duration such as 7d/],
     [
       'with a hidden character in the reason',
       ['request', 'purge', 'shop', '--volumes', 'all', '--reason', 'a\u202eb'],
-      /not seen/,
+      /--reason .*invisible/,
     ],
-    ['that may run only after it expires', purge('--expires', '1h', '--not-before', '2h'), /expires before it may run/],
+    ['that may run only after it expires', purge('--expires', '1h', '--not-before', '2h'), /REQUEST_INVALID.*expires/],
     [
-      'with a pair that is none',
+      'with a malformed --var',
       ['request', 'restore', 'shop', '--archive', ARCHIVE, '--var', 'x', '--reason', 'x'],
       /--var takes NAME=VALUE/,
     ],
-  ])('is refused %s, exit 3, and nothing is written', async (_, argv, words) => {
+  ])('rejects a request %s with exit code 3 and writes nothing', async (_, argv, expected) => {
     const before = people.git('rev-parse', 'HEAD');
     people.be('anna');
     const { code, err } = await people.windlass([...argv, '--yes']);
-    expect(err).toMatch(words);
+    expect(err).toMatch(expected);
     expect(code).toBe(3);
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('warns of a rule that waits longer than the request lives, and of one that too few others may approve', async () => {
-    beganWith((text) =>
+  it("warns if the rule's delay exceeds the lifetime or there are too few other approvers", async () => {
+    replaceFirstPolicy((text) =>
       text
         .replace('# minDelay: 1h', 'minDelay: 1h')
         .replace(/(operation: purge[\s\S]*?approvers: )\[anna, bert, cleo\]/, '$1[anna, bert]'),
@@ -351,9 +353,7 @@ describe('windlass request', () => {
     );
     expect((await people.windlass(purge('--expires', '3h'))).err).not.toMatch(/warning/);
     people.be('anna');
-    expect((await people.windlass(purge('--expires', '3h'))).err).toMatch(
-      /warning: rule 5 asks for more approvals than there are others/,
-    );
+    expect((await people.windlass(purge('--expires', '3h'))).err).toMatch(/warning: rule 5 requires more approvals/);
   });
 
   it('refuses a shallow clone, where statements may be missing', async () => {
@@ -363,15 +363,15 @@ describe('windlass request', () => {
     expect([code, /shallow[\s\S]*git fetch --unshallow/.test(err)]).toEqual([3, true]);
   });
 
-  it('makes nothing while another git process holds the index', async () => {
+  it('commits nothing while another git process locks the index', async () => {
     const before = people.git('rev-parse', 'HEAD');
     writeFileSync(people.at('.git/index.lock'), '');
     const { code, err } = await people.say('anna', ...purge());
-    expect([code, /index\.lock is there/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/CLONE_REFUSED.*index\.lock/)]);
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  it('works in a linked work tree, and from a folder below its top', async () => {
+  it('works from a subdirectory of a linked work tree', async () => {
     people.git('worktree', 'add', '-q', '-b', 'other', people.file('linked'));
     people.be('anna');
     const linked = () => openClone({ folder: people.file('linked/stacks/shop'), run, env: people.env });
@@ -382,39 +382,34 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('never replaces a request that is there, committed or not', async () => {
+  it('never overwrites an existing request, committed or not', async () => {
     await people.say('anna', ...purge('--id', 'one'));
-    expect((await people.say('anna', ...purge('--id', 'one'))).err).toMatch(/one\.yaml is there already/);
+    expect((await people.say('anna', ...purge('--id', 'one'))).err).toMatch(/one\.yaml already exists/);
     writeFileSync(people.at('requests/two.yaml'), 'mine');
     expect((await people.say('anna', ...purge('--id', 'two'))).code).toBe(3);
     expect(people.read('requests/two.yaml')).toBe('mine');
   });
 
-  it('does not ask twice in the same words until the same second: neither request would run', async () => {
+  it('refuses to create a request identical to an existing one', async () => {
     const until = ['--expires', new Date(Date.now() + 86_400_000).toISOString().replace(/\.\d+/, '')];
     await people.say('anna', ...purge('--id', 'one', ...until));
     const head = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.say('bert', ...purge('--id', 'two', ...until));
-    expect([code, err]).toEqual([
-      3,
-      expect.stringMatching(/requests\/one\.yaml asks for the same until the same second/),
-    ]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/requests\/one\.yaml has identical content/)]);
     expect(people.git('rev-parse', 'HEAD')).toBe(head);
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('needs a branch, an anchor and a policy that the anchor names', async () => {
+  it('requires a branch, an anchor and a policy that matches the anchor', async () => {
     people.git('checkout', '-q', '--detach');
     expect((await people.say('anna', ...purge())).err).toMatch(/HEAD is detached[\s\S]*--branch NAME/);
     expect((await people.say('anna', ...purge('--branch', 'from-detached'))).code).toBe(0);
     people.git('checkout', '-q', 'main');
     people.commitFile('trust/policy/v0001.yaml', `${people.read('trust/policy/v0001.yaml')}# edited\n`);
-    expect((await people.say('anna', ...purge())).err).toMatch(
-      /no policy is in effect[\s\S]*SHA-256 the trust anchor holds/,
-    );
+    expect((await people.say('anna', ...purge())).err).toMatch(/no policy is in effect[\s\S]*SHA-256/);
     people.git('rm', '-q', 'trust/anchor.yaml');
     people.git('commit', '-q', '-m', 'Lose the hint');
     const { code, err } = await people.say('anna', ...purge());
-    expect([code, /holds no trust\/anchor\.yaml/.test(err)]).toEqual([3, true]);
+    expect([code, err]).toEqual([3, expect.stringMatching(/trust\/anchor\.yaml not found/)]);
   });
 });

@@ -1,4 +1,4 @@
-// What others wrote, as people are shown it: nothing in it moves a cursor, colours a word or turns its neighbours around.
+// Tests that untrusted text cannot move the cursor, change colours or reverse the text direction.
 import { describe, expect, it } from 'vitest';
 import { command } from '../../src/cli/commands/requests.ts';
 import { indented } from '../../src/cli/views/approval.ts';
@@ -8,35 +8,35 @@ import { inOneLine, writtenOut } from '../../src/core/state/trust/unseen.ts';
 
 const io = { paint: (_: string, text: string) => text };
 const HIDDEN = /[^\P{C}\n]|[\u2028\u2029\u200b-\u200f\u202a-\u202e\u2060-\u2069]/u;
-const ODD = 'a\u001b[31mred\u001b[0m\u202elmay\u2066\u200b\u009b1m\u2028b\r';
+const UNSAFE = 'a\u001b[31mred\u001b[0m\u202elmay\u2066\u200b\u009b1m\u2028b\r';
 
-describe('text of others', () => {
-  it('is written out in a diagnostic: its place, summary, detail and help', () => {
-    const told = formatDiagnostic(
+describe('untrusted text', () => {
+  it("is escaped in a diagnostic's position, summary, detail and help", () => {
+    const output = formatDiagnostic(
       io as never,
       {
         severity: 'error',
         code: 'REQUEST_INVALID',
-        summary: `${ODD} is no path`,
-        detail: `first ${ODD}\n\tsecond ${ODD}`,
-        help: ODD,
-        stack: ODD,
-        place: { file: `requests/${ODD}\n.yaml`, line: 0, column: 0 },
+        summary: `${UNSAFE} is no path`,
+        detail: `first ${UNSAFE}\n\tsecond ${UNSAFE}`,
+        help: UNSAFE,
+        stack: UNSAFE,
+        place: { file: `requests/${UNSAFE}\n.yaml`, line: 0, column: 0 },
       } as never,
     );
-    expect(told).not.toMatch(HIDDEN);
-    expect(told).toContain('at       requests/a\\u{1b}[31mred\\u{1b}[0m\\u{202e}lmay');
-    expect(told.split('\n')).toHaveLength(6);
-    expect(told).toMatch(/^ {11} {2}second a\\u\{1b\}/m);
+    expect(output).not.toMatch(HIDDEN);
+    expect(output).toContain('at       requests/a\\u{1b}[31mred\\u{1b}[0m\\u{202e}lmay');
+    expect(output.split('\n')).toHaveLength(6);
+    expect(output).toMatch(/^ {11} {2}second a\\u\{1b\}/m);
   });
 
-  it('is written out in the list of requests and in what is told of one', async () => {
-    const request = { kind: 'Purge', stack: 'shop', reason: `tidy ${ODD} up`, expires: '2026-12-01T00:00:00Z' };
+  it('is escaped in the request list and detail view', async () => {
+    const request = { kind: 'Purge', stack: 'shop', reason: `tidy ${UNSAFE} up`, expires: '2026-12-01T00:00:00Z' };
     const evaluation = {
-      ...{ state: 'refused', reason: 'request-invalid', detail: ODD, request, subject: 's', requester: null },
+      ...{ state: 'refused', reason: 'request-invalid', detail: UNSAFE, request, subject: 's', requester: null },
       ...{ approvals: [], ignored: [], missing: 0, mayStillSign: [] },
     };
-    const view = { id: `requests/${ODD}.yaml`, snapshot: null, evaluation, claimed: null, items: [], said: [] };
+    const view = { id: `requests/${UNSAFE}.yaml`, snapshot: null, evaluation, claimed: null, items: [], said: [] };
     const lines: string[] = [];
     const painter = { ...io, width: 500, data: (text: string) => void lines.push(text) };
     for (const args of [[], [view.id]])
@@ -45,11 +45,11 @@ describe('text of others', () => {
         surface: async () => ({ deniedTip: async () => null, requests: async () => [view] }),
       } as never);
     expect(lines).toHaveLength(2);
-    for (const told of lines) expect(told).not.toMatch(HIDDEN);
+    for (const output of lines) expect(output).not.toMatch(HIDDEN);
     expect(lines[1]).toContain('reason     tidy a\\u{1b}[31mred');
   });
 
-  it('of a long name moves its own row only in the list of requests', async () => {
+  it('with a long name shifts only its own row in the request list', async () => {
     const view = (id: string) => ({
       ...{ id, snapshot: { id, state: 'succeeded', reason: 'done', detail: '' }, evaluation: null, claimed: null },
       ...{ items: [], said: [] },
@@ -65,10 +65,10 @@ describe('text of others', () => {
     expect(lines[2]).toContain(names[1]);
   });
 
-  it('is the same everywhere, and leaves pictures and all that is seen as they are', () => {
+  it('is escaped by every formatter, while emoji and visible characters are preserved', () => {
     const plain = 'Größe 大 ⚡️ 👩‍💻 «ok» — é';
     expect([oneLine(plain), writtenOut(plain), oneLine('a\tb\r\nc')]).toEqual([plain, plain, 'a b c']);
-    for (const shown of [oneLine(ODD), writtenOut(ODD), inOneLine(ODD), indented(ODD)])
+    for (const shown of [oneLine(UNSAFE), writtenOut(UNSAFE), inOneLine(UNSAFE), indented(UNSAFE)])
       expect(shown).not.toMatch(HIDDEN);
     expect(writtenOut('x\ufe0f\u200dy')).toBe('x\\u{fe0f}\\u{200d}y');
   });

@@ -1,4 +1,4 @@
-// Stacks that an apply or a pass by hand does nothing to: what is said of them afterwards is what a controller would say.
+// Tests that `apply` and `reconcile` give the stacks they do not deploy the same status as a controller would.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -7,17 +7,17 @@ import { windlass } from './fake-terminal.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const web = (image = IMAGE) => `services:\n  web:\n    image: ${image}\n`;
-const on = (name: string) => `apiVersion: windlass/v1\nkind: Stack\nintegrate: { db: ${name} }\n`;
+const dependOn = (name: string) => `apiVersion: windlass/v1\nkind: Stack\nintegrate: { db: ${name} }\n`;
 const SHOP = 'stacks/shop/compose.yaml';
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
 async function fleet(files: Record<string, string> = {}) {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push({ [SHOP]: web(), 'stacks/blog/compose.yaml': web(), ...files });
   const run = (line: string) => windlass(sim, line.split(' '));
   const conditions = async (name: string): Promise<readonly string[]> => {
@@ -29,7 +29,7 @@ async function fleet(files: Record<string, string> = {}) {
   return { sim, run, conditions };
 }
 
-describe('a commit that was refused and taken back', () => {
+describe('the error of a reverted commit', () => {
   const broken = async ({ sim, run, conditions }: Awaited<ReturnType<typeof fleet>>) => {
     sim.source.push({ [SHOP]: 'services: [' });
     expect((await run('apply --yes')).code).not.toBe(0);
@@ -45,13 +45,13 @@ describe('a commit that was refused and taken back', () => {
     sim.source.push({ [SHOP]: web(), 'shop/compose.yaml': null });
   };
 
-  for (const [what, refused] of Object.entries({ 'a broken file': broken, 'data that would stay behind': leftBehind }))
+  for (const [cause, refused] of Object.entries({ 'a broken file': broken, 'data that would stay behind': leftBehind }))
     for (const line of ['apply --yes', 'apply --yes --stack shop', 'reconcile shop'])
-      it(`for ${what} is over with \`${line}\`, which finds nothing to do`, async () => {
-        const desk = await fleet();
-        const { run, conditions, sim } = desk;
+      it(`for ${cause} is cleared by \`${line}\`, which has nothing to deploy`, async () => {
+        const fixture = await fleet();
+        const { run, conditions, sim } = fixture;
         await run('apply --yes');
-        await refused(desk);
+        await refused(fixture);
         const tip = await sim.house.source.fetch();
         expect((await run(line)).code).toBe(0);
         expect(await conditions('shop')).toEqual(
@@ -61,11 +61,11 @@ describe('a commit that was refused and taken back', () => {
         expect((await run('wait shop --for Ready --timeout 1s')).code).toBe(0);
       });
 
-  it('is over beside a stack that is deployed, and stays as it is for an apply of that one alone', async () => {
-    const desk = await fleet();
-    const { run, conditions, sim } = desk;
+  it('is cleared while another stack deploys, unless only that stack is selected', async () => {
+    const fixture = await fleet();
+    const { run, conditions, sim } = fixture;
     await run('apply --yes');
-    await broken(desk);
+    await broken(fixture);
     sim.source.push({ 'stacks/blog/compose.yaml': web('windlass-test/web:1') });
     expect((await run('apply --yes --stack blog')).code).toBe(0);
     expect(await conditions('shop')).toContain('Ready False InvalidSpec');
@@ -74,11 +74,11 @@ describe('a commit that was refused and taken back', () => {
     expect(await conditions('shop')).toContain('Ready True Succeeded');
   });
 
-  it('leaves a held stack its own words, and one that somebody works on theirs', async () => {
-    const desk = await fleet();
-    const { run, conditions, sim } = desk;
+  it('does not replace the status of a held stack, and is not cleared while the stack is locked', async () => {
+    const fixture = await fleet();
+    const { run, conditions, sim } = fixture;
     await run('apply --yes');
-    await broken(desk);
+    await broken(fixture);
     const elsewhere = sim.house.store.acquire('stack/shop', 'elsewhere:1', 60_000, sim.clock.nowMs());
     expect(elsewhere).not.toBeNull();
     await run('apply --yes');
@@ -90,7 +90,7 @@ describe('a commit that was refused and taken back', () => {
   });
 });
 
-it('a pass by hand says of a broken stack that it is, as an apply does', async () => {
+it('a local reconcile marks an invalid stack, as apply does', async () => {
   const { sim, run, conditions } = await fleet();
   await run('apply --yes');
   sim.source.push({ [SHOP]: 'services: [' });
@@ -98,20 +98,20 @@ it('a pass by hand says of a broken stack that it is, as an apply does', async (
   expect(await conditions('shop')).toContain('Ready False InvalidSpec');
 });
 
-it('what was not begun since its provider failed has a row that names that provider, also a provider that waits itself', async () => {
+it('a stack that was not started names the provider it waits for, also in a chain', async () => {
   const { sim, run, conditions } = await fleet({
     'stacks/ill/compose.yaml': web('windlass-test/nothing:1'),
     'stacks/next/compose.yaml': web(),
-    'stacks/next/stack.yaml': on('ill'),
+    'stacks/next/stack.yaml': dependOn('ill'),
     'stacks/last/compose.yaml': web(),
-    'stacks/last/stack.yaml': on('next'),
+    'stacks/last/stack.yaml': dependOn('next'),
   });
-  expect((await run('apply --yes')).err).toMatch(/1 failed, 2 stacks not begun\n$/);
+  expect((await run('apply --yes')).err).toMatch(/1 failed, 2 stacks not started\n$/);
   const { out } = await run('get');
   expect(out).toMatch(/^next .*DependencyNotReady.*$/m);
   expect(out).toMatch(/^last .*DependencyNotReady.*$/m);
-  expect((await run('get next')).out).toContain('waits for ill');
-  expect((await run('get last')).out).toContain('waits for next');
+  expect((await run('get next')).out).toMatch(/DependencyNotReady.* ill\b/);
+  expect((await run('get last')).out).toMatch(/DependencyNotReady.* next\b/);
   expect(await conditions('next')).toContain('Ready False DependencyNotReady');
   sim.source.push({ 'stacks/ill/compose.yaml': web() });
   expect((await run('apply --yes')).err).toMatch(/\n3 deployed\n$/);
@@ -119,7 +119,7 @@ it('what was not begun since its provider failed has a row that names that provi
 });
 
 describe('plan --detailed-exitcode', () => {
-  it('ends with 2 when an apply would only finish a deploy', async () => {
+  it('exits with 2 when apply would only finish a deploy', async () => {
     const { sim, run } = await fleet();
     await run('apply --yes');
     const applied = sim.house.store.applied('shop')!;
@@ -141,13 +141,13 @@ describe('plan --detailed-exitcode', () => {
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
 
-  it('ends with 2 when an apply would only remember a stack', async () => {
+  it('exits with 2 when apply would only record a stack', async () => {
     const { sim, run } = await fleet();
     await run('apply --yes');
     const applied = sim.house.store.applied('shop')!;
     sim.house.store.putApplied({ ...applied, hooks: 'other' });
     const { code, out } = await run('plan --detailed-exitcode');
-    expect([code, out]).toEqual([2, expect.stringContaining('Plan: 1 stack to remember')]);
+    expect([code, out]).toEqual([2, expect.stringContaining('Plan: 1 stack to record')]);
     expect((await run('apply --yes')).err).toMatch(/1 deployed/);
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });

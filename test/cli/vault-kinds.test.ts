@@ -1,4 +1,4 @@
-// The vault that windlass.yaml names, through the real process: embedded with a key from elsewhere, or a KV v2 store over HTTP.
+// Tests the vault settings of windlass.yaml in a real process: the embedded vault and a KV v2 store.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,13 +27,13 @@ afterEach(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-interface Ran {
+interface CliResult {
   readonly code: number;
   readonly out: string;
   readonly err: string;
 }
 
-function windlass(line: string, options: { input?: string; env?: Record<string, string> } = {}): Promise<Ran> {
+function windlass(line: string, options: { input?: string; env?: Record<string, string> } = {}): Promise<CliResult> {
   return new Promise((done) => {
     const child = execFile(
       process.execPath,
@@ -56,11 +56,11 @@ const config = (vault: string): void =>
 describe('a KV v2 store', () => {
   const openbao = (more = ''): void => config(`vault: { kind: openbao, address: "${store.address}"${more} }\n`);
 
-  it('takes, shows, lists and removes secrets, and the host keeps none', async () => {
+  it('sets, gets, lists and removes secrets without storing any on the host', async () => {
     writeFileSync(join(dir, 'token'), `${store.token}\n`);
     openbao(`, tokenFile: ${join(dir, 'token')}`);
     const set = await windlass('vault set smtp --scope stack/shop', { input: SECRET });
-    expect([set.code, set.err]).toEqual([0, expect.stringMatching(/is made/)]);
+    expect([set.code, set.err]).toEqual([0, expect.stringMatching(/created/)]);
     expect(store.secrets.get('windlass/stack/shop/smtp')).toEqual([{ value: { value: SECRET }, deleted: false }]);
     expect((await windlass('vault get smtp --scope stack/shop --reveal')).out).toBe(`${SECRET}\n`);
     expect((await windlass('vault list')).out).toMatch(/stack\/shop +smtp/);
@@ -71,7 +71,7 @@ describe('a KV v2 store', () => {
     expect(store.secrets.size).toBe(0);
   });
 
-  it('takes the token of the environment, mount and prefix of the configuration', async () => {
+  it('uses the token from the environment and the configured mount and prefix', async () => {
     await store.close();
     store = await startKv2('kv/team');
     openbao(', mount: kv/team, prefix: fleets/one');
@@ -80,7 +80,7 @@ describe('a KV v2 store', () => {
     expect([...store.secrets.keys()]).toEqual(['fleets/one/fleet/smtp']);
   });
 
-  it('without a token, with a wrong one, or out of reach is a failure with a cure', async () => {
+  it('fails with help if the token is missing or wrong, or the store is unreachable', async () => {
     openbao();
     const none = await windlass('vault get smtp');
     expect([none.code, none.err]).toEqual([1, expect.stringMatching(/VAULT_DENIED[\s\S]*WINDLASS_VAULT_TOKEN/)]);
@@ -88,19 +88,19 @@ describe('a KV v2 store', () => {
     expect([wrong.code, wrong.err]).toEqual([1, expect.stringMatching(/VAULT_DENIED[\s\S]*help/)]);
     expect(wrong.err).not.toContain('hvs.wrong-token');
     await store.close();
-    const gone = await windlass('vault get smtp', { env: { WINDLASS_VAULT_TOKEN: store.token } });
-    expect([gone.code, gone.err]).toEqual([1, expect.stringMatching(/VAULT_UNREACHABLE/)]);
+    const unreachable = await windlass('vault get smtp', { env: { WINDLASS_VAULT_TOKEN: store.token } });
+    expect([unreachable.code, unreachable.err]).toEqual([1, expect.stringMatching(/VAULT_UNREACHABLE/)]);
     store = await startKv2();
   });
 
-  it('without an address is a mistake of the configuration', async () => {
+  it('requires an address in the configuration', async () => {
     config('vault: { kind: openbao }\n');
     expect(await windlass('vault list')).toMatchObject({ code: 3, err: expect.stringMatching(/vault\.address/) });
   });
 });
 
 describe('the embedded vault', () => {
-  it('takes its key from the file that is named, and makes none', async () => {
+  it('reads its key from the configured file and generates none', async () => {
     const file = join(dir, 'mine.key');
     config(`vault: { identityFile: ${file} }\n`);
     const none = await windlass('vault set smtp', { input: SECRET });
@@ -112,14 +112,14 @@ describe('the embedded vault', () => {
     expect(readdirSync(state)).not.toContain('age.key');
   });
 
-  it('takes its key from the environment, and never says it', async () => {
+  it('reads its key from the environment and never prints it', async () => {
     const env = { WINDLASS_AGE_KEY: await generateX25519Identity() };
     expect((await windlass('vault set smtp', { input: SECRET, env })).code).toBe(0);
     expect((await windlass('vault get smtp --reveal', { env })).out).toBe(`${SECRET}\n`);
     expect(readdirSync(state)).not.toContain('age.key');
     const without = await windlass('vault get smtp');
     expect([without.code, without.err]).toEqual([1, expect.stringMatching(/VAULT_KEY_WRONG[\s\S]*put it back/)]);
-    // Another last letter than its own: the checksum cannot hold then.
+    // Changing the last character invalidates the checksum.
     const key = env.WINDLASS_AGE_KEY;
     const wrong = { WINDLASS_AGE_KEY: `${key.slice(0, -1)}${key.endsWith('Q') ? 'P' : 'Q'}` };
     const refused = await windlass('vault get smtp', { env: wrong });
@@ -131,21 +131,21 @@ describe('the embedded vault', () => {
     expect(shown.err).not.toContain('AGE-SECRET-KEY-1');
   });
 
-  it('that is closed to another key than the one given is shown by doctor, with the cure of explain', async () => {
+  it('fails the doctor check if it is encrypted with another key', async () => {
     const env = { WINDLASS_AGE_KEY: await generateX25519Identity() };
     const vaultLine = (out: string): string => out.split('\n').find((line) => / vault +/.test(line)) ?? '';
-    expect(vaultLine((await windlass('doctor', { env })).out)).toMatch(/^ok .*can be read and written/);
+    expect(vaultLine((await windlass('doctor', { env })).out)).toMatch(/^ok .*writable/);
     expect((await windlass('vault set smtp', { input: SECRET, env })).code).toBe(0);
     expect(vaultLine((await windlass('doctor', { env })).out)).toMatch(/^ok /);
     const doctor = await windlass('doctor', { env: { WINDLASS_AGE_KEY: await generateX25519Identity() } });
     expect(doctor.code).not.toBe(0);
-    expect(vaultLine(doctor.out)).toMatch(/^FAIL.*sealed to age1\w+, but WINDLASS_AGE_KEY is the key of age1/);
+    expect(vaultLine(doctor.out)).toMatch(/^FAIL.*age1\w+.*WINDLASS_AGE_KEY.*age1/);
     const { help } = new Fault('VAULT_KEY_WRONG', '');
     expect(doctor.out).toContain(help);
-    expect(help).toMatch(/bare machine.*moved away/);
+    expect(help).toMatch(/replacement host.*vault\.db/);
   });
 
-  it('says that an address is for another kind', async () => {
+  it('warns that an address needs vault.kind: openbao', async () => {
     config(`vault: { address: "${store.address}" }\n`);
     expect((await windlass('vault list')).err).toMatch(/vault\.address without vault\.kind: openbao/);
     expect(store.requests).toEqual([]);
