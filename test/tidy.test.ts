@@ -19,7 +19,7 @@ const MAY: Record<string, readonly string[]> = {
   // Hooks fire on operations, never on primitives: one door.
   'operations/hooks': ['core', 'ports', 'engine', 'refs', 'hooks', 'operations'],
   controller: ['core', 'ports', 'operations', 'controller', 'engine/observer.ts'],
-  surface: ['core', 'ports', 'operations', 'controller', 'engine'],
+  surface: ['core', 'ports', 'operations', 'controller', 'engine', 'surface'],
   cli: ['core', 'surface', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
   settings: ['core', 'cli/command.ts', 'wire'],
   wire: ['*'],

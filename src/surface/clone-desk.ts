@@ -10,7 +10,13 @@ import type { ReasonCode } from '../core/state/trust/reason.ts';
 import type { RequestEvaluation } from '../core/state/trust/request-evaluation.ts';
 import { requestPath } from '../core/state/trust/request-file.ts';
 import { rulesFor } from '../core/state/trust/request-rules.ts';
-import { formatStatement, type StatementClaims, type StatementReading, type StatementType, verifyStatement } from '../core/state/trust/statement.ts';
+import {
+  formatStatement,
+  type StatementClaims,
+  type StatementReading,
+  type StatementType,
+  verifyStatement,
+} from '../core/state/trust/statement.ts';
 import { type Echoes, echoesOf } from '../operations/trust/clone-echoes.ts';
 import type { Clone, CloneFile, FileChange, SigningSetUp } from '../ports/clone.ts';
 import { type CloneAuthority, readTrustAtCommit } from './clone-authority.ts';

@@ -2,8 +2,8 @@
 import { type Command, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { deniedInWords } from '../views/denied-tip.ts';
-import { formatTable } from '../views/table.ts';
 import { formatRequest, formatRequestRow } from '../views/request.ts';
+import { formatTable } from '../views/table.ts';
 
 export const command: Command = {
   words: ['requests'],
