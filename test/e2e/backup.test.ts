@@ -1,5 +1,4 @@
-// Backups of bundled apps on the real engine, through the CLI as a user types it: a dump of a real PostgreSQL, volumes of stopped services,
-// damage that is found, archives that are carried elsewhere.
+// Tests backup, verify, export and import of the bundled apps through the CLI, on a real engine.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -16,7 +15,7 @@ const APPS = resolve(import.meta.dirname, '../../apps');
 const stack = (app: string, image: string): string =>
   `apiVersion: windlass/v1\nkind: Stack\napp: ${app}\nvars: { image: "windlass-test/${image}" }\n`;
 const server = (name: string): string => `${name}-postgres-1`;
-/** The name goes by the environment: psql would read one with `=` as an address. */
+/** Passes the database name in the environment, because psql reads an argument with `=` as a connection string. */
 const sql = (statement: string, database = 'app', name = PG): string =>
   docker(
     ...['exec', '-e', `PGDATABASE=${database}`, '-e', 'PGUSER=app', server(name)],
@@ -37,26 +36,25 @@ interface Manifest {
 }
 
 let fleet: Fleet;
-let elsewhere: Fleet;
+let otherHost: Fleet;
 
-const good = async (...args: string[]): Promise<string> => {
+const runOk = async (...args: string[]): Promise<string> => {
   const { code, out, err } = await fleet.windlass(...args);
   expect(code, `${args.join(' ')}: ${out}${err}`).toBe(0);
   return out.trim();
 };
 const show = async (id: string): Promise<{ readonly manifest: Manifest; readonly signedBy: string }> =>
-  JSON.parse(await good('backups', 'show', id, '-o', 'json'));
+  JSON.parse(await runOk('backups', 'show', id, '-o', 'json'));
 
-/** Where a blob lies in the store. */
 const blobFile = (digest: string): string => {
-  const below = join(fleet.state, 'archives', 'blobs');
-  const found = readdirSync(below, { recursive: true, encoding: 'utf8' }).find((path) => path.endsWith(digest));
+  const root = join(fleet.state, 'archives', 'blobs');
+  const found = readdirSync(root, { recursive: true, encoding: 'utf8' }).find((path) => path.endsWith(digest));
   if (!found) throw new Error(`no blob ${digest}`);
-  return join(below, found);
+  return join(root, found);
 };
 
-/** A folder with what a stored payload holds. */
-function unpacked(blob: string): string {
+/** Extracts a payload and returns the directory. */
+function extractPayload(blob: string): string {
   const folder = mkdtempSync(join(fleet.dir, 'payload-'));
   execFileSync('tar', ['-x', '--zstd', '--no-same-owner', '-f', blob, '-C', folder]);
   return folder;
@@ -64,7 +62,7 @@ function unpacked(blob: string): string {
 
 beforeAll(async () => {
   fleet = new Fleet();
-  elsewhere = new Fleet();
+  otherHost = new Fleet();
   fleet.owns(PG, FRESH, REDIS, FILES);
   fleet.removeLeftovers();
   fleet.push({
@@ -73,7 +71,7 @@ beforeAll(async () => {
     [`stacks/${REDIS}.yaml`]: stack('redis', 'redis:7'),
     [`stacks/${FILES}.yaml`]: stack('files', 'busybox:1'),
   });
-  await good('apply', '--yes');
+  await runOk('apply', '--yes');
   sql(
     "create table orders (id serial primary key, what text not null); insert into orders (what) values ('tea'), ('CREATE ROLE app;')",
   );
@@ -83,16 +81,16 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await fleet.dispose();
-  await elsewhere.dispose();
+  await otherHost.dispose();
 });
 
 describe('a backup of PostgreSQL', () => {
   let id = '';
   let dump = '';
 
-  it('holds a dump of its roles and databases; the server is not stopped for it', async () => {
+  it('contains a dump of roles and databases, taken without stopping the server', async () => {
     const before = startedAt(server(PG));
-    id = await good('backup', PG);
+    id = await runOk('backup', PG);
     expect(id).toMatch(/^[0-9a-f]{64}$/);
     expect(startedAt(server(PG))).toBe(before);
     const { manifest } = await show(id);
@@ -103,15 +101,15 @@ describe('a backup of PostgreSQL', () => {
       restoreJobs: ['postgres-replay'],
       vault: { keys: [{ scope: `stack/${PG}`, key: 'password' }] },
     });
-    dump = join(unpacked(blobFile(manifest.payloads[0]!.blob.digest)), 'latest');
+    dump = join(extractPayload(blobFile(manifest.payloads[0]!.blob.digest)), 'latest');
     const texts = readdirSync(dump).map((name) => readFileSync(join(dump, name), 'utf8'));
     expect(texts.some((text) => text.includes('tea\n'))).toBe(true);
     expect(texts.some((text) => text.includes('kept too'))).toBe(true);
     expect(texts.some((text) => text.includes('CREATE ROLE clerk'))).toBe(true);
-    expect(await good('get', PG)).toMatch(/^backup {4}[0-9a-f]{12}, \d+s ago, .* never verified$/m);
+    expect(await runOk('get', PG)).toMatch(/^backup {4}[0-9a-f]{12}, \d+s ago, .* never verified$/m);
   });
 
-  it('whose dump fails is a failed backup: nothing more is listed, and the earlier dump is left alone', async () => {
+  it('fails if the dump fails, adds no archive and keeps the earlier dump', async () => {
     docker('exec', server(PG), 'sh', '-c', 'mkdir /tmp/aside && mv /usr/lib/postgresql/15/bin/pg_dump /tmp/aside/');
     try {
       const { code, err } = await fleet.windlass('backup', PG);
@@ -119,11 +117,11 @@ describe('a backup of PostgreSQL', () => {
     } finally {
       docker('exec', server(PG), 'sh', '-c', 'mv /tmp/aside/pg_dump /usr/lib/postgresql/15/bin/');
     }
-    expect(JSON.parse(await good('backups', 'list', PG, '-o', 'json'))).toHaveLength(1);
+    expect(JSON.parse(await runOk('backups', 'list', PG, '-o', 'json'))).toHaveLength(1);
     expect(docker('exec', server(PG), 'ls', '/dump')).toMatch(/latest/);
   });
 
-  it('is replayed by its `restore` job: into a new server, and again over what is there; the password is that of the stack', async () => {
+  it('can be replayed into a new or existing server, which keeps its own password', async () => {
     docker('exec', server(FRESH), 'sh', '-c', 'rm -rf /dump/latest && mkdir /dump/latest');
     docker('cp', `${dump}/.`, `${server(FRESH)}:/dump/latest`);
     const { script } = parse(readFileSync(join(APPS, 'postgres/postgres-replay.job.yaml'), 'utf8')) as {
@@ -139,14 +137,14 @@ describe('a backup of PostgreSQL', () => {
       );
       sql('delete from orders', 'app', FRESH);
     }
-    // Over the network, with its own password and not with that of the stack that was dumped.
+    // The test hook logs in over the network with the new stack's password.
     const { out, code } = await fleet.windlass('stack', 'test', FRESH);
     expect([code, out]).toEqual([0, expect.any(String)]);
   });
 
-  it('is read again as a whole; one byte that flipped is found, and which blob it is', async () => {
-    expect(await good('backups', 'verify', id.slice(0, 12))).toMatch(/: right, \d+ blobs/);
-    expect(await good('get', PG)).toMatch(/^backup .* read again \d+s ago, never verified$/m);
+  it('fails verification after a bit flip and names the damaged blob', async () => {
+    expect(await runOk('backups', 'verify', id.slice(0, 12))).toMatch(/: right, \d+ blobs/);
+    expect(await runOk('get', PG)).toMatch(/^backup .* read again \d+s ago, never verified$/m);
     const { digest } = (await show(id)).manifest.payloads[0]!.blob;
     const file = blobFile(digest);
     const bytes = readFileSync(file);
@@ -160,12 +158,12 @@ describe('a backup of PostgreSQL', () => {
     const { code, out } = await fleet.windlass('backups', 'verify', id);
     expect([code, out]).toEqual([1, `${id.slice(0, 12)}: damaged\n  blob ${digest}: damaged\n`]);
     flip();
-    await good('backups', 'verify', id);
+    await runOk('backups', 'verify', id);
   });
 
-  it('goes as one file that tar lists and sha256sum checks; elsewhere it is taken once its signer is trusted', async () => {
+  it('exports as a plain tar file that another host imports once it trusts the key', async () => {
     const file = join(fleet.dir, 'pg.bak');
-    await good('backups', 'export', id, file);
+    await runOk('backups', 'export', id, file);
     const names = execFileSync('tar', ['-tf', file], { encoding: 'utf8' }).trim().split('\n');
     const { manifest, signedBy } = await show(id);
     const { digest } = manifest.payloads[0]!.blob;
@@ -176,14 +174,14 @@ describe('a backup of PostgreSQL', () => {
     execFileSync('tar', ['-xf', file, '-C', folder, blob!]);
     expect(execFileSync('sha256sum', [join(folder, blob!)], { encoding: 'utf8' })).toMatch(new RegExp(`^${digest} `));
 
-    elsewhere.push({ 'README.md': 'nothing is here yet' });
-    const refused = await elsewhere.windlass('backups', 'import', file);
+    otherHost.push({ 'README.md': 'nothing is here yet' });
+    const refused = await otherHost.windlass('backups', 'import', file);
     expect(refused.code).toBe(5);
     expect(refused.err).toMatch(/ARCHIVE_UNTRUSTED/);
-    expect(JSON.parse((await elsewhere.windlass('backups', 'list', '-o', 'json')).out)).toEqual([]);
-    const taken = await elsewhere.windlass('backups', 'import', file, '--trust-key', signedBy);
-    expect([taken.code, taken.out.trim()]).toEqual([0, id]);
-    expect(await elsewhere.windlass('backups', 'verify', id)).toMatchObject({
+    expect(JSON.parse((await otherHost.windlass('backups', 'list', '-o', 'json')).out)).toEqual([]);
+    const imported = await otherHost.windlass('backups', 'import', file, '--trust-key', signedBy);
+    expect([imported.code, imported.out.trim()]).toEqual([0, id]);
+    expect(await otherHost.windlass('backups', 'verify', id)).toMatchObject({
       code: 0,
       out: expect.stringMatching(/right/),
     });
@@ -196,14 +194,14 @@ describe('a backup of volumes', () => {
     [FILES, `${FILES}-files-1`],
   ])('of %s is read while the server is stopped; it runs again and its tests pass', async (name, container) => {
     const before = startedAt(container);
-    const id = await good('backup', name);
+    const id = await runOk('backup', name);
     expect(startedAt(container)).not.toBe(before);
     expect(inspect(container).State.Status).toBe('running');
     const { manifest } = await show(id);
     expect(manifest).toMatchObject({ payloads: [{ name: 'data' }], notCaptured: [], boot: { kind: 'single' } });
-    const held = readdirSync(unpacked(blobFile(manifest.payloads[0]!.blob.digest)));
-    expect(held).toContain(name === REDIS ? 'appendonlydir' : 'index.html');
-    await good('stack', 'test', name);
-    await good('backups', 'verify', id);
+    const names = readdirSync(extractPayload(blobFile(manifest.payloads[0]!.blob.digest)));
+    expect(names).toContain(name === REDIS ? 'appendonlydir' : 'index.html');
+    await runOk('stack', 'test', name);
+    await runOk('backups', 'verify', id);
   });
 });

@@ -1,6 +1,4 @@
-// The round trip, as people make it: a fleet with a database and a server on it is archived, everything of it is destroyed, the state
-// directory too, and it comes back on a bare machine by a request that was signed and approved through git. Both sides are compared field by
-// field. Then the same beside the running original, under other names.
+// Backs up a fleet, destroys it along with its state, recovers it through an approved request and compares every field.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -47,17 +45,17 @@ volumes:
   [`stacks/${WEB}/conf/site.conf`]: 'served from git\n',
 };
 
-type Side = Record<string, string>;
+type StackFields = Record<string, string>;
 const people = new People();
 const bare = people.file('fleet.git');
 let anchor = '';
 let machine = '';
 let archive = '';
 let trustKey = '';
-let before: Side = {};
+let before: StackFields = {};
 let log = '';
-/** Everything that any process said, and the arguments of every process that was seen meanwhile. */
-let said = '';
+/** All process output and every observed command line, for the secret leak check. */
+let transcript = '';
 let stop = async (): Promise<void> => {};
 
 function windlass(...args: string[]): Promise<{ code: number; out: string; err: string }> {
@@ -67,15 +65,15 @@ function windlass(...args: string[]): Promise<{ code: number; out: string; err: 
       [PROGRAM, ...args],
       { cwd: people.folder, encoding: 'utf8', timeout: 120_000, maxBuffer: 64 << 20 },
       (error, out, err) => {
-        said += out + err;
+        transcript += out + err;
         done({ code: error ? Number(error.code ?? -1) : 0, out, err });
       },
     );
   });
 }
 
-/** From now on this machine is the one that the configuration is about. */
-function become(name: string): void {
+/** Points the configuration at a new, empty state directory. */
+function switchHost(name: string): void {
   machine = people.file(name);
   mkdirSync(machine, { mode: 0o700 });
   writeFileSync(
@@ -91,18 +89,18 @@ async function run(): Promise<void> {
   });
   log = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (log += chunk.toString()));
-  const watching = setInterval(() => (said += processes()), 250);
+  const watching = setInterval(() => (transcript += processes()), 250);
   stop = async () => {
     if (child.exitCode === null && child.signalCode === null) {
       child.kill('SIGTERM');
       await once(child, 'close');
     }
     clearInterval(watching);
-    said += log;
+    transcript += log;
   };
 }
 
-/** Arguments of whatever runs outside of containers: what an app hands to itself is its own. */
+/** Returns the command lines of host processes. Windlass does not control those inside containers. */
 function processes(): string {
   let found = '';
   const here = readlinkSync('/proc/self/ns/pid');
@@ -112,7 +110,7 @@ function processes(): string {
         if (readlinkSync(`/proc/${pid}/ns/pid`) !== here) continue;
         found += `arguments: ${readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ').replaceAll('\n', ' ')}\n`;
       } catch {
-        // It ended since it was listed, or it is none of ours: whatever this test starts runs as the one who reads here.
+        // The process has exited or belongs to another user. Everything that this test starts is readable.
       }
   return found;
 }
@@ -144,14 +142,14 @@ function destroy(projects: readonly string[]): void {
 const sql = (stack: string, statement: string): string =>
   docker('exec', `${stack}-postgres-1`, 'psql', '-qtAX', '-U', 'keeper', '-d', 'accounts', '-c', statement);
 
-/** Everything of the three stacks that a user would miss, as one line a field. `as`: under which names they run. */
-async function look(as: (name: string) => string): Promise<Side> {
-  const side: Side = {};
-  /** By the names of the first side; a volume of a later generation is the same volume. */
+/** Collects the user-visible state of the three stacks. `as` maps an original name to the current one. */
+async function collectState(as: (name: string) => string): Promise<StackFields> {
+  const side: StackFields = {};
+  /** Normalizes stack names, state paths and generation numbers. */
   const plain = (text: string): string => {
-    let said = text;
-    for (const name of FIRST) said = said.replaceAll(as(name), name);
-    return said
+    let normalized = text;
+    for (const name of FIRST) normalized = normalized.replaceAll(as(name), name);
+    return normalized
       .replaceAll(machine, '/state')
       .replace(/_g\d+\b/g, '')
       .replace(/\.generation-\d+\//g, '');
@@ -159,7 +157,7 @@ async function look(as: (name: string) => string): Promise<Side> {
   const put = (field: string, value: unknown): void => {
     side[plain(field)] = plain(typeof value === 'string' ? value : JSON.stringify(value));
   };
-  const house = await openHouse({ stateDir: machine, source: { name: 'main', url: bare, ref: 'main' } });
+  const deps = await openHouse({ stateDir: machine, source: { name: 'main', url: bare, ref: 'main' } });
   for (const name of FIRST) {
     const stack = as(name);
     for (const container of Object.keys(containersOf(stack))) {
@@ -178,9 +176,9 @@ async function look(as: (name: string) => string): Promise<Side> {
       put(`${container} ports`, HostConfig.PortBindings);
       for (const line of Config.Env.sort()) put(`${container} env ${line.split('=')[0]}`, line.replace(/^[^=]*=/, ''));
       for (const [network, { Aliases }] of Object.entries(NetworkSettings.Networks))
-        put(`${container} network ${network}`, (Aliases ?? []).filter((one) => !/^[0-9a-f]{12}$/.test(one)).sort());
-      for (const one of Mounts)
-        put(`${container} mount ${one.Destination}`, `${one.Type} ${one.Name ?? one.Source} ${one.RW}`);
+        put(`${container} network ${network}`, (Aliases ?? []).filter((alias) => !/^[0-9a-f]{12}$/.test(alias)).sort());
+      for (const mount of Mounts)
+        put(`${container} mount ${mount.Destination}`, `${mount.Type} ${mount.Name ?? mount.Source} ${mount.RW}`);
       for (const [label, value] of Object.entries(Config.Labels))
         if (!/^(?:com\.docker\.compose|dev\.windlass)\./.test(label)) put(`${container} label ${label}`, value);
       for (const label of ['project', 'service', 'container-number', 'oneoff'])
@@ -202,10 +200,10 @@ async function look(as: (name: string) => string): Promise<Side> {
         ),
       );
     }
-    for (const { scope, key } of await house.vault!.list())
-      if (scope === `stack/${stack}`) put(`vault ${scope} ${key}`, (await house.vault!.find(key, [scope])) ?? '');
+    for (const { scope, key } of await deps.vault!.list())
+      if (scope === `stack/${stack}`) put(`vault ${scope} ${key}`, (await deps.vault!.find(key, [scope])) ?? '');
   }
-  await house.close();
+  await deps.close();
   const [db, sso, web] = FIRST.map(as) as [string, string, string];
   put('rows of orders', sql(db, 'select * from orders order by id'));
   put('rows of realm', sql(db, 'select name from realm order by name'));
@@ -215,7 +213,7 @@ async function look(as: (name: string) => string): Promise<Side> {
   const seen = 'for f in /data /data/* /conf /conf/* /uploads /uploads/*; do stat -c "%n %u:%g %a %F %Y" "$f"; done';
   for (const line of docker('exec', `${web}-web-1`, 'sh', '-c', seen).split('\n')) {
     const [path = '', owner, mode, ...rest] = line.split(' ');
-    // A folder's time changes with what is made in it; that of the mounted one is not data.
+    // Ignore directory times, which change whenever an entry is created.
     const isFolder = rest.join(' ').startsWith('directory');
     put(`file ${path}`, [owner, mode, ...(isFolder ? ['directory'] : rest)].join(' '));
     if (!isFolder) put(`file ${path} content`, docker('exec', `${web}-web-1`, 'cat', path));
@@ -225,8 +223,8 @@ async function look(as: (name: string) => string): Promise<Side> {
   return side;
 }
 
-/** What differs, and in words how much was compared. */
-function report(title: string, left: Side, right: Side): readonly string[] {
+/** Prints a summary and returns the fields that differ. */
+function report(title: string, left: StackFields, right: StackFields): readonly string[] {
   const fields = [...new Set([...Object.keys(left), ...Object.keys(right)])].sort();
   const differing = fields.filter((field) => left[field] !== right[field]);
   const kinds = new Map<string, number>();
@@ -247,11 +245,11 @@ function report(title: string, left: Side, right: Side): readonly string[] {
   return differing;
 }
 
-/** Asked for on a branch, approved by two others, merged. */
-async function ask(id: string, ...words: string[]): Promise<void> {
+/** Creates a request on a branch, has two others approve it, and merges it. */
+async function submitRequest(id: string, ...args: string[]): Promise<void> {
   people.git('switch', '-q', '-c', `pr-${id}`);
-  const said = await people.say('anna', 'request', ...words, '--reason', 'the host burned down', '--id', id);
-  expect([said.code, said.err]).toEqual([0, expect.any(String)]);
+  const result = await people.say('anna', 'request', ...args, '--reason', 'the host burned down', '--id', id);
+  expect([result.code, result.err]).toEqual([0, expect.any(String)]);
   for (const name of ['bert', 'cleo'] as const) {
     const approved = await people.say(name, 'approve', id);
     expect([approved.code, approved.err]).toEqual([0, expect.any(String)]);
@@ -261,17 +259,17 @@ async function ask(id: string, ...words: string[]): Promise<void> {
 }
 
 const push = (): string => people.git('push', '-q', 'origin', 'main');
-const told = async (id: string): Promise<string> => (await windlass('requests', id)).out;
-/** By the controller's own log: whoever asks all the time slows it down. */
-async function ended(id: string): Promise<string> {
+const showRequest = async (id: string): Promise<string> => (await windlass('requests', id)).out;
+/** Watches the controller's log, because polling the CLI would slow the controller down. */
+async function waitForRequest(id: string): Promise<string> {
   await until(
     () => log,
-    (said) => new RegExp(`request ${id} (succeeded|failed|indeterminate|refused|expired)`).test(said),
+    (text) => new RegExp(`request ${id} (succeeded|failed|indeterminate|refused|expired)`).test(text),
     300_000,
   ).catch((error) => {
     throw new Error(`${error}\n${log}`);
   });
-  return told(id);
+  return showRequest(id);
 }
 
 beforeAll(async () => {
@@ -279,17 +277,17 @@ beforeAll(async () => {
   people.sh('git', 'init', '-q', '--bare', '-b', 'main', bare);
   people.git('remote', 'add', 'origin', bare);
   for (const [path, text] of Object.entries(FILES)) people.commitFile(path, text);
-  const admins = ['anna', 'bert', 'cleo'].flatMap((one) => ['--admin', `${one}=${people.file(`${one}.pub`)}`]);
+  const admins = ['anna', 'bert', 'cleo'].flatMap((admin) => ['--admin', `${admin}=${people.file(`${admin}.pub`)}`]);
   people.be('anna');
-  const said = await people.windlass(['trust', 'init', ...admins, '--threshold', '2']);
-  expect([said.code, said.err]).toEqual([0, expect.any(String)]);
-  anchor = said.out;
+  const result = await people.windlass(['trust', 'init', ...admins, '--threshold', '2']);
+  expect([result.code, result.err]).toEqual([0, expect.any(String)]);
+  anchor = result.out;
   push();
-  become('machine-1');
+  switchHost('machine-1');
   await run();
   await until(
     () => log,
-    (said) => FIRST.every((name) => said.includes(` ${name}: Deployed`)),
+    (text) => FIRST.every((name) => text.includes(` ${name}: Deployed`)),
     300_000,
   );
 }, 400_000);
@@ -301,17 +299,17 @@ afterAll(async () => {
 });
 
 describe('the round trip', () => {
-  it('begins with a group that is archived, carried out, and destroyed with its state directory', async () => {
+  it('backs up and exports a group, then destroys it and its state directory', async () => {
     sql(DB, "create table orders (id int primary key, what text); insert into orders values (1, 'tea'), (2, 'Käse')");
     sql(DB, 'create role reader login; grant select on orders to reader');
     docker(
       ...['exec', `${WEB}-web-1`, 'sh', '-c'],
       'echo rows > /data/file; chown 999:26 /data/file; chmod 640 /data/file; chown 65534:65534 /data; chmod 711 /data; echo up > /uploads/one; chown 26:26 /uploads/one; chmod 4755 /uploads/one',
     );
-    const made = await windlass('backup', '--group', 'rt');
-    expect([made.code, made.err]).toEqual([0, expect.any(String)]);
-    archive = made.out.trim();
-    before = await look((name) => name);
+    const backedUp = await windlass('backup', '--group', 'rt');
+    expect([backedUp.code, backedUp.err]).toEqual([0, expect.any(String)]);
+    archive = backedUp.out.trim();
+    before = await collectState((name) => name);
     const exported = await windlass('backups', 'export', archive, people.file('rt.bkg'));
     expect(exported.code).toBe(0);
     trustKey = /--trust-key (\S+)/.exec(exported.err)?.[1] ?? '';
@@ -321,38 +319,38 @@ describe('the round trip', () => {
     rmSync(machine, { recursive: true, force: true });
   }, 400_000);
 
-  it('takes nothing in on a bare machine that does not know who signed, and says what to do', async () => {
-    become('machine-2');
+  it('rejects the import on a new host until the signing key is trusted', async () => {
+    switchHost('machine-2');
     copyFileSync(people.file('age.key'), `${machine}/age.key`);
     chmodSync(`${machine}/age.key`, 0o600);
     const refused = await windlass('backups', 'import', people.file('rt.bkg'));
     expect([refused.code, refused.err]).toEqual([5, expect.stringMatching(/ARCHIVE_UNTRUSTED[\s\S]*--trust-key/)]);
-    const taken = await windlass('backups', 'import', people.file('rt.bkg'), '--trust-key', trustKey);
-    expect([taken.code, taken.out.trim()]).toEqual([0, archive]);
-    // From here on it remembers what ran: requests that are signed later are its own.
+    const imported = await windlass('backups', 'import', people.file('rt.bkg'), '--trust-key', trustKey);
+    expect([imported.code, imported.out.trim()]).toEqual([0, archive]);
+    // This starts the new host's ledger, so that it runs the requests that are signed afterwards.
     const accepted = await windlass('trust', 'accept', people.git('rev-parse', 'main'));
     expect([accepted.code, accepted.err]).toEqual([0, expect.any(String)]);
     await sleep(1_100);
   }, 200_000);
 
-  it('ends on the bare machine with what there was: rows, ports, passwords, edges, owners, files', async () => {
-    await ask('back', 'recover', '--archive', archive, '--stacks', FIRST.join(','));
+  it('recovers rows, ports, passwords, integrations, owners and files on the new host', async () => {
+    await submitRequest('back', 'recover', '--archive', archive, '--stacks', FIRST.join(','));
     push();
     await run();
-    const out = await ended('back');
+    const out = await waitForRequest('back');
     console.log(out);
     expect(out, log).toMatch(/state {6}succeeded/);
-    // Nobody but the recover touches what it makes on the way.
+    // The controller must not reconcile the temporary first-boot stacks.
     expect(log).not.toMatch(/-boot1: /);
-    // What is to be recovered was not deployed empty before.
+    // The stack must not be deployed empty before its recovery.
     expect(log).not.toMatch(new RegExp(`${DB}: deploy`));
-    const differing = report('recovered on a bare machine', before, await look((name) => name));
+    const differing = report('recovered on a bare machine', before, await collectState((name) => name));
     expect(differing).toEqual([]);
   }, 400_000);
 
-  it('comes back beside the running original, under other names, without touching it', async () => {
+  it('recovers under other names without touching the running originals', async () => {
     const ids = FIRST.flatMap((name) => Object.values(containersOf(name)));
-    await ask(
+    await submitRequest(
       'beside',
       ...['recover', '--archive', archive, '--stacks', `${DB},${SSO}`],
       ...['--rename', `${DB}=${second(DB)}`, '--rename', `${SSO}=${second(SSO)}`],
@@ -360,24 +358,24 @@ describe('the round trip', () => {
     const group = JSON.parse((await windlass('backups', 'show', archive, '-o', 'json')).out) as {
       manifest: { members: { stack: string; archive: string }[] };
     };
-    const ofWeb = group.manifest.members.find((one) => one.stack === WEB)!.archive;
-    await ask(
+    const ofWeb = group.manifest.members.find((member) => member.stack === WEB)!.archive;
+    await submitRequest(
       'copy',
       ...['restore', WEB, '--archive', ofWeb, '--target', second(WEB)],
       ...['--port', 'web=127.0.0.1:18493:80', '--port', 'web=127.0.0.1:18494:81/udp'],
     );
     push();
-    for (const id of ['beside', 'copy']) expect(await ended(id), log).toMatch(/state {6}succeeded/);
-    const differing = report('beside the original', before, await look(second));
-    // Ports are those that the request names.
+    for (const id of ['beside', 'copy']) expect(await waitForRequest(id), log).toMatch(/state {6}succeeded/);
+    const differing = report('beside the original', before, await collectState(second));
+    // Only the ports differ, because the request overrides them.
     expect(differing).toEqual([`${WEB}-web-1 ports`]);
     expect(FIRST.flatMap((name) => Object.values(containersOf(name)))).toEqual(ids);
   }, 400_000);
 
-  it('told no secret to anybody: output, logs, arguments, events, plans, receipts, manifests, the state directory', async () => {
+  it('leaks no secret in output, logs, arguments, events, plans, receipts, manifests or state', async () => {
     const secrets = Object.entries(before).flatMap(([field, value]) => (field.startsWith('vault ') ? [value] : []));
     expect(secrets).toHaveLength(3);
-    for (const words of [
+    for (const args of [
       ['events', '-o', 'json'],
       ['history', '-o', 'json', '--limit', '500'],
       ['requests', '-o', 'json'],
@@ -386,7 +384,7 @@ describe('the round trip', () => {
       ['plan', '--out', people.file('plan.json')],
       ['get', DB, '-o', 'json'],
     ])
-      await windlass(...words);
+      await windlass(...args);
     const listed = JSON.parse((await windlass('backups', 'list', '-o', 'json')).out) as { id: string }[];
     for (const { id } of listed) expect((await windlass('backups', 'show', id, '-o', 'json')).code).toBe(0);
     await stop();
@@ -395,8 +393,8 @@ describe('the round trip', () => {
       Buffer.from(value).toString('base64').replace(/=+$/, ''),
       encodeURIComponent(value),
     ]);
-    const holds = (text: string | Buffer): boolean => forms.some((form) => text.includes(form));
-    expect(said.split('\n').filter(holds)).toEqual([]);
+    const containsSecret = (text: string | Buffer): boolean => forms.some((form) => text.includes(form));
+    expect(transcript.split('\n').filter(containsSecret)).toEqual([]);
     const files = [
       people.file('plan.json'),
       ...readdirSync(machine, { recursive: true, withFileTypes: true })
@@ -404,6 +402,6 @@ describe('the round trip', () => {
         .map((entry) => join(entry.parentPath, entry.name)),
     ];
     expect(files.length).toBeGreaterThan(20);
-    expect(files.filter((file) => holds(readFileSync(file)))).toEqual([]);
+    expect(files.filter((file) => containsSecret(readFileSync(file)))).toEqual([]);
   }, 400_000);
 });

@@ -46,9 +46,9 @@ const readValues = (stack: string): string =>
 
 async function open(options: Partial<HouseOptions>): Promise<Workbench> {
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
-  const house = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 1, ...options });
-  opened.push(house);
-  return new Workbench(house);
+  const deps = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 1, ...options });
+  opened.push(deps);
+  return new Workbench(deps);
 }
 
 async function runCli(...args: string[]): Promise<void> {
@@ -116,11 +116,11 @@ secrets: { key: { file: "./data/key[1]" } }
 }, 180_000);
 
 afterAll(async () => {
-  for (const house of opened) await house.close();
+  for (const deps of opened) await deps.close();
   await fleet.dispose();
 }, 60_000);
 
-it('holds the data, and no value of a host file in clear', () => expectSealed(archive));
+it('contains the data but no plaintext from host files', () => expectSealed(archive));
 
 it('gives a copy the archived values and data of its own', async () => {
   await restoreAs(`${STACK}-copy`);
@@ -159,8 +159,8 @@ it('restores on a machine that has only the archive and the age key', async () =
   const stateDir = join(fleet.dir, 'bare-state');
   mkdirSync(stateDir);
   copyFileSync(join(fleet.state, 'age.key'), join(stateDir, 'age.key'));
-  const { house } = await open({ stateDir });
-  const bare = new Workbench({ ...house, source: opened.at(-1)!.source, archives: ctx.house.archives });
+  const { house: deps } = await open({ stateDir });
+  const bare = new Workbench({ ...deps, source: opened.at(-1)!.source, archives: ctx.house.archives });
   await restoreAs(`${STACK}-bare`, bare);
   expect(readValues(`${STACK}-bare`)).toBe(ARCHIVED);
   expect(statSync(join(stateDir, 'stacks', `${STACK}-bare`)).mode & 0o777).toBe(0o700);

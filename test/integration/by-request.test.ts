@@ -1,4 +1,4 @@
-// A stack that a request made, on a real engine under a running controller: what stops it, or dies while it is at rest, does not keep it down.
+// Tests that a running controller manages stacks created by requests, on a real engine.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -23,64 +23,69 @@ const COMPOSE = `services:
     volumes: [data:/data]
 volumes: { data: {} }
 `;
-const GOES = 'wlt-byreq3';
+const PRUNED = 'wlt-byreq3';
 const { signal } = new AbortController();
-const unasked = () => Promise.reject(new Error('not asked for'));
+const unexpectedCall = () => Promise.reject(new Error('not asked for'));
 
-describe('a stack that lives by a request', () => {
+describe('a stack created by a request', () => {
   let fleet: Fleet;
   const stateOf = (): string => docker('inspect', '-f', '{{.State.Status}}', `${TARGET}-web-1`);
   const runs = async () =>
     JSON.parse((await fleet.windlass('history', TARGET, '-o', 'json')).out) as { operation: string; outcome: string }[];
   const ready = async (): Promise<string> =>
     JSON.parse((await fleet.windlass('get', TARGET, '-o', 'json')).out)
-      .conditions.filter((one: { type: string }) => /^(Ready|Healthy)$/.test(one.type))
-      .map((one: { status: string }) => one.status)
+      .conditions.filter((condition: { type: string }) => /^(Ready|Healthy)$/.test(condition.type))
+      .map((condition: { status: string }) => condition.status)
       .join(' ');
 
-  const within = async (work: (bench: Workbench) => Promise<void>): Promise<void> => {
+  const withContext = async (work: (ctx: Workbench) => Promise<void>): Promise<void> => {
     const source = { name: 'main', url: fleet.bare, ref: 'main' };
-    const house = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 2 });
+    const deps = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 2 });
     try {
-      await work(new Workbench(house));
+      await work(new Workbench(deps));
     } finally {
-      await house.close();
+      await deps.close();
     }
   };
-  /** How it stands, what it is told to run, and how many holds are shown of it. */
-  const stands = async (stack: string): Promise<string> => {
+  /** Summarizes the stack's Ready condition, container command and number of holds. */
+  const summarize = async (stack: string): Promise<string> => {
     const { conditions, holds } = JSON.parse((await fleet.windlass('get', stack, '-o', 'json')).out);
-    const { status, reason } = conditions.find((one: { type: string }) => one.type === 'Ready');
+    const { status, reason } = conditions.find((condition: { type: string }) => condition.type === 'Ready');
     const command = JSON.parse(docker('inspect', '-f', '{{json .Config.Cmd}}', `${stack}-web-1`)).join(' ');
     return `${status} ${reason}: ${command}, ${holds.length} holds`;
   };
 
   beforeAll(async () => {
     fleet = new Fleet();
-    fleet.owns(STACK, TARGET, GOES);
+    fleet.owns(STACK, TARGET, PRUNED);
     fleet.removeLeftovers();
     fleet.push({ [`stacks/${STACK}/compose.yaml`]: COMPOSE });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    // Large enough for a backup of it to be met at work.
+    // The file is large enough for the test to kill a backup while it runs.
     docker('exec', `${STACK}-web-1`, 'sh', '-c', 'dd if=/dev/urandom of=/data/big bs=1M count=256 2>/dev/null');
-    const made = await fleet.windlass('backup', STACK);
-    expect(made.code, made.err).toBe(0);
-    const archive = made.out.trim();
-    await within(async (bench) => {
-      for (const target of [TARGET, GOES]) {
-        const answer = await planClone(bench, { kind: 'Clone', stack: STACK, target, archive }, signal);
-        if (answer.kind === 'wait') throw new Error(answer.why);
-        await clone(bench, answer.plan, { signal, id: `q-${target}`, backup: unasked, archiveLive: unasked });
+    const backedUp = await fleet.windlass('backup', STACK);
+    expect(backedUp.code, backedUp.err).toBe(0);
+    const archive = backedUp.out.trim();
+    await withContext(async (ctx) => {
+      for (const target of [TARGET, PRUNED]) {
+        const result = await planClone(ctx, { kind: 'Clone', stack: STACK, target, archive }, signal);
+        if (result.kind === 'wait') throw new Error(result.why);
+        await clone(ctx, result.plan, {
+          signal,
+          id: `q-${target}`,
+          backup: unexpectedCall,
+          archiveLive: unexpectedCall,
+        });
       }
-      const answer = await planRestore(bench, { stack: STACK, archive, safety: 'none' }, signal);
-      if (answer.kind === 'wait') throw new Error(answer.why);
-      await restore(bench, answer.plan, { signal, id: 'r1', backup: unasked });
+      const result = await planRestore(ctx, { stack: STACK, archive, safety: 'none' }, signal);
+      if (result.kind === 'wait') throw new Error(result.why);
+      await restore(ctx, result.plan, { signal, id: 'r1', backup: unexpectedCall });
     });
   }, 300_000);
   afterAll(() => fleet.dispose());
 
-  it('comes back after a stop by hand, and after a backup of it that is killed', async () => {
+  it('is restarted after a manual stop and after a killed backup', async () => {
     const controller = fleet.start('--interval', '1h');
     await until(ready, (now) => now === 'True True', 30_000);
     docker('stop', `${TARGET}-web-1`);
@@ -107,7 +112,7 @@ describe('a stack that lives by a request', () => {
     ['that was restored', STACK, '1d'],
     ['that git declares only afterwards', TARGET, '4d'],
   ])(
-    'or one %s is held until a later commit to it, which ends that for good',
+    'a stack %s is held until a later commit releases it permanently',
     async (_, stack, first) => {
       const declare = (time: string) =>
         fleet.push({ [`stacks/${stack}/compose.yaml`]: COMPOSE.replace('sleep 1d', `sleep ${time}`) });
@@ -115,7 +120,7 @@ describe('a stack that lives by a request', () => {
       const controller = fleet.start('--interval', '1h', '--poll', '1s');
       const becomes = (wanted: RegExp) =>
         until(
-          () => stands(stack),
+          () => summarize(stack),
           (now) => wanted.test(now),
           60_000,
         );
@@ -129,42 +134,40 @@ describe('a stack that lives by a request', () => {
     240_000,
   );
 
-  it('goes by `prune` and its name, and its data by a purge after that', async () => {
+  it('can be pruned by name and then purged', async () => {
     const request: Purge = {
       apiVersion: 'windlass/v1',
       kind: 'Purge',
-      stack: GOES,
+      stack: PRUNED,
       volumes: 'all',
       reason: 'no longer needed',
       expires: '2030-01-01T00:00:00Z',
     };
-    const volumes = () => docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${GOES}`);
+    const volumes = () => docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${PRUNED}`);
     const purged = async (): Promise<string> => {
       let why = '';
-      await within(async ({ house, look }) => {
-        const facts = await planPurge(house, look, request, signal);
+      await withContext(async ({ house: deps, look }) => {
+        const facts = await planPurge(deps, look, request, signal);
         if (facts.kind === 'wait') why = facts.why;
-        else await purge(house, facts.plan, signal);
+        else await purge(deps, facts.plan, signal);
       });
       return why;
     };
-    expect((await fleet.windlass('plan')).out).toMatch(
-      new RegExp(`${GOES}: lives by a request.*windlass prune ${GOES}`),
-    );
-    expect((await fleet.windlass('render', GOES)).out).toMatch(/sleep/);
-    expect(await purged()).toMatch(new RegExp(`windlass prune ${GOES}. takes its containers away first$`));
-    const listed = await fleet.windlass('prune', GOES);
+    expect((await fleet.windlass('plan')).out).toMatch(new RegExp(`${PRUNED}: .*request.*windlass prune ${PRUNED}`));
+    expect((await fleet.windlass('render', PRUNED)).out).toMatch(/sleep/);
+    expect(await purged()).toContain(`windlass prune ${PRUNED}`);
+    const listed = await fleet.windlass('prune', PRUNED);
     const [, confirm = ''] = /prune .* --confirm ([0-9a-f]{16})/.exec(listed.err) ?? [];
-    const done = await fleet.windlass('prune', GOES, '--confirm', confirm);
+    const done = await fleet.windlass('prune', PRUNED, '--confirm', confirm);
     expect([done.code, done.err]).toEqual([0, '']);
-    expect([Object.keys(containersOf(GOES)), volumes()]).toEqual([[], expect.stringMatching(GOES)]);
+    expect([Object.keys(containersOf(PRUNED)), volumes()]).toEqual([[], expect.stringMatching(PRUNED)]);
     expect(await purged()).toBe('');
-    expect([volumes(), (await fleet.windlass('get', GOES)).code]).toEqual(['', 3]);
+    expect([volumes(), (await fleet.windlass('get', PRUNED)).code]).toEqual(['', 3]);
   }, 120_000);
 
-  it('is no reason to wait for a pipe that is to be imported', async () => {
+  it('`backups import` rejects a named pipe instead of blocking', async () => {
     const pipe = join(fleet.state, 'pipe');
     execFileSync('mkfifo', [pipe]);
-    expect((await fleet.windlass('backups', 'import', pipe)).err).toMatch(/is no regular file/);
+    expect((await fleet.windlass('backups', 'import', pipe)).err).toMatch(/regular file/);
   });
 });

@@ -1,5 +1,4 @@
-// A drill on the real engine: a server on a real PostgreSQL is rehearsed from its archives beside the running originals, which notice nothing;
-// nothing of it stays, also after kill -9.
+// Tests on a real engine that a drill does not affect the running stacks and leaves nothing behind, even after SIGKILL.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from '../e2e/fleet.ts';
 
@@ -7,7 +6,7 @@ const DB = 'wlt-dr-db';
 const SSO = 'wlt-dr-sso';
 const SCRATCH = [DB, SSO].flatMap((name) => [`${name}-drill`, `${name}-drill-boot1`]);
 const label = (project: string): string => `label=com.docker.compose.project=${project}`;
-const left = (): string =>
+const listLeftovers = (): string =>
   SCRATCH.map((project) =>
     [
       ['ps', '-aq'],
@@ -36,13 +35,13 @@ beforeAll(async () => {
   });
   const applied = await fleet.windlass('apply', '--yes');
   expect(applied.code, applied.err).toBe(0);
-  const made = await fleet.windlass('backup', '--group', 'dr');
-  expect(made.code, made.err).toBe(0);
+  const backedUp = await fleet.windlass('backup', '--group', 'dr');
+  expect(backedUp.code, backedUp.err).toBe(0);
 }, 300_000);
 afterAll(() => fleet?.dispose());
 
 describe('a drill', () => {
-  it('restores both apart from the originals, runs the test hooks, verifies the archive, and is gone', async () => {
+  it('restores a stack and its provider in isolation, runs the test hooks and cleans up', async () => {
     const live = [`${DB}-postgres-1`, `${SSO}-keycloak-1`];
     const before = live.map((name) => inspect(name).State);
     const secrets = (await fleet.windlass('vault', 'list', '-o', 'json')).out;
@@ -57,7 +56,7 @@ describe('a drill', () => {
           try {
             seen.set(name, inspect(id) as unknown as Facts);
           } catch (error) {
-            // Listed, and removed a moment later: the drill makes and takes away all the time.
+            // The drill may remove a container between the list and the inspect.
             if (!/No such (?:object|container)/i.test(String(error))) throw error;
           }
         for (const line of docker('network', 'ls', '--filter', label(project), '--format', '{{.Name}} {{.Internal}}')
@@ -82,7 +81,7 @@ describe('a drill', () => {
     expect([...networks.values()].every(Boolean), JSON.stringify([...networks])).toBe(true);
     expect(networks.size).toBeGreaterThanOrEqual(2);
 
-    expect(left()).toBe('');
+    expect(listLeftovers()).toBe('');
     expect(live.map((name) => inspect(name).State)).toEqual(
       before.map((state) => expect.objectContaining({ Status: 'running', StartedAt: state.StartedAt })),
     );
@@ -98,13 +97,13 @@ describe('a drill', () => {
     expect((await fleet.windlass('history', SSO)).out).toMatch(/drill +\S* *succeeded/);
   }, 300_000);
 
-  it('that was killed is taken away by the controller that starts next', async () => {
+  it('that was killed is cleaned up by the next controller', async () => {
     await fleet.killed(['backups', 'drill', DB], () => Object.keys(containersOf(`${DB}-drill-boot1`)).length > 0);
-    expect(left()).not.toBe('');
+    expect(listLeftovers()).not.toBe('');
     const controller = fleet.start();
     try {
-      await controller.line(/what an interrupted drill left is taken away/, 120_000);
-      expect(left()).toBe('');
+      await controller.line(/interrupted drill/, 120_000);
+      expect(listLeftovers()).toBe('');
     } finally {
       await controller.kill('SIGTERM');
     }

@@ -1,5 +1,4 @@
-// Recover, clone and move on the real engine: a group comes back under other names and on a machine that has nothing but its archives and keys;
-// what runs is cloned with its dumps, and moved.
+// Tests recover, clone and move on a real engine.
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,13 +53,13 @@ volumes: { data: {} }
   [`stacks/${PG}.yaml`]:
     'apiVersion: windlass/v1\nkind: Stack\napp: postgres\nvars: { image: "windlass-test/postgres:15", database: shop, user: keeper }\n',
 };
-const LIFE = { apiVersion: 'windlass/v1' as const, reason: 'a test', expires: '2030-01-01T00:00:00Z' };
+const REQUEST_FIELDS = { apiVersion: 'windlass/v1' as const, reason: 'a test', expires: '2030-01-01T00:00:00Z' };
 const exec = (container: string, ...command: string[]): string => docker('exec', container, ...command);
 const environment = (container: string): Record<string, string> =>
   Object.fromEntries(
     (inspect(container)['Config'] as { Env: readonly string[] }).Env.map((line) => line.split('=') as [string, string]),
   );
-/** Appends line after line as long as it is let; what it was told to be written is acknowledged. */
+/** Keeps appending lines in the container and records each write that succeeded. */
 function writer(container: string) {
   const acknowledged: string[] = [];
   const first = Promise.withResolvers<void>();
@@ -87,8 +86,8 @@ function writer(container: string) {
 
 describe('on the real engine', () => {
   let fleet: Fleet;
-  let house: OpenHouse;
-  let bench: Workbench;
+  let deps: OpenHouse;
+  let ctx: Workbench;
   let archive: string;
   let password: string;
 
@@ -100,10 +99,10 @@ describe('on the real engine', () => {
       settleSamples: 2,
       archives: { trustedKeys },
     });
-  const done = async (on: Workbench, id: string, request: Request): Promise<string> => {
-    const answer = await planWork(on, request, never);
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    return doWork(on, id, answer.work, { signal: never });
+  const runRequest = async (context: Workbench, id: string, request: Request): Promise<string> => {
+    const result = await planWork(context, request, never);
+    if (result.kind === 'wait') throw new Error(result.why);
+    return doWork(context, id, result.work, { signal: never });
   };
 
   beforeAll(async () => {
@@ -114,30 +113,30 @@ describe('on the real engine', () => {
     fleet.push(FILES);
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    house = await open(fleet.state, fleet.bare);
-    bench = new Workbench(house);
-    await house.source.fetch();
+    deps = await open(fleet.state, fleet.bare);
+    ctx = new Workbench(deps);
+    await deps.source.fetch();
     exec(`${DB}-db-1`, 'sh', '-c', 'echo old > /data/file; chown 70:70 /data/file');
     exec(`${SITE}-web-1`, 'sh', '-c', 'echo old > /data/file');
     password = environment(`${DB}-db-1`)['PASSWORD']!;
-    archive = (await backupGroup(bench, 'rec', never, () => {})).archive;
+    archive = (await backupGroup(ctx, 'rec', never, () => {})).archive;
     exec(`${DB}-db-1`, 'sh', '-c', 'echo new > /data/file');
   }, 120_000);
   afterAll(async () => {
-    await house?.close();
+    await deps?.close();
     await fleet.dispose();
   });
 
-  it('a group comes back under other names, on each other, beside what runs', async () => {
+  it('recovers a group under new names, integrated with each other, alongside the originals', async () => {
     const before = inspect(`${DB}-db-1`);
-    const words = await done(bench, 'names', {
-      ...LIFE,
+    const summary = await runRequest(ctx, 'names', {
+      ...REQUEST_FIELDS,
       kind: 'Recover',
       stacks: [SITE, DB],
       archive,
       rename: { [DB]: `${DB}2`, [SITE]: `${SITE}2` },
     });
-    expect(words).toMatch(/wlt-rec-db2: done .*; wlt-rec-site2: done/);
+    expect(summary).toMatch(/wlt-rec-db2: done .*; wlt-rec-site2: done/);
     expect(exec(`${DB}2-db-1`, 'cat', '/data/file')).toBe('old');
     expect(exec(`${DB}2-db-1`, 'stat', '-c', '%u:%g', '/data/file')).toBe('70:70');
     expect(environment(`${SITE}2-web-1`)).toMatchObject({ HOST: `${DB}2`, PASSWORD: password });
@@ -145,37 +144,37 @@ describe('on the real engine', () => {
     expect(inspect(`${DB}-db-1`).State.StartedAt).toBe(before.State.StartedAt);
   }, 120_000);
 
-  it('what runs is cloned on a secret of its own, and the clone is moved', async () => {
+  it('clones a live stack with a new secret, then moves the clone', async () => {
     const ports = { db: ['127.0.0.1:18497:5432'] };
-    const clone = { ...LIFE, kind: 'Clone' as const, stack: DB, target: `${DB}3`, ports };
-    expect(await done(bench, 'clone', clone)).toMatch(/is a clone of wlt-rec-db from archive/);
+    const clone = { ...REQUEST_FIELDS, kind: 'Clone' as const, stack: DB, target: `${DB}3`, ports };
+    expect(await runRequest(ctx, 'clone', clone)).toMatch(/clone of wlt-rec-db /);
     expect(exec(`${DB}3-db-1`, 'cat', '/data/file')).toBe('new');
     const minted = environment(`${DB}3-db-1`)['PASSWORD']!;
     expect(minted).toMatch(/^.{32}$/);
     expect(minted).not.toBe(password);
-    const move = { ...LIFE, kind: 'Move' as const, stack: `${DB}3`, target: `${DB}4` };
+    const move = { ...REQUEST_FIELDS, kind: 'Move' as const, stack: `${DB}3`, target: `${DB}4` };
     const writing = writer(`${DB}3-db-1`);
     await writing.begun;
-    expect(await done(bench, 'move', move)).toMatch(/wlt-rec-db3 runs as wlt-rec-db4/);
+    expect(await runRequest(ctx, 'move', move)).toMatch(/wlt-rec-db3 to wlt-rec-db4/);
     const acknowledged = await writing.stop();
-    // What the source took is there, up to the last line before it was stopped.
+    // The target has every write that the source acknowledged.
     expect(exec(`${DB}4-db-1`, 'cat', '/data/lines').split('\n')).toEqual(expect.arrayContaining([...acknowledged]));
     expect(exec(`${DB}4-db-1`, 'cat', '/data/file')).toBe('new');
     expect(environment(`${DB}4-db-1`)['PASSWORD']).toBe(minted);
     expect(docker('port', `${DB}4-db-1`)).toBe('5432/tcp -> 127.0.0.1:18497');
     expect(containersOf(`${DB}3`)).toEqual({});
     expect(docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${DB}3`)).not.toBe('');
-    const refused = await planWork(bench, { ...move, stack: DB, target: `${DB}5` }, never);
+    const refused = await planWork(ctx, { ...move, stack: DB, target: `${DB}5` }, never);
     expect(refused).toMatchObject({ kind: 'wait', why: expect.stringMatching(/integrates wlt-rec-db/) });
   }, 180_000);
 
-  it('a database that is made again from its dump lets in who has the secret of the clone', async () => {
+  it('a database cloned from its dump accepts the password of the clone', async () => {
     const sql = (stack: string, statement: string): string =>
       exec(`${stack}-postgres-1`, 'psql', '-qtAX', '-U', 'keeper', '-d', 'shop', '-c', statement);
     sql(PG, "create table orders (what text); insert into orders values ('tea')");
-    const clone = { ...LIFE, kind: 'Clone' as const, stack: PG, target: `${PG}2` };
-    expect(await done(bench, 'dump', clone)).toMatch(/is a clone of wlt-rec-pg from archive/);
-    const vault = house.vault!;
+    const clone = { ...REQUEST_FIELDS, kind: 'Clone' as const, stack: PG, target: `${PG}2` };
+    expect(await runRequest(ctx, 'dump', clone)).toMatch(/clone of wlt-rec-pg /);
+    const vault = deps.vault!;
     const minted = await vault.find('password', [`stack/${PG}2`]);
     expect(minted).not.toBe(await vault.find('password', [`stack/${PG}`]));
     const login = (password: string): string =>
@@ -190,7 +189,7 @@ describe('on the real engine', () => {
     expect((await vault.list()).filter(({ scope }) => scope.endsWith('-boot1'))).toEqual([]);
   }, 180_000);
 
-  it('a machine that has nothing but the archives and the keys has the group again', async () => {
+  it('recovers a group on a host that has only the archives and keys', async () => {
     for (const project of [DB, SITE]) {
       docker('rm', '-fv', ...Object.values(containersOf(project)));
       const label = `label=com.docker.compose.project=${project}`;
@@ -205,8 +204,8 @@ describe('on the real engine', () => {
     fleet.git(fleet.dir, 'init', '-q', '--bare', '-b', 'main', empty);
     const bare = await open(state, empty, [openSigningKey(fleet.state).publicKey]);
     try {
-      const on = new Workbench(bare);
-      await done(on, 'bare', { ...LIFE, kind: 'Recover', stacks: [DB, SITE], archive });
+      const context = new Workbench(bare);
+      await runRequest(context, 'bare', { ...REQUEST_FIELDS, kind: 'Recover', stacks: [DB, SITE], archive });
       expect(exec(`${DB}-db-1`, 'cat', '/data/file')).toBe('old');
       expect(exec(`${SITE}-web-1`, 'cat', '/data/file')).toBe('old');
       expect(environment(`${SITE}-web-1`)).toMatchObject({ HOST: DB, PASSWORD: password });

@@ -1,4 +1,4 @@
-// Restore on the real engine: data that was archived comes back in place of newer data, and beside the running original under another name.
+// Tests restores in place and under another name, on a real engine.
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -55,19 +55,19 @@ volumes:
 
 describe('a restore', () => {
   let fleet: Fleet;
-  let house: OpenHouse;
-  let bench: Workbench;
+  let deps: OpenHouse;
+  let ctx: Workbench;
   let archive: string;
 
   const planned = async (request: Partial<RestoreRequest> = {}) => {
-    const answer = await planRestore(bench, { stack: STACK, archive, ...request }, never);
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    return answer.plan;
+    const result = await planRestore(ctx, { stack: STACK, archive, ...request }, never);
+    if (result.kind === 'wait') throw new Error(result.why);
+    return result.plan;
   };
   const safety = async (stack: string): Promise<string> =>
-    (await backup(bench, stack, { signal: never, purpose: 'safety', within: true })).archive;
+    (await backup(ctx, stack, { signal: never, purpose: 'safety', within: true })).archive;
   const run = async (id: string, request: Partial<RestoreRequest> = {}) =>
-    restore(bench, await planned(request), { signal: never, backup: safety, id });
+    restore(ctx, await planned(request), { signal: never, backup: safety, id });
 
   beforeAll(async () => {
     fleet = new Fleet();
@@ -81,36 +81,36 @@ describe('a restore', () => {
     });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    house = await openHouse({
+    deps = await openHouse({
       stateDir: fleet.state,
       source: { name: 'main', url: fleet.bare, ref: 'main' },
       settleMs: 500,
       settleSamples: 2,
     });
-    bench = new Workbench(house);
-    await house.source.fetch();
+    ctx = new Workbench(deps);
+    await deps.source.fetch();
     exec(
       `${STACK}-web-1`,
       'sh',
       '-c',
       'echo old > /data/file; chown 999:26 /data/file; chmod 600 /data/file; echo old > /conf/file',
     );
-    archive = (await backup(bench, STACK, { signal: never })).archive;
+    archive = (await backup(ctx, STACK, { signal: never })).archive;
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo new > /data/file; touch /data/more; echo new > /conf/file');
     fleet.push({ [`stacks/${STACK}/compose.yaml`]: compose('2'), [`stacks/${STACK}/conf/from-git`]: 'second\n' });
     const again = await fleet.windlass('apply', '--yes');
     expect(again.code, again.err).toBe(0);
-    await house.source.fetch();
+    await deps.source.fetch();
   }, 180_000);
   afterAll(async () => {
-    await house?.close();
+    await deps?.close();
     await fleet.dispose();
   });
 
   const secret = (container: string): string =>
     (inspect(container)['Config'] as { Env: readonly string[] }).Env.find((line) => line.startsWith('PASSWORD='))!;
 
-  it('goes to a second name beside the running original, with a port of its own', async () => {
+  it('creates a copy on another port alongside the running original', async () => {
     const before = inspect(`${STACK}-web-1`);
     const clash = await planned({ target: OTHER }).catch((error: unknown) => error);
     expect((clash as Fault).code).toBe('PORT_TAKEN');
@@ -125,17 +125,17 @@ describe('a restore', () => {
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file')).toBe('new');
   }, 120_000);
 
-  it('takes the place of newer data, which stays beside it', async () => {
+  it('replaces newer data and keeps the replaced copy', async () => {
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('second');
     await run('in-place');
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('first');
-    expect(restoreRecord(house, 'in-place')?.phase).toBe('done');
+    expect(restoreRecord(deps, 'in-place')?.phase).toBe('done');
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('old\nold');
     expect(exec(`${STACK}-web-1`, 'ls', '/data')).toBe('file');
     expect((inspect(`${STACK}-web-1`)['Config'] as { Image: string }).Image).toBe('windlass-test/busybox:1');
     expect(
-      keptData(house.store)
-        .map((one) => one.kind)
+      keptData(deps.store)
+        .map((retained) => retained.kind)
         .sort(),
     ).toEqual(['folder', 'volume']);
     const kept = docker(
@@ -151,21 +151,21 @@ describe('a restore', () => {
     );
     expect(kept).toBe('file\nmore');
     expect(docker('volume', 'inspect', '-f', '{{.Labels.kept}}', `${STACK}_data_g1`)).toBe('yes');
-    // Held: git asks for another image, and an apply leaves the stack alone.
+    // Git declares another image, but the stack stays at the restored revision.
     const { commit } = (await planned()) ?? {};
-    expect(commit).toBe(house.store.applied(STACK)?.revision);
+    expect(commit).toBe(deps.store.applied(STACK)?.revision);
     const got = await fleet.windlass('get', STACK);
     expect(got.out + got.err).not.toMatch(/error/i);
-    // Compose itself finds its volumes as it made them: a new look changes nothing.
-    const at = await bench.reader.read(house.store.applied(STACK)!.revision);
-    const [one] = await bench.survey([STACK], at, await bench.look.fresh([STACK]));
-    expect(one?.kind === 'judged' && one.diff.changes).toEqual([]);
+    // The restored volumes have the labels that Compose expects, so there is no drift.
+    const snapshot = await ctx.reader.read(deps.store.applied(STACK)!.revision);
+    const [evaluated] = await ctx.survey([STACK], snapshot, await ctx.look.fresh([STACK]));
+    expect(evaluated?.kind === 'judged' && evaluated.diff.changes).toEqual([]);
   }, 120_000);
 
-  it('can be archived and restored again, and deploys from git go on with the restored data', async () => {
-    const second = (await backup(bench, STACK, { signal: never })).archive;
+  it('can be repeated, and later deploys from git keep the restored data', async () => {
+    const second = (await backup(ctx, STACK, { signal: never })).archive;
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo newer > /data/file; echo newer > /conf/file');
-    // biome-ignore lint/suspicious/noThenProperty: the word of the file format
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the request format
     await run('again', { archive: second, then: 'follow-git' });
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('old\nold');
     const applied = await fleet.windlass('apply', '--yes');
@@ -175,18 +175,18 @@ describe('a restore', () => {
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('second');
   }, 120_000);
 
-  it('boots twice where a dump is replayed, on a volume that nothing wrote to before', async () => {
+  it('boots twice to replay a dump into a fresh volume', async () => {
     fleet.push(DUMPED);
     const applied = await fleet.windlass('apply', '--stack', APP, '--yes');
     expect(applied.code, applied.err).toBe(0);
-    await house.source.fetch();
+    await deps.source.fetch();
     exec(`${APP}-db`, 'sh', '-c', 'echo old > /data/file');
-    const made = (await backup(bench, APP, { signal: never })).archive;
+    const archiveId = (await backup(ctx, APP, { signal: never })).archive;
     exec(`${APP}-db`, 'sh', '-c', 'echo new > /data/file');
-    const answer = await planRestore(bench, { stack: APP, archive: made }, never);
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    expect(answer.plan.boot.kind).toBe('double');
-    await restore(bench, answer.plan, { signal: never, backup: safety, id: 'double' });
+    const result = await planRestore(ctx, { stack: APP, archive: archiveId }, never);
+    if (result.kind === 'wait') throw new Error(result.why);
+    expect(result.plan.boot.kind).toBe('double');
+    await restore(ctx, result.plan, { signal: never, backup: safety, id: 'double' });
     expect(exec(`${APP}-db`, 'cat', '/data/file')).toBe('old');
     expect(exec(`${APP}-db`, 'stat', '-c', '%u:%g %a', '/data')).toBe('7:8 750');
     expect(docker('ps', '-aq', '--filter', `label=com.docker.compose.project=${APP}-boot1`)).toBe('');
@@ -207,9 +207,9 @@ describe('a restore', () => {
     ).toBe('new');
   }, 180_000);
 
-  it('can be undone by its safety archive, which holds a new dump, or the files where none can be made', async () => {
+  it('can be undone from its safety archive, which has a fresh dump or else the raw files', async () => {
     const undo = async (id: string) => {
-      await run(`undo-${id}`, { stack: APP, archive: restoreRecord(house, id)!.safetyArchive! });
+      await run(`undo-${id}`, { stack: APP, archive: restoreRecord(deps, id)!.safetyArchive! });
       return exec(`${APP}-db`, 'sh', '-c', 'ls /data; cat /data/*');
     };
     exec(`${APP}-db`, 'mv', '/data/file', '/data/beyond-dumping');
@@ -217,15 +217,15 @@ describe('a restore', () => {
     expect(await undo('undo-double')).toBe('beyond-dumping\nold');
   }, 180_000);
 
-  it('replays a PostgreSQL server over its newer self, and beside it with the same password', async () => {
+  it('restores PostgreSQL in place and as a copy with the same password', async () => {
     fleet.push({
       [`stacks/${PG}.yaml`]:
         'apiVersion: windlass/v1\nkind: Stack\napp: postgres\nvars: { image: "windlass-test/postgres:15" }\n',
     });
     const applied = await fleet.windlass('apply', '--stack', PG, '--yes');
     expect(applied.code, applied.err).toBe(0);
-    await house.source.fetch();
-    /** Over the network, so that the password counts. */
+    await deps.source.fetch();
+    /** Connects over the network, so that the password is checked. */
     const sql = (stack: string, statement: string): string =>
       exec(
         `${stack}-postgres-1`,
@@ -235,13 +235,13 @@ describe('a restore', () => {
       );
     sql(PG, 'create table t (v text); create role reader');
     sql(PG, "insert into t values ('old')");
-    const made = (await backup(bench, PG, { signal: never })).archive;
+    const archiveId = (await backup(ctx, PG, { signal: never })).archive;
     sql(PG, "update t set v = 'new'; create table more (v text)");
     for (const target of [`${PG}-2`, PG]) {
-      const answer = await planRestore(bench, { stack: PG, target, archive: made }, never);
-      if (answer.kind === 'wait') throw new Error(answer.why);
-      expect(answer.plan.boot.kind).toBe('double');
-      await restore(bench, answer.plan, { signal: never, backup: safety, id: `to-${target}` });
+      const result = await planRestore(ctx, { stack: PG, target, archive: archiveId }, never);
+      if (result.kind === 'wait') throw new Error(result.why);
+      expect(result.plan.boot.kind).toBe('double');
+      await restore(ctx, result.plan, { signal: never, backup: safety, id: `to-${target}` });
       expect(sql(target, 'select v from t')).toBe('old');
       expect(sql(target, "select count(*) from pg_tables where tablename = 'more'")).toBe('0');
       expect(sql(target, "select count(*) from pg_roles where rolname = 'reader'")).toBe('1');
@@ -249,8 +249,8 @@ describe('a restore', () => {
     }
   }, 300_000);
 
-  it('waits while a container of another project works on a volume that it would replace', async () => {
-    const guest = docker(
+  it('waits while another project uses a volume that it would replace', async () => {
+    const otherContainer = docker(
       'run',
       '-d',
       '--network',
@@ -261,10 +261,10 @@ describe('a restore', () => {
       'sleep',
       '60',
     );
-    await expect(planned().finally(() => docker('rm', '-f', guest))).rejects.toThrow(`let it mount ${STACK}_data_g3`);
+    await expect(planned().finally(() => docker('rm', '-f', otherContainer))).rejects.toThrow(`mount ${STACK}_data_g3`);
   });
 
-  it('brings the data of a device into an ordinary volume of another stack, and never onto the device', async () => {
+  it('restores a device-backed volume only to a local volume of another stack', async () => {
     const [stack, target] = [`${STACK}-nas`, `${STACK}-nas2`];
     const device = mkdtempSync(join(fleet.dir, 'nas-'));
     fleet.owns(target);
@@ -279,22 +279,22 @@ volumes:
     expect((await fleet.windlass('apply', '--stack', stack, '--yes')).code).toBe(0);
     writeFileSync(join(device, 'file'), 'old');
     const { out, err } = await fleet.windlass('backup', stack);
-    expect(err).toMatch(/_tmp lies in memory.*under another name only/s);
+    expect(err).toMatch(/_tmp is a tmpfs.*another stack name/s);
     writeFileSync(join(device, 'file'), 'new');
     await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
-    expect(await planClone(bench, { kind: 'Move', stack, target }, never)).toMatchObject({
+    expect(await planClone(ctx, { kind: 'Move', stack, target }, never)).toMatchObject({
       why: expect.stringContaining('declare it external'),
     });
     await run('nas', { stack, target, archive: out.trim() });
-    expect([stack, target].map((one) => exec(`${one}-web-1`, 'cat', '/data/file'))).toEqual(['new', 'old']);
+    expect([stack, target].map((name) => exec(`${name}-web-1`, 'cat', '/data/file'))).toEqual(['new', 'old']);
   });
 
-  it('brings the live data back when the restored stack does not come up', async () => {
+  it('rolls back if the restored stack fails to start', async () => {
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo live > /data/file');
     const plan = await planned();
     const failing = new Workbench({
-      ...house,
-      runtime: new Proxy(house.runtime, {
+      ...deps,
+      runtime: new Proxy(deps.runtime, {
         get(target, key) {
           if (key === 'up' && failures-- > 0) return () => Promise.reject(new Fault('COMPOSE_FAILED', 'no'));
           return Reflect.get(target, key, target);
@@ -309,6 +309,6 @@ volumes:
       `${STACK}_data_g1`,
       `${STACK}_data_g2`,
     ]);
-    expect(restoreRecord(house, 'failing')?.phase).toBe('failed');
+    expect(restoreRecord(deps, 'failing')?.phase).toBe('failed');
   }, 120_000);
 });

@@ -1,5 +1,4 @@
-// Backups into a repository on the simulated world: it is asked before anything rests, one writer holds it until the manifest is stored,
-// and services come back whatever it says.
+// Tests backups to a restic repository, using the simulator and a fake repository.
 import { createHash } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/dir-store.ts';
@@ -28,7 +27,7 @@ volumes: { data: {}, spool: {} }
   'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: shop\n',
 };
 
-/** Keeps what is put in memory, and every call with the state of the service at that moment. */
+/** Stores blobs in memory and logs each call with the service's state at that time. */
 class FakeRepository implements BlobRepository {
   readonly calls: string[] = [];
   readonly blobs = new Map<string, Uint8Array>();
@@ -37,11 +36,11 @@ class FakeRepository implements BlobRepository {
   state: () => string = () => '';
 
   async open() {
-    this.#say('open');
+    this.#logCall('open');
     if (this.refuses) throw this.refuses;
     return {
       put: async (source: AsyncIterable<Uint8Array>) => {
-        this.#say('put');
+        this.#logCall('put');
         const chunks: Uint8Array[] = [];
         for await (const chunk of source) chunks.push(chunk);
         if (this.breaks) throw this.breaks;
@@ -53,7 +52,7 @@ class FakeRepository implements BlobRepository {
           restic: { repository: 'a'.repeat(64), snapshot: digest, tree: 'c'.repeat(64) },
         };
       },
-      close: () => this.#say('close'),
+      close: () => this.#logCall('close'),
     };
   }
   async look(): Promise<string> {
@@ -66,13 +65,13 @@ class FakeRepository implements BlobRepository {
     yield this.blobs.get(place.snapshot)!;
   }
   async named(): Promise<void> {
-    this.#say('named');
+    this.#logCall('named');
   }
   async unneeded(): Promise<void> {}
   async collect(): Promise<number> {
     return 0;
   }
-  #say(call: string): void {
+  #logCall(call: string): void {
     this.calls.push(`${call} ${this.state()}`);
   }
 }
@@ -82,22 +81,22 @@ afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
-async function desk(repository: FakeRepository | null = new FakeRepository()) {
+async function setUp(repository: FakeRepository | null = new FakeRepository()) {
   const sim = new SimHouse();
   opened.push(sim);
   const archives = new SimArchives(sim);
   archives.volumes.set('shop_data', { 'rows.txt': 'one two three' });
   archives.volumes.set('shop_spool', { 'queue.txt': 'four' });
-  const house = sim.house.archives!;
+  const deps = sim.house.archives!;
 
   const holdsElsewhere = async (place: { readonly snapshot: string }) => (await repository?.holds(place)) ?? false;
   const store = withRepository(new DirStore({ directory: archives.directory, holdsElsewhere }), repository);
-  archives.open({ archives: { ...house, store, repository } });
+  archives.open({ archives: { ...deps, store, repository } });
   sim.source.push(FILES);
   const outcome = await sim.apply();
   expect([...(outcome?.failures.values() ?? [])].map(String)).toEqual([]);
   sim.world.clearCalls();
-  const state = () => sim.world.containersOf('shop').find((one) => one.name === 'shop-db-1')!.state;
+  const state = () => sim.world.containersOf('shop').find((container) => container.name === 'shop-db-1')!.state;
   if (repository) repository.state = state;
   const run = () => sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal }));
   return { sim, archives, repository: repository!, run, state };
@@ -110,11 +109,11 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
   );
 
 describe('a backup into a repository', () => {
-  it('asks it before anything rests, and holds it until the manifest is stored', async () => {
-    const { sim, repository, run, state } = await desk();
+  it('opens the repository before quiescing and closes it after storing the manifest', async () => {
+    const { sim, repository, run, state } = await setUp();
     const { archive } = await run();
     expect(repository.calls).toEqual([
-      // Once before the dump is made, for what can be refused.
+      // The first open checks the repository before the dump runs.
       'open running',
       'close running',
       'open running',
@@ -134,8 +133,8 @@ describe('a backup into a repository', () => {
     expect((await new Archives(sim.house).verify(archive, new AbortController().signal)).wrong).toEqual([]);
   });
 
-  it('is made as the newest applied commit says, be it all that this commit says', async () => {
-    const { sim, repository, run } = await desk();
+  it('follows a commit that changes only the backup settings', async () => {
+    const { sim, repository, run } = await setUp();
     const compose = `${FILES['apps/shop/compose.yaml']}x-note: 1\n`.replace('spool:/spool', 'spool:/queue');
     sim.source.push({ ...FILES, 'apps/shop/compose.yaml': compose });
     expect((await windlass(sim, ['apply', '--yes'])).out).toMatch(/recreate/);
@@ -146,11 +145,11 @@ describe('a backup into a repository', () => {
     });
     expect((await windlass(sim, ['apply'])).out).toMatch(/Plan: nothing to do/);
     await run();
-    expect(repository.calls.filter((one) => /^(open|put)/.test(one))).toEqual([]);
+    expect(repository.calls.filter((call) => /^(open|put)/.test(call))).toEqual([]);
   });
 
-  it('holds the mounted folder that a plain project means as its Compose file writes it, also after a restore', async () => {
-    const { sim, archives, repository } = await desk();
+  it('matches a mounted folder by its Compose path, also after a restore', async () => {
+    const { sim, archives, repository } = await setUp();
     const up = 'stacks/blog/uploads';
     sim.source.push({
       ...FILES,
@@ -175,8 +174,8 @@ describe('a backup into a repository', () => {
     expect(repository.blobs.size).toBe(2);
   });
 
-  it('that is refused touches nothing: no hook runs, nothing rests, nothing is listed', async () => {
-    const { sim, repository, run } = await desk();
+  it('runs no hook and stops no service if the repository check fails', async () => {
+    const { sim, repository, run } = await setUp();
     repository.refuses = new Fault('RESTIC_UNFIT', 'restic 0.14 is too old');
     expect(await codeOf(run())).toBe('RESTIC_UNFIT');
     expect(repository.calls).toEqual(['open running']);
@@ -185,19 +184,19 @@ describe('a backup into a repository', () => {
     expect(sim.house.store.runs({ stack: 'shop', limit: 1 })[0]).toMatchObject({ outcome: 'failed' });
   });
 
-  it('without a repository in windlass.yaml says so, and touches nothing', async () => {
-    const { sim, run } = await desk(null);
+  it('fails without side effects if no repository is configured', async () => {
+    const { sim, run } = await setUp(null);
     expect(await codeOf(run())).toBe('REPOSITORY_REFUSED');
     expect(sim.world.calls.filter((call) => call.mutating)).toEqual([]);
   });
 
-  it.each(['in it', 'before it'])(
-    'that breaks off %s lists nothing, wakes the service and lets the next one in',
-    async (where) => {
-      const { sim, archives, repository, run, state } = await desk();
-      if (where === 'in it') repository.breaks = new Fault('ARCHIVE_NO_SPACE', 'full');
+  it.each(['writing', 'reading'])(
+    'restarts the service, closes the repository and lists no archive if %s fails',
+    async (stage) => {
+      const { sim, archives, repository, run, state } = await setUp();
+      if (stage === 'writing') repository.breaks = new Fault('ARCHIVE_NO_SPACE', 'full');
       else archives.broken.set('shop_data', new Fault('PAYLOAD_CHANGED', 'rows.txt changed'));
-      expect(await codeOf(run())).toBe(where === 'in it' ? 'ARCHIVE_NO_SPACE' : 'PAYLOAD_CHANGED');
+      expect(await codeOf(run())).toBe(stage === 'writing' ? 'ARCHIVE_NO_SPACE' : 'PAYLOAD_CHANGED');
       expect(state()).toBe('running');
       expect(repository.calls.at(-1)).toBe('close running');
       expect(await new Archives(sim.house).list()).toEqual([]);

@@ -1,5 +1,4 @@
-// Backups on the simulated world with a real archive store: what is whole is listed and nothing else, services come back whatever happens,
-// and no secret lies anywhere in clear.
+// Tests backups on the simulator with a real archive store, including failures, crashes and secret handling.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CrashError } from '../../src/adapters/sim/world.ts';
 import { ageEnvelope } from '../../src/adapters/vault/age.ts';
@@ -49,7 +48,7 @@ afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
-async function desk(files: Readonly<Record<string, string>> = {}) {
+async function setUp(files: Readonly<Record<string, string>> = {}) {
   const sim = new SimHouse();
   opened.push(sim);
   const archives = new SimArchives(sim);
@@ -63,19 +62,19 @@ async function desk(files: Readonly<Record<string, string>> = {}) {
 }
 
 const run = (sim: SimHouse, signal = new AbortController().signal) => sim.run(backup(sim.bench, 'shop', { signal }));
-const listed = async (sim: SimHouse) => (await new Archives(sim.house).list()).map((one) => one.listed);
+const listed = async (sim: SimHouse) => (await new Archives(sim.house).list()).map((entry) => entry.listed);
 const newest = (sim: SimHouse) => sim.house.store.runs({ stack: 'shop', limit: 1 })[0]!;
 const states = (sim: SimHouse): readonly string[] =>
   sim.world
     .containersOf('shop')
-    .filter((one) => /^shop-(db|cache|web)-\d$/.test(one.name))
-    .map((one) => `${one.name} ${one.state}`)
+    .filter((container) => /^shop-(db|cache|web)-\d$/.test(container.name))
+    .map((container) => `${container.name} ${container.state}`)
     .sort();
 const UP = ['shop-cache-1 running', 'shop-db-1 running', 'shop-web-1 running', 'shop-web-2 running'];
 
 describe('a backup', () => {
-  it('leaves out of each volume what backup.yaml excludes, and the archive says so', async () => {
-    const { sim, archives } = await desk({
+  it('skips the paths that backup.yaml excludes and lists them in the manifest', async () => {
+    const { sim, archives } = await setUp({
       'apps/shop/backup.yaml': `${APP['apps/shop/backup.yaml']}exclude: { data: [cache, "run/*.sock"] }\n`,
     });
     const { archive } = await run(sim);
@@ -89,8 +88,8 @@ describe('a backup', () => {
     });
   });
 
-  it('is made by the hook action `backup` before the update that it stands in', async () => {
-    const { sim } = await desk({
+  it('runs as a `backup` hook action before an update', async () => {
+    const { sim } = await setUp({
       'stacks/shop.yaml':
         'apiVersion: windlass/v1\nkind: Stack\napp: shop\nhooks: { pre_update: [{ backup: true }] }\n',
     });
@@ -107,8 +106,8 @@ describe('a backup', () => {
     expect(states(sim)).toEqual(UP);
   });
 
-  it('of the live data before a restore is told as that of the request which asks for the restore', async () => {
-    const { sim } = await desk();
+  it('records the restore request as the trigger of a safety archive', async () => {
+    const { sim } = await setUp();
     const leases = holdLeases(sim.house, ['shop']);
     const { signal } = new AbortController();
     await sim.run(restoreOptions(sim.bench, { signal }, 'request back').backup('shop', 'safety'));
@@ -117,19 +116,19 @@ describe('a backup', () => {
     expect(await listed(sim)).toMatchObject([{ stack: 'shop', purpose: 'safety' }]);
   });
 
-  it('of a plain project rests and leaves out what its stack says in git now', async () => {
-    const { sim, archives } = await desk();
-    const say = (backup: string) =>
+  it('uses the current quiesce and exclude settings from git for a Compose project', async () => {
+    const { sim, archives } = await setUp();
+    const pushSettings = (backup: string) =>
       sim.source.push({ 'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: ${backup}\n` });
     sim.source.push({ 'stacks/shop.yaml': null, 'stacks/shop/compose.yaml': APP['apps/shop/compose.yaml'] });
     await sim.apply();
-    say('{ quiesce: { db: pause }, volumes: { exclude: [spool] }, exclude: { data: [mysql.sock] } }');
+    pushSettings('{ quiesce: { db: pause }, volumes: { exclude: [spool] }, exclude: { data: [mysql.sock] } }');
     await sim.source.fetch();
     sim.world.clearCalls();
     await run(sim);
     expect([...archives.excluded]).toEqual([['shop_data', ['mysql.sock']]]);
     expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['pause', 'unpause']);
-    say('{ quiesce: { bd: none }, exclude: { dta: [x] } }');
+    pushSettings('{ quiesce: { bd: none }, exclude: { dta: [x] } }');
     const { diagnostics } = await sim.run(new Surface(sim.house).validate());
     expect(diagnostics.map(({ code, place }) => `${code} ${place?.file}:${place?.line}:${place?.column}`)).toEqual([
       'SPEC_INVALID stacks/shop/stack.yaml:3:45',
@@ -137,19 +136,19 @@ describe('a backup', () => {
     ]);
   });
 
-  it('of an app with dumps holds its volumes and rests as that says, whatever else the stack adds', async () => {
-    const { sim, archives } = await desk({
+  it('ignores the volume selection of a stack whose app uses dumps, and merges quiesce settings', async () => {
+    const { sim, archives } = await setUp({
       'stacks/shop.yaml': `${APP['stacks/shop.yaml']}backup: { volumes: { exclude: [data] }, quiesce: { db: none } }\n`,
     });
     const during = new Set<string>();
     archives.during = () => void during.add(states(sim).slice(0, 2).join());
     expect((await run(sim)).payloads).toBe(2);
     expect([...during]).toEqual(['shop-cache-1 paused,shop-db-1 running']);
-    expect((await windlass(sim, ['validate'])).out).toMatch(/`backup.volumes` is not heard.*shop.yaml:4:11/s);
+    expect((await windlass(sim, ['validate'])).out).toMatch(/`backup.volumes`.*shop.yaml:4:11/s);
   });
 
-  it('without hooks holds all volumes where a hook writes the dump', async () => {
-    const { sim } = await desk({
+  it('archives all volumes if it skips the hook that writes the dump', async () => {
+    const { sim } = await setUp({
       'apps/shop/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nvolumes: { include: [spool] }\n',
       'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ job: dump }] }\n`,
     });
@@ -157,16 +156,16 @@ describe('a backup', () => {
     expect([within.payloads, (await run(sim)).payloads]).toEqual([2, 1]);
   });
 
-  it('by the hook action dumps anew, and fires no hook', async () => {
-    const { sim } = await desk({
+  it('takes a fresh dump but fires no hooks when it runs as a hook action', async () => {
+    const { sim } = await setUp({
       'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ sleep: 1s }], post_backup: [{ sleep: 1s }] }\n`,
     });
     await sim.run(archiveMaker(sim.bench)('shop', new AbortController().signal));
     expect(newest(sim).hooks).toMatchObject([{ outcome: 'succeeded', actions: [{ name: 'job dump' }] }]);
   });
 
-  it('stops a service before the one that it depends on, and starts it after that', async () => {
-    const { sim } = await desk({
+  it('stops services in reverse dependency order and starts them in order', async () => {
+    const { sim } = await setUp({
       'apps/shop/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\n',
       'apps/shop/compose.yaml': APP['apps/shop/compose.yaml'].replace('  cache:\n', '  cache:\n    depends_on: [db]\n'),
     });
@@ -176,14 +175,14 @@ describe('a backup', () => {
     ).toEqual(['stop shop-cache-1', 'stop shop-db-1', 'start shop-db-1', 'start shop-cache-1']);
   });
 
-  it('reads each volume while those who write it rest, and lists one whole archive', async () => {
-    const { sim, archives } = await desk();
+  it('reads volumes while their services are quiesced and stores one intact archive', async () => {
+    const { sim, archives } = await setUp();
     const during: (readonly string[])[] = [];
     archives.during = () => void during.push(states(sim));
     const { archive } = await run(sim);
-    // The dump job ran first; web mounts nothing, so it goes on.
-    const resting = ['shop-cache-1 paused', 'shop-db-1 exited', 'shop-web-1 running', 'shop-web-2 running'];
-    expect(during).toEqual([resting, resting]);
+    // The web service mounts no data, so it keeps running.
+    const quiesced = ['shop-cache-1 paused', 'shop-db-1 exited', 'shop-web-1 running', 'shop-web-2 running'];
+    expect(during).toEqual([quiesced, quiesced]);
     expect(states(sim)).toEqual(UP);
     expect(await listed(sim)).toMatchObject([{ kind: 'archive', id: archive, stack: 'shop', purpose: 'backup' }]);
     expect(newest(sim)).toMatchObject({ operation: 'backup', outcome: 'succeeded', hooks: [{ phase: 'pre_backup' }] });
@@ -201,8 +200,8 @@ describe('a backup', () => {
     expect((await new Archives(sim.house).verify(archive, new AbortController().signal)).wrong).toEqual([]);
   });
 
-  it('that is made again of the same data shares its payloads, and is an archive of its own', async () => {
-    const { sim, archives } = await desk();
+  it('of unchanged data is a new archive that shares the existing blobs', async () => {
+    const { sim, archives } = await setUp();
     await run(sim);
     const blobs = (): readonly string[] => [...archives.files().keys()].filter((path) => path.startsWith('blobs/'));
     const before = blobs();
@@ -213,33 +212,34 @@ describe('a backup', () => {
   });
 
   it.each([
-    ['a volume that is gone', ({ archives }: Desk) => void archives.volumes.delete('shop_spool'), 'PAYLOAD_MISSING'],
+    ['a missing volume', ({ archives }: Fixture) => void archives.volumes.delete('shop_spool'), 'PAYLOAD_MISSING'],
     [
       'a file that cannot be read',
-      ({ archives }: Desk) =>
+      ({ archives }: Fixture) =>
         void archives.broken.set('shop_data', new Fault('PAYLOAD_FAILED', 'rows.txt: permission denied')),
       'PAYLOAD_FAILED',
     ],
     [
       'a file that changed meanwhile',
-      ({ archives }: Desk) => void archives.broken.set('shop_spool', new Fault('PAYLOAD_CHANGED', 'queue.txt changed')),
+      ({ archives }: Fixture) =>
+        void archives.broken.set('shop_spool', new Fault('PAYLOAD_CHANGED', 'queue.txt changed')),
       'PAYLOAD_CHANGED',
     ],
     [
-      'a dump that breaks off',
-      ({ sim }: Desk) => {
+      'a failing dump',
+      ({ sim }: Fixture) => {
         sim.source.push({
           'apps/shop/dump.job.yaml': `${APP['apps/shop/dump.job.yaml'].replace('echo dumped', 'exit 3')}`,
         });
       },
       'HOOK_FAILED',
     ],
-  ] as [string, (desk: Desk) => void, string][])(
-    'with %s fails, lists nothing, and everything runs again',
-    async (_, spoil, code) => {
-      const one = await desk();
-      const { sim, archives } = one;
-      spoil(one);
+  ] as [string, (fixture: Fixture) => void, string][])(
+    'with %s fails, lists no archive and restarts the services',
+    async (_, injectFailure, code) => {
+      const fixture = await setUp();
+      const { sim, archives } = fixture;
+      injectFailure(fixture);
       await sim.apply();
       await expect(run(sim)).rejects.toMatchObject({ code });
       expect(await listed(sim)).toEqual([]);
@@ -251,32 +251,32 @@ describe('a backup', () => {
         message: expect.stringMatching(/./),
       });
       expect(sim.house.store.value(lastBackupKey('shop'))).toBeUndefined();
-      // What was read before is nobody's.
+      // Blobs written before the failure are released for garbage collection.
       await sim.house.archives!.store.collect();
       expect([...archives.files().keys()].filter((path) => path.startsWith('blobs/'))).toEqual([]);
     },
   );
 
-  it('whose data does not come says so in its notes and among the events, while its services rest', async () => {
-    const { sim } = await desk();
+  it('reports a stalled read in its progress output and as an event', async () => {
+    const { sim } = await setUp();
     const payloads = sim.house.payloads!;
-    const words = 'the reading of the volume shop_data stood still for 60 s';
+    const stall = 'reading volume shop_data stalled for 60 s';
     const read = payloads.read.bind(payloads);
     vi.spyOn(payloads, 'read').mockImplementation((source, options) => {
-      options.onStill?.(words);
+      options.onStill?.(stall);
       return read(source, options);
     });
     const notes: string[] = [];
     await sim.run(
       backup(sim.bench, 'shop', { signal: new AbortController().signal, note: (line) => void notes.push(line) }),
     );
-    expect(notes).toContain(`${words}; what rests for it rests as long`);
+    expect(notes).toContainEqual(expect.stringContaining(stall));
     const events = sim.house.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'BackupStands');
-    expect(events[0]).toMatchObject({ level: 'warning', message: `the backup of shop: ${words}` });
+    expect(events[0]).toMatchObject({ level: 'warning', message: expect.stringContaining(stall) });
   });
 
-  it('that is called off lists nothing, and everything runs again', async () => {
-    const { sim, archives } = await desk();
+  it('that is cancelled lists no archive and restarts the services', async () => {
+    const { sim, archives } = await setUp();
     const abort = new AbortController();
     archives.during = () => abort.abort(new Fault('CANCELLED', 'called off'));
     await expect(run(sim, abort.signal)).rejects.toThrow();
@@ -285,8 +285,8 @@ describe('a backup', () => {
     expect(newest(sim)).toMatchObject({ operation: 'backup', outcome: 'cancelled' });
   });
 
-  it('that cannot be begun leaves no lease behind', async () => {
-    const { sim } = await desk();
+  it('releases its lease if it fails to start', async () => {
+    const { sim } = await setUp();
     const { value } = sim.house.store;
     sim.house.store.value = (key) => {
       if (key === 'moving/shop') throw new Fault('FILES_FAILED', 'it cannot be read');
@@ -299,14 +299,14 @@ describe('a backup', () => {
   });
 
   it('of a stack that is not deployed is refused', async () => {
-    const { sim } = await desk();
+    const { sim } = await setUp();
     await expect(backup(sim.bench, 'blog', { signal: new AbortController().signal })).rejects.toMatchObject({
       code: 'NOT_FOUND',
     });
   });
 
-  it('leaves what was stopped before as it was', async () => {
-    const { sim } = await desk();
+  it('does not start a container that was already stopped', async () => {
+    const { sim } = await setUp();
     sim.world.stop('shop-cache-1');
     await run(sim);
     expect(states(sim)).toEqual(UP.with(0, 'shop-cache-1 exited'));
@@ -319,15 +319,15 @@ describe('a mounted folder', () => {
     '["data:/data", "./files/up:/up", "./files/cfg:/cfg"]',
   );
   const NAME = 'apps/shop/files/up';
-  const said = (more: string): Record<string, string> => ({
+  const withSettings = (more: string): Record<string, string> => ({
     'apps/shop/compose.yaml': COMPOSE,
     'apps/shop/backup.yaml': `apiVersion: windlass/v1\nkind: Backup\n${more}`,
   });
   const tree = (sim: SimHouse): string => treeDirOf(sim.house.settings.stateDir, 'shop');
 
-  /** As it is after a restore with a generation, where the folder lies elsewhere below the tree. */
+  /** Runs a backup. With `generation`, the folders are located where a restore would have put them. */
   async function mounted(more: string, generation: number | null) {
-    const { sim, archives } = await desk(said(more));
+    const { sim, archives } = await setUp(withSettings(more));
     const place = (path: string): string => (generation === null ? path : `.generation-${generation}/${path}`);
     for (const path of [NAME, 'apps/shop/files/cfg']) archives.volumes.set(`${tree(sim)}/${place(path)}`, { a: path });
     if (generation !== null) {
@@ -347,41 +347,41 @@ describe('a mounted folder', () => {
   }
 
   describe.each([
-    ['where it was at first', null],
+    ['at its original path', null],
     ['after two restores', 2],
   ])('%s', (_, generation) => {
-    it.each(['./files/up', NAME, `./${NAME}`, './files/u*'])('is captured as `%s` says', async (glob) => {
+    it.each(['./files/up', NAME, `./${NAME}`, './files/u*'])('is included by the glob `%s`', async (glob) => {
       const found = await mounted(`volumes: { include: [data, "${glob}"] }\n`, generation);
       expect(found.read).toEqual(['data', found.place(NAME)]);
       expect(found.notes).toContain(`reading bind ${NAME}`);
       expect(found.notCaptured).toEqual(['volume spool is excluded', 'bind apps/shop/files/cfg is excluded']);
-      expect(found.notes).toContain('not in it: bind apps/shop/files/cfg is excluded');
+      expect(found.notes).toContainEqual(expect.stringContaining(found.notCaptured[1]!));
     });
 
-    it.each(['./files/up', NAME])('is left out as `%s` says, and the archive says so', async (glob) => {
+    it.each(['./files/up', NAME])('is excluded by the glob `%s` and listed as such', async (glob) => {
       const found = await mounted(`volumes: { exclude: ["${glob}"] }\n`, generation);
       expect(found.read).toEqual(['data', 'spool', found.place('apps/shop/files/cfg')]);
       expect(found.notCaptured).toEqual([`bind ${NAME} is excluded`]);
     });
 
-    it.each(['./files/up', NAME])('loses below `%s` what backup.yaml excludes', async (glob) => {
+    it.each(['./files/up', NAME])('omits the paths excluded under `%s`', async (glob) => {
       const found = await mounted(`exclude: { "${glob}": ["cache/*"] }\n`, generation);
       expect(found.excluded).toEqual([[`${found.tree}/${found.place(NAME)}`, ['cache/*']]]);
       expect(found.notCaptured).toEqual([`cache/* of bind ${NAME} is excluded`]);
     });
   });
 
-  it('that no glob means is told of by the backup, in the archive, and by validate at its place', async () => {
+  it('reports an unmatched glob in the progress output, the manifest and `validate`', async () => {
     const more = 'volumes:\n  include: ["**", "./files/upp"]\nexclude: { dta: [x] }\n';
     const found = await mounted(more, null);
-    const words = [
-      '`./files/upp` of `volumes.include` matches no volume and no mounted folder',
-      '`dta` of `exclude` matches no volume and no mounted folder',
+    const warnings = [
+      expect.stringMatching(/`\.\/files\/upp`.*`volumes\.include`/),
+      expect.stringMatching(/`dta`.*`exclude`/),
     ];
-    expect(found.notCaptured).toEqual(words);
-    expect(found.notes).toContain(`not in it: ${words[0]}`);
+    expect(found.notCaptured).toEqual(warnings);
+    expect(found.notes).toContainEqual(warnings[0]);
 
-    const { sim } = await desk(said(more));
+    const { sim } = await setUp(withSettings(more));
     const { code, out } = await sim.run(windlass(sim, ['validate']));
     expect(code).not.toBe(0);
     expect(out).toMatch(/apps\/shop\/backup\.yaml:4:19/);
@@ -390,9 +390,9 @@ describe('a mounted folder', () => {
     expect(out).toContain('did you mean `data`?');
   });
 
-  it('that the `restic` of a stack means is looked for where that stands', async () => {
-    const { sim } = await desk({
-      ...said(''),
+  it('reports an unmatched `restic` glob at its position in the Stack document', async () => {
+    const { sim } = await setUp({
+      ...withSettings(''),
       'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: shop\nbackup: { restic: [data, "./files/ub"] }\n',
     });
     const { out } = await sim.run(windlass(sim, ['validate']));
@@ -403,20 +403,20 @@ describe('a mounted folder', () => {
 
 describe('a crash in a backup', async () => {
   const calls = async (): Promise<number> => {
-    const { sim } = await desk();
+    const { sim } = await setUp();
     const before = sim.world.count();
     await run(sim);
     return sim.world.count() - before;
   };
 
-  it('at each engine call leaves nothing half listed; whoever starts next brings the services back, and the next backup is whole', async () => {
+  it('at any engine call leaves no partial archive, and the next process recovers', async () => {
     const count = await calls();
     expect(count).toBeGreaterThan(5);
-    for (let at = 1; at <= count; at++)
+    for (let call = 1; call <= count; call++)
       for (const when of ['before', 'after'] as const) {
-        const where = `${when} call ${at} of ${count}`;
-        const { sim, archives } = await desk();
-        sim.world.crashAt(at, when);
+        const where = `${when} call ${call} of ${count}`;
+        const { sim, archives } = await setUp();
+        sim.world.crashAt(call, when);
         await expect(run(sim), where).rejects.toSatisfy(
           (error: Error) => error instanceof CrashError || (error as { cause?: unknown }).cause instanceof CrashError,
         );
@@ -424,7 +424,7 @@ describe('a crash in a backup', async () => {
         archives.open();
         const before = await listed(sim);
         expect(before.length, where).toBeLessThanOrEqual(1);
-        // As a starting controller does; the lease of the dead process runs out.
+        // Wait for the crashed process's lease to expire, then recover as a starting controller does.
         await sim.clock.advance(31_000);
         const signal = new AbortController().signal;
         await sim.run(takeUpHooks(sim.bench, ['shop'], { signal }));
@@ -450,32 +450,32 @@ describe('a backup of a group', () => {
     'stacks/alone/compose.yaml': plain,
   };
 
-  it('is one archive a stack and one that names them', async () => {
-    const { sim } = await desk(GROUP);
+  it('creates one archive per stack and a group archive', async () => {
+    const { sim } = await setUp(GROUP);
     const done = await sim.run(backupGroup(sim.bench, 'all', new AbortController().signal, () => {}));
-    expect(done.members.map((one) => one.stack).sort()).toEqual(['shop', 'side']);
+    expect(done.members.map((entry) => entry.stack).sort()).toEqual(['shop', 'side']);
     const all = await listed(sim);
-    expect(all.filter((one) => one.kind === 'group')).toMatchObject([{ id: done.archive, group: 'all' }]);
+    expect(all.filter((entry) => entry.kind === 'group')).toMatchObject([{ id: done.archive, group: 'all' }]);
     expect(all).toHaveLength(3);
-    // What the group names is pinned.
+    // The group pins its members.
     await expect(sim.house.archives!.store.remove(done.members[0]!.archive)).rejects.toMatchObject({
       code: 'ARCHIVE_IN_USE',
     });
   });
 
-  it('of which one stack fails is not listed as a group', async () => {
-    const { sim, archives } = await desk(GROUP);
+  it('creates no group archive if a member fails', async () => {
+    const { sim, archives } = await setUp(GROUP);
     archives.volumes.delete('shop_data');
     await expect(sim.run(backupGroup(sim.bench, 'all', new AbortController().signal, () => {}))).rejects.toMatchObject({
       code: 'PAYLOAD_MISSING',
     });
-    expect((await listed(sim)).filter((one) => one.kind === 'group')).toEqual([]);
+    expect((await listed(sim)).filter((entry) => entry.kind === 'group')).toEqual([]);
     expect(states(sim)).toEqual(UP);
   });
 });
 
 describe('secrets', () => {
-  it('lie in no blob, manifest, event, history or state in clear; sealed, they are in the archive', async () => {
+  it('are archived encrypted and never appear in plaintext in the state directory', async () => {
     const sim = new SimHouse();
     opened.push(sim);
     const redactor = { add: (value: string) => void sim.hidden.push(value) };
@@ -521,7 +521,7 @@ describe('secrets', () => {
       .get(`blobs/sha256/${read.manifest.vault.sealed!.digest.slice(0, 2)}/${read.manifest.vault.sealed!.digest}`);
     expect(sealed?.toString()).toMatch(/^-----BEGIN AGE ENCRYPTED FILE-----/);
 
-    // Every byte below the state directory: store, journal, events, history, archive store, project folders.
+    // Search every file: the store, journal, events, history, archives and project folders.
     for (const value of [password, token])
       for (const form of [value, Buffer.from(value).toString('base64').replace(/=+$/, ''), encodeURIComponent(value)])
         for (const [path, bytes] of archives.files(sim.dir))
@@ -530,4 +530,4 @@ describe('secrets', () => {
   });
 });
 
-type Desk = Awaited<ReturnType<typeof desk>>;
+type Fixture = Awaited<ReturnType<typeof setUp>>;

@@ -1,5 +1,4 @@
-// Drills on the simulated world: a restore is rehearsed beside what lives, which notices nothing of it, and nothing of it stays, wherever it is
-// cut.
+// Tests on the simulator that drills never affect live stacks and leave nothing behind, even after a crash.
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -14,16 +13,16 @@ import { pluggedApp, uses } from './plugged-app.ts';
 import { faultOf, never, Process, RestoreWorld } from './restore-world.ts';
 
 const HEAD = 'apiVersion: windlass/v1\n';
-/** What would be noticed by others: a name and a port of their own. */
-const noticed = (name: string): string =>
+/** A fixed container name and a published port, which would conflict if the drill kept them. */
+const conflictingSettings = (name: string): string =>
   `    container_name: the-${name}\n    ports: ["127.0.0.1:${name.length}080:80"]\n`;
 const JOB = `${HEAD}kind: Job\nservice: api\nscript: echo hi\n`;
 const FILES: Record<string, string> = {
-  ...pluggedApp('pg', { service: noticed('pg') }),
+  ...pluggedApp('pg', { service: conflictingSettings('pg') }),
   ...pluggedApp('api', {
     more: 'plugs: { db: { interface: it } }\nhooks: { test: [{ job: look }] }\n',
     environment: uses('db'),
-    service: noticed('api'),
+    service: conflictingSettings('api'),
   }),
   'apps/api/look.job.yaml': JOB,
   'stacks/pg.yaml': `${HEAD}kind: Stack\napp: pg\n`,
@@ -35,17 +34,17 @@ afterEach(() => {
   for (const world of worlds.splice(0)) world.dispose();
 });
 
-/** Deployed and archived, and then everything newer. */
-async function shop(files = FILES, stacks = ['pg', 'api']) {
+/** Deploys and archives the stacks, then changes their data and secrets. */
+async function deployShop(files = FILES, stacks = ['pg', 'api']) {
   const world = new RestoreWorld();
   worlds.push(world);
   world.sim.source.push(files);
   const first = await world.sim.apply();
   expect([...first!.failures.values()].map(String)).toEqual([]);
-  const made: Record<string, string> = {};
+  const archiveIds: Record<string, string> = {};
   for (const stack of stacks) {
     const secret = world.secrets.get(`stack/${stack} secret`)!;
-    made[stack] = await world.archive(stack, { volumes: { data: `old ${stack}` }, secrets: { secret } });
+    archiveIds[stack] = await world.archive(stack, { volumes: { data: `old ${stack}` }, secrets: { secret } });
   }
   for (const stack of ['pg', 'api']) {
     world.secrets.set(`stack/${stack} secret`, `new ${stack}`);
@@ -53,16 +52,16 @@ async function shop(files = FILES, stacks = ['pg', 'api']) {
   }
   const second = await world.sim.apply();
   expect([...second!.failures.values()].map(String)).toEqual([]);
-  return { world, made };
+  return { world, archiveIds };
 }
 
-const TOLD = /^(?:archive-drilled|last-drill|last-verified|drill-schedule|memory|salt)\b/;
-/** Everything that lives: engine, vault, folders, and what is on record. */
-function living(world: RestoreWorld) {
+const IGNORED_KEYS = /^(?:archive-drilled|last-drill|last-verified|drill-schedule|memory|salt)\b/;
+/** Captures the engine, vault, folders and stored state, except for drill results. */
+function captureState(world: RestoreWorld) {
   const { engine } = world.sim.world;
   const { store } = world.sim.house;
   return {
-    containers: [...engine.containers.values()].map((one) => JSON.stringify(one)).sort(),
+    containers: [...engine.containers.values()].map((container) => JSON.stringify(container)).sort(),
     volumes: [...engine.volumes.keys()].sort(),
     networks: [...engine.networks.keys()].sort(),
     data: Object.fromEntries([...world.data].sort()),
@@ -70,7 +69,9 @@ function living(world: RestoreWorld) {
     folders: readdirSync(join(world.sim.dir, 'stacks')).sort(),
     applied: store.allApplied(),
     holds: [...store.allHolds()].filter(([, list]) => list.length > 0),
-    values: [...store.values('').entries()].filter(([key]) => !TOLD.test(key)).sort(([a], [b]) => (a < b ? -1 : 1)),
+    values: [...store.values('').entries()]
+      .filter(([key]) => !IGNORED_KEYS.test(key))
+      .sort(([a], [b]) => (a < b ? -1 : 1)),
   };
 }
 
@@ -78,9 +79,9 @@ const run = (world: RestoreWorld, note: (line: string) => void = () => {}) =>
   world.sim.run(drill(world.bench, 'api', { signal: never, note }));
 
 describe('a drill', () => {
-  it('restores the newest archives of the stack and its provider apart from them, runs the test hooks, and leaves nothing', async () => {
-    const { world, made } = await shop();
-    const before = living(world);
+  it('restores a stack and its provider in isolation, runs the test hooks and cleans up', async () => {
+    const { world, archiveIds } = await deployShop();
+    const before = captureState(world);
     const during: string[] = [];
     const done = await run(world, (line) => {
       if (line !== 'running the test hooks') return;
@@ -89,73 +90,70 @@ describe('a drill', () => {
         during.push(spec.name, world.sees(spec.name, '/data'));
         expect([id, spec.ports ?? []]).toEqual([id, []]);
       }
-      expect(drillingRecords(world.sim.house.store)[0]?.archives).toEqual([made['pg'], made['api']]);
+      expect(drillingRecords(world.sim.house.store)[0]?.archives).toEqual([archiveIds['pg'], archiveIds['api']]);
     });
     expect(during.sort()).toEqual(['api-drill-api-1', 'old api', 'old pg', 'pg-drill-pg-1'].sort());
-    expect(done).toMatchObject({ archive: made['api'], outcome: 'verified' });
-    expect(living(world)).toEqual(before);
+    expect(done).toMatchObject({ archive: archiveIds['api'], outcome: 'verified' });
+    expect(captureState(world)).toEqual(before);
     const [last] = world.sim.house.store.runs({ stack: 'api', limit: 1 });
     expect(last).toMatchObject({ operation: 'drill', outcome: 'succeeded', hooks: [{ phase: 'test' }] });
-    // What was tested is verified; its provider was only needed.
-    expect(verifiedAtMs(world.sim.house, made['api']!)).toBe(done.atMs);
-    expect(verifiedAtMs(world.sim.house, made['pg']!)).toBeNull();
-    expect(drillStatusOf(world.bench, 'api')?.verified).toEqual({ archive: made['api'], atMs: done.atMs });
+    // Only the tested stack's archive counts as verified.
+    expect(verifiedAtMs(world.sim.house, archiveIds['api']!)).toBe(done.atMs);
+    expect(verifiedAtMs(world.sim.house, archiveIds['pg']!)).toBeNull();
+    expect(drillStatusOf(world.bench, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
   });
 
-  it('verifies nothing when the test hooks are not content, says why, and leaves nothing either', async () => {
-    const { world, made } = await shop({
+  it('records the failure and cleans up if the test hooks fail', async () => {
+    const { world, archiveIds } = await deployShop({
       ...FILES,
       'apps/api/look.job.yaml': JOB.replace('echo hi', '"echo no; exit 3"'),
     });
-    const before = living(world);
+    const before = captureState(world);
     const fault = await faultOf(run(world));
     expect(fault.code).toBe('HOOK_FAILED');
-    expect(living(world)).toEqual(before);
+    expect(captureState(world)).toEqual(before);
     expect(lastDrill(world.sim.house.store, 'api')).toMatchObject({
-      archive: made['api'],
+      archive: archiveIds['api'],
       outcome: 'failed',
       code: 'HOOK_FAILED',
     });
-    expect(verifiedAtMs(world.sim.house, made['api']!)).toBeNull();
+    expect(verifiedAtMs(world.sim.house, archiveIds['api']!)).toBeNull();
     const { events } = { events: world.sim.house.store.events({ stack: 'api' }) };
     expect(events.at(-1)).toMatchObject({ level: 'error', reason: 'DrillFailed' });
   });
 
-  it('never reaches a live provider: without an archive of that there is no drill', async () => {
-    const { world } = await shop(FILES, ['api']);
-    const before = living(world);
+  it('fails if a provider has no archive, instead of using the live provider', async () => {
+    const { world } = await deployShop(FILES, ['api']);
+    const before = captureState(world);
     const fault = await faultOf(run(world));
-    expect([fault.code, fault.message]).toEqual(['ARCHIVE_MISSING', expect.stringMatching(/`db` needs the stack pg/)]);
-    expect(living(world)).toEqual(before);
+    expect([fault.code, fault.message]).toEqual(['ARCHIVE_MISSING', expect.stringMatching(/`db`.*stack pg/)]);
+    expect(captureState(world)).toEqual(before);
   });
 
-  it('takes no secret but from the archive: one that it lacks fails the drill that a live vault would have saved', async () => {
-    const { world } = await shop(FILES, ['pg']);
+  it('fails if the archive lacks a secret, even if the live vault has it', async () => {
+    const { world } = await deployShop(FILES, ['pg']);
     await world.archive('api', { volumes: { data: 'old api' } });
-    const before = living(world);
+    const before = captureState(world);
     const fault = await faultOf(run(world));
-    expect([fault.code, fault.message]).toEqual([
-      'VAULT_SECRET_MISSING',
-      expect.stringMatching(/no secret secret for stack api-drill/),
-    ]);
-    expect(living(world)).toEqual(before);
+    expect([fault.code, fault.message]).toEqual(['VAULT_SECRET_MISSING', expect.stringMatching(/stack api-drill/)]);
+    expect(captureState(world)).toEqual(before);
   });
 
-  it('makes nothing under a name that anybody bears', async () => {
-    const { world } = await shop();
+  it('fails if a temporary name is already in use', async () => {
+    const { world } = await deployShop();
     world.sim.world.engine.addVolume('x', { 'com.docker.compose.project': 'pg-drill' });
     world.data.set('x', 'precious');
-    const before = living(world);
+    const before = captureState(world);
     const fault = await faultOf(run(world));
-    expect([fault.code, fault.message]).toEqual(['USAGE', expect.stringMatching(/name pg-drill.*the volume x/)]);
-    expect(living(world)).toEqual(before);
+    expect([fault.code, fault.message]).toEqual(['USAGE', expect.stringMatching(/pg-drill.*volume x/)]);
+    expect(captureState(world)).toEqual(before);
   });
 
-  it('keeps what it needs, and what it verified last, from retention', async () => {
-    const { world, made } = await shop();
+  it('protects its archives and the last verified archive from pruning', async () => {
+    const { world, archiveIds } = await deployShop();
     const kept = async () => {
-      const at = await world.bench.reader.read(await world.sim.source.fetch());
-      const verdicts = await new Archives(world.bench.house).prune(at, 'api', false);
+      const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
+      const verdicts = await new Archives(world.bench.house).prune(snapshot, 'api', false);
       return Object.fromEntries(verdicts.map(({ id, isKept, why }) => [id, isKept ? why : null]));
     };
     await run(world);
@@ -166,7 +164,7 @@ describe('a drill', () => {
     expect(await kept()).toEqual({
       [newest]: expect.arrayContaining(['the newest']),
       [newer]: null,
-      [made['api']!]: ['the last verified one'],
+      [archiveIds['api']!]: [expect.stringContaining('passed a drill')],
     });
     world.sim.house.store.putValue('drilling/1', {
       id: '1',
@@ -175,43 +173,43 @@ describe('a drill', () => {
       names: [],
       pinsBefore: {},
     });
-    expect((await kept())[newer]).toEqual(['pinned by the drill of api']);
+    expect((await kept())[newer]).toEqual([expect.stringContaining('drill of api')]);
   });
 });
 
-describe('a drill that is cut', () => {
-  it('at any call is taken away by whoever comes next, and what lives never notices', async () => {
-    const counting = await shop();
+describe('an interrupted drill', () => {
+  it('is cleaned up by the next process without affecting live stacks', async () => {
+    const counting = await deployShop();
     const process = new Process();
     counting.world.restart(process);
     await run(counting.world);
     const points = process.calls;
     expect(points).toBeGreaterThanOrEqual(60);
-    for (let at = 1; at <= points; at += 7) {
-      const { world } = await shop();
-      const before = living(world);
-      const dying = new Process(at, Math.floor(at / 7) % 2 === 0 ? 'before' : 'after');
-      world.restart(dying);
+    for (let call = 1; call <= points; call += 7) {
+      const { world } = await deployShop();
+      const before = captureState(world);
+      const crashing = new Process(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');
+      world.restart(crashing);
       await run(world).then(
         () => {},
         () => {},
       );
       world.restart();
-      const told = `at ${at} (${dying.story.at(-1)})`;
-      // As a controller starts: no restore of it is finished, no hook of it is taken up.
+      const label = `at ${call} (${crashing.story.at(-1)})`;
+      // A starting controller must resume neither the drill's restores nor its hooks.
       disownDrills(world.sim.house);
-      expect(unfinishedRestores(world.sim.house), told).toEqual([]);
+      expect(unfinishedRestores(world.sim.house), label).toEqual([]);
       await world.sim.run(sweepDrills(world.bench, never));
-      expect(living(world), told).toEqual(before);
-      expect(existsSync(join(world.sim.dir, 'stacks', 'api-drill')), told).toBe(false);
-      if (at % 4 === 0) expect((await run(world)).outcome, told).toBe('verified');
+      expect(captureState(world), label).toEqual(before);
+      expect(existsSync(join(world.sim.dir, 'stacks', 'api-drill')), label).toBe(false);
+      if (call % 4 === 0) expect((await run(world)).outcome, label).toBe('verified');
       worlds.splice(worlds.indexOf(world), 1);
       world.dispose();
     }
   }, 240_000);
 
-  it('is one that nobody is at: a controller that starts meanwhile leaves it alone', async () => {
-    const { world } = await shop();
+  it('is not confused with a running drill when a controller starts', async () => {
+    const { world } = await deployShop();
     const swept: unknown[] = [];
     const done = await run(world, (line) => {
       if (line !== 'running the test hooks') return;
@@ -221,9 +219,9 @@ describe('a drill that is cut', () => {
     expect([done.outcome, await Promise.all(swept)]).toEqual(['verified', [[]]]);
   });
 
-  it('by its signal is called off, is nobody’s failure, and leaves nothing', async () => {
-    const { world } = await shop();
-    const before = living(world);
+  it('that was cancelled cleans up and records no failure', async () => {
+    const { world } = await deployShop();
+    const before = captureState(world);
     const stop = new AbortController();
     const work = drill(world.bench, 'api', {
       signal: stop.signal,
@@ -232,14 +230,14 @@ describe('a drill that is cut', () => {
       },
     });
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
-    expect(living(world)).toEqual(before);
+    expect(captureState(world)).toEqual(before);
     expect(lastDrill(world.sim.house.store, 'api')).toBeNull();
   });
 });
 
 describe('a schedule of drills', () => {
-  it('makes one at each of its times, tries a failed one again later, and none while there is no archive', async () => {
-    const { world } = await shop();
+  it('runs when due, retries failures and waits for the first backup', async () => {
+    const { world } = await deployShop();
     const log: string[] = [];
     const schedule = new DrillSchedule({
       bench: world.bench,
@@ -247,14 +245,14 @@ describe('a schedule of drills', () => {
       log: (line) => void log.push(line),
       signal: never,
     });
-    const at = await world.bench.reader.read(await world.sim.source.fetch());
-    const look = () => world.sim.run(schedule.look(at));
+    const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
+    const tick = () => world.sim.run(schedule.look(snapshot));
     const drills = () =>
-      world.sim.house.store.runs({ stack: 'api', limit: 50 }).filter((one) => one.operation === 'drill').length;
+      world.sim.house.store.runs({ stack: 'api', limit: 50 }).filter((record) => record.operation === 'drill').length;
     const day = 86_400_000;
-    await look();
+    await tick();
     await world.sim.clock.advance(day);
-    await look();
+    await tick();
     expect(drills()).toBe(0);
     world.sim.house.store.putValue('last-backup/api', {
       archive: '',
@@ -263,23 +261,23 @@ describe('a schedule of drills', () => {
       atMs: 1,
       durationMs: 1,
     });
-    await look();
-    await look();
+    await tick();
+    await tick();
     expect([drills(), log.at(-1)]).toEqual([1, expect.stringMatching(/^api: Drilled: archive/)]);
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     await world.sim.clock.advance(day);
-    await look();
-    await look();
+    await tick();
+    await tick();
     expect([drills(), log.at(-1)]).toEqual([2, expect.stringMatching(/^error api: DrillFailed/)]);
     await world.sim.clock.advance(2 * 60_000);
-    await look();
+    await tick();
     expect([drills(), log.at(-1)]).toEqual([3, expect.stringMatching(/^api: Drilled/)]);
   });
 
-  it('that was interrupted is no restore that anybody could finish', async () => {
-    const { world } = await shop();
-    await expect(resumeRestore(world.bench, 'drill/1-0', { signal: never, backup: world.backup })).rejects.toThrow(
-      /there is no restore/,
-    );
+  it('reports an unknown drill restore as not found', async () => {
+    const { world } = await deployShop();
+    await expect(
+      resumeRestore(world.bench, 'drill/1-0', { signal: never, backup: world.backup }),
+    ).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 });

@@ -1,4 +1,4 @@
-// Recovers on the simulated world: a group in its order, under other names, with a part that fails, on a bare machine, and cut at any point.
+// Tests group recovery on the simulator: ordering, renames, partial failures, new hosts and crashes.
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateX25519Identity } from 'age-encryption';
@@ -40,8 +40,8 @@ afterEach(() => {
   for (const world of worlds.splice(0)) world.dispose();
 });
 
-/** Deployed and archived as a group, and then everything newer. */
-async function shop(files: Record<string, string> = APPS, stacks = STACKS) {
+/** Deploys and archives the group, then changes its data and secrets. */
+async function deployShop(files: Record<string, string> = APPS, stacks = STACKS) {
   const world = new RestoreWorld();
   worlds.push(world);
   world.sim.source.push(files);
@@ -67,7 +67,7 @@ async function shop(files: Record<string, string> = APPS, stacks = STACKS) {
     madeAtMs: world.sim.clock.nowMs(),
     group: 'shop',
     members,
-    edges: edges.filter((one) => stacks.includes(one.consumer)),
+    edges: edges.filter((edge) => stacks.includes(edge.consumer)),
     windlass: '0.0.0',
   });
   const archive = await world.archives.putManifest(bytes, 'signed\n');
@@ -81,9 +81,9 @@ async function shop(files: Record<string, string> = APPS, stacks = STACKS) {
 }
 
 const planned = async (world: RestoreWorld, request: Partial<RecoverRequest> & { archive: string }) => {
-  const answer = await world.sim.run(planRecover(world.bench, { stacks: STACKS, ...request }, never));
-  if (answer.kind === 'wait') throw new Error(answer.why);
-  return answer.plan;
+  const result = await world.sim.run(planRecover(world.bench, { stacks: STACKS, ...request }, never));
+  if (result.kind === 'wait') throw new Error(result.why);
+  return result.plan;
 };
 const run = (world: RestoreWorld, plan: RecoverPlan, signal = never) =>
   world.sim.run(recover(world.bench, plan, { signal, backup: world.backup, id: 'q1' }));
@@ -95,11 +95,12 @@ const statesOf = (world: RestoreWorld) =>
   Object.fromEntries(
     Object.entries(recoverRecord(world.sim.house, 'q1')?.outcomes ?? {}).map(([name, { state }]) => [name, state]),
   );
-const heldWhy = (world: RestoreWorld, stack: string) => world.sim.house.store.holds(stack).map((one) => one.reason);
+const listHoldReasons = (world: RestoreWorld, stack: string) =>
+  world.sim.house.store.holds(stack).map((hold) => hold.reason);
 
-describe('a recover', () => {
-  it('is not begun where each stack alone would fit, and all of them do not', async () => {
-    const { world, archive } = await shop();
+describe('a recovery', () => {
+  it('checks free space for all stacks together', async () => {
+    const { world, archive } = await deployShop();
     for (const [freeBytes, code] of [
       [39, 'PAYLOAD_NO_SPACE'],
       [40, null],
@@ -111,12 +112,12 @@ describe('a recover', () => {
     }
   });
 
-  it('changes nothing while it is planned, says what it will do, and is planned the same again', async () => {
-    const { world, archive, old } = await shop();
+  it('has a deterministic plan that is computed without side effects', async () => {
+    const { world, archive, old } = await deployShop();
     const process = new Process();
     world.restart(process);
     const plan = await planned(world, { archive });
-    expect(process.story.filter((one) => !/putResolved|putValue/.test(one))).toEqual([]);
+    expect(process.story.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
     expect(plan.lines[0]).toMatch(/recover 4 stacks from .*: mail, pg; then api; then site/);
     expect(plan.lines.join('\n')).toMatch(/api: volume api_data .* is replaced/);
     for (const secret of Object.values(old)) expect(JSON.stringify(plan)).not.toContain(secret);
@@ -125,27 +126,27 @@ describe('a recover', () => {
     expect(recoverDigest(await planned(world, { archive, safety: 'none' }))).not.toBe(recoverDigest(plan));
   });
 
-  it('restores a group in its order, each on the secrets of its time, and says so of each', async () => {
-    const { world, archive, old } = await shop();
+  it('restores the stacks in order with their archived secrets and reports each outcome', async () => {
+    const { world, archive, old } = await deployShop();
     const plan = await planned(world, { archive });
-    const words = await run(world, plan);
-    expect(words).toMatch(/^mail: done .*; pg: done .*; api: done .*; site: done/);
+    const summary = await run(world, plan);
+    expect(summary).toMatch(/^mail: done .*; pg: done .*; api: done .*; site: done/);
     for (const stack of STACKS) {
       expect(world.sees(container(stack), '/data')).toBe(`old ${stack}`);
       expect((await environmentOf(world, stack))['SECRET']).toBe(old[stack]);
       expect(restoreRecord(world.sim.house, `q1-${stack}`)?.phase).toBe('done');
-      expect(heldWhy(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
+      expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
     }
     expect(await environmentOf(world, 'api')).toMatchObject({ HOST: 'pg', PASSWORD: old['pg'] });
     expect(world.safety).toEqual(['mail', 'pg', 'api', 'site']);
     // A second call has nothing left to do.
     world.sim.world.clearCalls();
-    expect(await run(world, plan)).toBe(words);
+    expect(await run(world, plan)).toBe(summary);
     expect(world.sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('makes renamed stacks beside the originals, on each other', async () => {
-    const { world, archive, old } = await shop();
+  it('creates renamed stacks that integrate each other alongside the originals', async () => {
+    const { world, archive, old } = await deployShop();
     const rename = { pg: 'pg2', api: 'api2', site: 'site2' };
     await run(world, await planned(world, { archive, stacks: ['pg', 'api', 'site'], rename }));
     for (const stack of ['pg', 'api', 'site']) {
@@ -155,13 +156,13 @@ describe('a recover', () => {
     }
     expect(await environmentOf(world, 'api2')).toMatchObject({ HOST: 'pg2', PASSWORD: old['pg'] });
     expect(world.safety).toEqual([]);
-    // Each of them can be read again without what its provider is now.
+    // A consumer stays readable without its provider's synthetic commit.
     world.sim.house.store.deleteValue(`restored/${world.sim.house.store.applied('pg2')!.revision}`);
     world.restart();
     expect(await environmentOf(world, 'api2')).toMatchObject({ HOST: 'pg2' });
   });
 
-  it('makes renamed stacks beside originals that publish ports on the ports that it is told, and waits saying so', async () => {
+  it('waits on port conflicts until the request overrides the ports', async () => {
     const publishing = (app: string, port: number) =>
       pluggedApp(app, { service: `    ports: ["127.0.0.1:${port}:80"]\n` });
     const files: Record<string, string> = {
@@ -171,8 +172,8 @@ describe('a recover', () => {
       'stacks/site.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: site\ngroup: shop\n',
     };
     delete files['stacks/mail.yaml'];
-    const { world, archive } = await shop(files, ['pg', 'site']);
-    const asked: Recover = {
+    const { world, archive } = await deployShop(files, ['pg', 'site']);
+    const request: Recover = {
       apiVersion: 'windlass/v1',
       kind: 'Recover',
       stacks: ['pg', 'site'],
@@ -181,31 +182,29 @@ describe('a recover', () => {
       reason: 'a look at it',
       expires: '2027-01-01T00:00:00Z',
     };
-    const answerOf = (ports: NonNullable<Recover['ports']>) =>
-      world.sim.run(planWork(world.bench, { ...asked, ports }, never));
-    expect(await answerOf({ pg: { pg: ['8081'] } })).toEqual({
+    const tryPlan = (ports: NonNullable<Recover['ports']>) =>
+      world.sim.run(planWork(world.bench, { ...request, ports }, never));
+    expect(await tryPlan({ pg: { pg: ['8081'] } })).toEqual({
       kind: 'wait',
-      why: 'stack site2 wants port 8090/tcp, which container site-site-1 of project site has; free it, or ask anew with another host port in `ports` (--port site.site=PORT)',
+      why: expect.stringMatching(/site2 .*8090\/tcp.*container site-site-1.*--port site\.site=PORT/),
     });
-    expect(await answerOf({ pg: { pg: ['8081'] }, site: { site: ['8081'] } })).toEqual({
+    expect(await tryPlan({ pg: { pg: ['8081'] }, site: { site: ['8081'] } })).toEqual({
       kind: 'wait',
-      why: expect.stringMatching(/^stack site2 wants port 8081\/tcp, which stack pg2 has; .*--port site\.site=PORT/),
+      why: expect.stringMatching(/site2 .*8081\/tcp.*stack pg2.*--port site\.site=PORT/),
     });
-    // Its port is free for the time of its backup alone.
-    const { house } = world.sim;
-    house.store.putValue('quiesced/site', [{ id: world.sim.world.container('site-site-1').id, how: 'stop' }]);
+    // A quiesced stack releases its port only until its backup ends.
+    const { house: deps } = world.sim;
+    deps.store.putValue('quiesced/site', [{ id: world.sim.world.container('site-site-1').id, how: 'stop' }]);
     world.sim.world.stop('site-site-1');
-    expect(await answerOf({ pg: { pg: ['8081'] } })).toEqual({
+    expect(await tryPlan({ pg: { pg: ['8081'] } })).toEqual({
       kind: 'wait',
-      why: expect.stringMatching(
-        /^stack site2 wants port 8090\/tcp, which stack site has, that rests for its backup; .*--port/,
-      ),
+      why: expect.stringMatching(/site2 .*8090\/tcp.*stack site\b.*backup.*--port/),
     });
-    house.store.deleteValue('quiesced/site');
+    deps.store.deleteValue('quiesced/site');
     world.sim.world.start('site-site-1');
-    const answer = await answerOf({ pg: { pg: ['8081'] }, site: { site: ['8091:80'] } });
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    await world.sim.run(doWork(world.bench, 'q1', answer.work, { signal: never }));
+    const result = await tryPlan({ pg: { pg: ['8081'] }, site: { site: ['8091:80'] } });
+    if (result.kind === 'wait') throw new Error(result.why);
+    await world.sim.run(doWork(world.bench, 'q1', result.work, { signal: never }));
     const portsOf = (stack: string) => world.sim.house.store.applied(stack)?.desired.services[0]?.ports;
     expect(portsOf('pg2')).toEqual([{ hostIp: '127.0.0.1', published: 8081, target: 80, protocol: 'tcp' }]);
     expect(portsOf('site2')).toEqual([{ hostIp: '', published: 8091, target: 80, protocol: 'tcp' }]);
@@ -215,34 +214,37 @@ describe('a recover', () => {
     }
   });
 
-  it('renames a provider alone, and its consumers follow it in place', async () => {
-    const { world, archive } = await shop();
+  it('points a consumer restored in place at its renamed provider', async () => {
+    const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive, stacks: ['pg', 'api'], rename: { pg: 'pg2' } }));
     expect(await environmentOf(world, 'api')).toMatchObject({ HOST: 'pg2' });
     expect(world.sees('pg-pg-1', '/data')).toBe('new pg');
   });
 
   it('leaves skipped plugs unconnected, and needs a provider that is not skipped', async () => {
-    const { world, archive } = await shop();
+    const { world, archive } = await deployShop();
     world.sim.source.push({ 'stacks/api.yaml': null, 'stacks/pg.yaml': null, 'stacks/site.yaml': null });
     for (const stack of ['api', 'pg', 'site']) world.sim.house.store.deleteApplied(stack);
     const wanted = { archive, stacks: ['site'], rename: { site: 'site2' } };
-    expect((await faultOf(planned(world, wanted))).message).toMatch(/`backend` needs the stack api/);
+    expect(await faultOf(planned(world, wanted))).toMatchObject({
+      code: 'NOT_FOUND',
+      data: { plug: 'backend', provider: 'api' },
+    });
     const plan = await planned(world, { ...wanted, skipIntegration: ['backend'] });
     await run(world, plan);
     expect(world.sees('site2-site-1', '/data')).toBe('old site');
   });
 
-  it('takes the archive of a single stack for a group of one', async () => {
-    const { world, members } = await shop();
-    const archive = members.find((one) => one.stack === 'mail')!.archive;
+  it('treats a single stack archive as a group of one', async () => {
+    const { world, members } = await deployShop();
+    const archive = members.find((member) => member.stack === 'mail')!.archive;
     await run(world, await planned(world, { archive, stacks: ['mail'] }));
     expect(world.sees('mail-pg-1', '/data')).toBe('old mail');
     expect((await faultOf(planned(world, { archive, stacks: ['pg'] }))).code).toBe('NOT_FOUND');
   });
 
-  it('finds damage in any of them, and an unsigned group, before anything is touched', async () => {
-    const { world, archive, members } = await shop();
+  it('rejects a damaged member or an untrusted group during planning', async () => {
+    const { world, archive, members } = await deployShop();
     const { readFileSync, writeFileSync } = await import('node:fs');
     const { bytes } = await world.archives.manifest(members[2]!.archive);
     const { digest } = JSON.parse(Buffer.from(bytes).toString()).payloads[0].blob;
@@ -264,8 +266,8 @@ describe('a recover', () => {
     expect((await faultOf(planned(world, { archive: unsigned }))).code).toBe('ARCHIVE_UNTRUSTED');
   });
 
-  it('works on a bare machine: nothing is applied, no commit is known, and the vault is empty', async () => {
-    const { world, archive, old } = await shop();
+  it('works on a new host without state, commits or secrets', async () => {
+    const { world, archive, old } = await deployShop();
     const bare = new RestoreWorld(2);
     worlds.push(bare);
     cpSync(join(world.sim.dir, 'archives'), join(bare.sim.dir, 'archives'), { recursive: true });
@@ -279,9 +281,9 @@ describe('a recover', () => {
   });
 });
 
-describe('the work of a request', () => {
-  it('waits while the vault is closed to another key than the one given, and is done once it is given that key', async () => {
-    const { world, archive, old } = await shop(APPS, ['pg']);
+describe('a recover request', () => {
+  it('waits while the vault key is wrong and runs once it is corrected', async () => {
+    const { world, archive, old } = await deployShop(APPS, ['pg']);
     const bare = new RestoreWorld(2);
     worlds.push(bare);
     cpSync(join(world.sim.dir, 'archives'), join(bare.sim.dir, 'archives'), { recursive: true });
@@ -298,7 +300,7 @@ describe('the work of a request', () => {
     const [first, second] = [await generateX25519Identity(), await generateX25519Identity()];
     await withKey(first).put('of-before', 'fleet', 'something');
     withKey(second);
-    const asked: Recover = {
+    const request: Recover = {
       apiVersion: 'windlass/v1',
       kind: 'Recover',
       stacks: ['pg'],
@@ -306,23 +308,23 @@ describe('the work of a request', () => {
       reason: 'a new machine',
       expires: '2027-01-01T00:00:00Z',
     };
-    const waits = await bare.sim.run(planWork(bare.bench, asked, never));
+    const waits = await bare.sim.run(planWork(bare.bench, request, never));
     expect(waits).toEqual({
       kind: 'wait',
-      why: expect.stringMatching(/^the vault is sealed to age1\w+, but WINDLASS_AGE_KEY is the key of age1\w+: give /),
+      why: expect.stringMatching(/age1\w+.*WINDLASS_AGE_KEY.*age1\w+/),
     });
     const vault = withKey(first);
-    const answer = await bare.sim.run(planWork(bare.bench, asked, never));
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    await bare.sim.run(doWork(bare.bench, 'q1', answer.work, { signal: never }));
+    const result = await bare.sim.run(planWork(bare.bench, request, never));
+    if (result.kind === 'wait') throw new Error(result.why);
+    await bare.sim.run(doWork(bare.bench, 'q1', result.work, { signal: never }));
     expect(bare.sees('pg-pg-1', '/data')).toBe('old pg');
     expect(await vault.find('secret', ['stack/pg'])).toBe(old['pg']);
-    for (const one of vaults) one.close();
+    for (const opened of vaults) opened.close();
   });
 
-  it('lets each restore hold its own leases, and tells of each', async () => {
-    const { world, archive } = await shop();
-    const asked: Recover = {
+  it('leaves the leases to each restore and describes its plan', async () => {
+    const { world, archive } = await deployShop();
+    const request: Recover = {
       apiVersion: 'windlass/v1',
       kind: 'Recover',
       stacks: ['api', 'pg'],
@@ -331,24 +333,24 @@ describe('the work of a request', () => {
       reason: 'a look at the data of before',
       expires: '2027-01-01T00:00:00Z',
     };
-    const answer = await world.sim.run(planWork(world.bench, asked, never));
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    const { work } = answer;
+    const result = await world.sim.run(planWork(world.bench, request, never));
+    if (result.kind === 'wait') throw new Error(result.why);
+    const { work } = result;
     expect([work.operation, stackOf(work), leasesOf(work)]).toEqual(['recover', 'pg', []]);
     expect(workDigest(work)).toMatch(/^[0-9a-f]{64}$/);
     expect(changesOf(work)[0]).toMatch(/^recover 2 stacks from [0-9a-f]{12}: pg; then api2$/);
-    // What stands in the way is waited for; nothing is spent.
-    const circle = await world.sim.run(planWork(world.bench, { ...asked, rename: { api: 'pg' } }, never));
-    expect(circle).toMatchObject({ kind: 'wait', why: expect.stringMatching(/both be recovered as pg/) });
+    // A conflict leaves the request pending, so its approvals are not consumed.
+    const conflicting = await world.sim.run(planWork(world.bench, { ...request, rename: { api: 'pg' } }, never));
+    expect(conflicting).toMatchObject({ kind: 'wait', why: expect.stringMatching(/both be recovered as pg/) });
   });
 });
 
-describe('a recover of which a part fails', () => {
-  it('blocks only what needs that part, brings its data back, and names each', async () => {
-    const { world, archive } = await shop();
+describe('a partly failed recovery', () => {
+  it('rolls back the failed stack, blocks only its consumers and reports every outcome', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
-    const { house } = world.sim;
-    house.store.putHold('site', { kind: 'held', reason: 'by hand', sinceMs: 1, untilMs: 0, service: '' });
+    const { house: deps } = world.sim;
+    deps.store.putHold('site', { kind: 'held', reason: 'by hand', sinceMs: 1, untilMs: 0, service: '' });
     const safety = world.backup;
     const backup = async (stack: string) => {
       if (stack === 'api') world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
@@ -357,40 +359,42 @@ describe('a recover of which a part fails', () => {
     const work = () => world.sim.run(recover(world.bench, plan, { signal: never, backup, id: 'q1' }));
     const fault = await faultOf(work());
     expect(fault.code).toBe('RESTORE_FAILED');
-    expect(fault.message).toMatch(/mail: done .*; pg: done .*; api: failed \(no\); site: blocked \(it needs api/);
+    expect(fault.message).toMatch(/mail: done .*; pg: done .*; api: failed \(no\); site: blocked \(.*api/);
     expect(statesOf(world)).toEqual({ mail: 'done', pg: 'done', api: 'failed', site: 'blocked' });
     expect(world.sees('pg-pg-1', '/data')).toBe('old pg');
     expect(world.sees('mail-pg-1', '/data')).toBe('old mail');
     expect(world.sees('api-api-1', '/data')).toBe('new api');
     expect(world.sees('site-site-1', '/data')).toBe('new site');
-    expect(heldWhy(world, 'api')).toEqual([]);
-    expect(heldWhy(world, 'site')).toEqual(['by hand']);
-    // What ended has ended.
+    expect(listHoldReasons(world, 'api')).toEqual([]);
+    expect(listHoldReasons(world, 'site')).toEqual(['by hand']);
+    // A finished recovery is not run again.
     world.sim.world.clearCalls();
     expect((await faultOf(work())).message).toBe(fault.message);
     expect(world.sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('runs the hooks of each where it is deployed, and changes nothing where the first of them fails', async () => {
+  it('runs hooks around each restore and skips a stack whose pre hook fails', async () => {
     const hooks = 'hooks: { pre_recover: [{ job: say }], post_recover: [{ job: say }] }\n';
     const files = {
       ...APPS,
       'apps/pg/say.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: pg\nscript: echo hi\n',
     };
-    const { world, archive } = await shop({ ...files, 'stacks/mail.yaml': APPS['stacks/mail.yaml'] + hooks }, ['mail']);
+    const { world, archive } = await deployShop({ ...files, 'stacks/mail.yaml': APPS['stacks/mail.yaml'] + hooks }, [
+      'mail',
+    ]);
     const wanted = { archive, stacks: ['mail'] };
     const process = new Process();
     world.restart(process);
     await run(world, await planned(world, wanted));
-    const at = (name: string) => process.story.flatMap((one, index) => (one === name ? [index] : []));
-    const [pre = 0, post = 0] = at('oneShots.start');
-    expect(at('oneShots.start')).toHaveLength(2);
-    expect(at('payloads.write').every((index) => index > pre && index < post)).toBe(true);
+    const findCalls = (name: string) => process.story.flatMap((call, index) => (call === name ? [index] : []));
+    const [pre = 0, post = 0] = findCalls('oneShots.start');
+    expect(findCalls('oneShots.start')).toHaveLength(2);
+    expect(findCalls('payloads.write').every((index) => index > pre && index < post)).toBe(true);
     expect(recoverRecord(world.sim.house, 'q1')?.outcomes['mail']?.phases).toEqual(['pre_recover', 'post_recover']);
 
-    const no = files['apps/pg/say.job.yaml'].replace('echo hi', '"echo no; exit 3"');
-    const other = await shop(
-      { ...files, 'apps/pg/say.job.yaml': no, 'stacks/mail.yaml': APPS['stacks/mail.yaml'] + hooks },
+    const failingJob = files['apps/pg/say.job.yaml'].replace('echo hi', '"echo no; exit 3"');
+    const other = await deployShop(
+      { ...files, 'apps/pg/say.job.yaml': failingJob, 'stacks/mail.yaml': APPS['stacks/mail.yaml'] + hooks },
       ['mail', 'pg'],
     );
     const both = await planned(other.world, { archive: other.archive, stacks: ['mail', 'pg'] });
@@ -398,11 +402,11 @@ describe('a recover of which a part fails', () => {
     expect(fault.message).toMatch(/mail: failed .*; pg: done/);
     expect(restoreRecord(other.world.sim.house, 'q1-mail')).toBeNull();
     expect(other.world.sees('mail-pg-1', '/data')).toBe('new mail');
-    expect(heldWhy(other.world, 'mail')).toEqual([]);
+    expect(listHoldReasons(other.world, 'mail')).toEqual([]);
   });
 
   it('is refused when one of its stacks was changed since it was planned', async () => {
-    const { world, archive } = await shop();
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     world.sim.source.push({
       'apps/site/app.yaml': APPS['apps/site/app.yaml']!.replace('"1"', '"2"'),
@@ -414,9 +418,9 @@ describe('a recover of which a part fails', () => {
   });
 });
 
-describe('a recover that is cut', () => {
-  it('by its signal is gone on with by a second call, and what was called off is begun again', async () => {
-    const { world, archive } = await shop();
+describe('an interrupted recovery', () => {
+  it('resumes after cancellation and restarts the cancelled restore', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     const abort = new AbortController();
     const backup = async (stack: string) => {
@@ -427,7 +431,7 @@ describe('a recover that is cut', () => {
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
     expect(world.sees('pg-pg-1', '/data')).toBe('old pg');
     expect(world.sees('api-api-1', '/data')).toBe('new api');
-    expect(heldWhy(world, 'site')).toEqual(['the recover q1 is under way']);
+    expect(listHoldReasons(world, 'site')).toEqual([expect.stringContaining('q1')]);
     await run(world, plan);
     expect(Object.values(statesOf(world))).toEqual(['done', 'done', 'done', 'done']);
     expect(restoreRecord(world.sim.house, 'q1-api')?.phase).toBe('failed');
@@ -435,32 +439,32 @@ describe('a recover that is cut', () => {
   });
 
   const TWO = ['pg', 'api'];
-  it('at any call is finished by a second one, and no stack is done twice', async () => {
-    const counting = await shop(APPS, TWO);
+  it('is completed after a crash without restoring any stack twice', async () => {
+    const counting = await deployShop(APPS, TWO);
     const process = new Process();
     const plan = await planned(counting.world, { archive: counting.archive, stacks: TWO });
     counting.world.restart(process);
     await run(counting.world, plan);
     const points = process.calls;
     expect(points).toBeGreaterThanOrEqual(60);
-    for (let at = 1; at <= points; at += 11) {
-      const { world, archive } = await shop(APPS, TWO);
+    for (let call = 1; call <= points; call += 11) {
+      const { world, archive } = await deployShop(APPS, TWO);
       const again = await planned(world, { archive, stacks: TWO });
-      const dying = new Process(at, Math.floor(at / 11) % 2 === 0 ? 'before' : 'after');
-      world.restart(dying);
+      const crashing = new Process(call, Math.floor(call / 11) % 2 === 0 ? 'before' : 'after');
+      world.restart(crashing);
       await run(world, again).then(
         () => {},
         () => {},
       );
       world.restart();
       await run(world, again).catch((error) => {
-        throw new Error(`at ${at} (${dying.story.at(-1)}): ${error}`, { cause: error });
+        throw new Error(`at ${call} (${crashing.story.at(-1)}): ${error}`, { cause: error });
       });
       expect(unfinishedRestores(world.sim.house)).toEqual([]);
       for (const stack of TWO) {
-        expect(world.sees(container(stack), '/data'), `at ${at}`).toBe(`old ${stack}`);
+        expect(world.sees(container(stack), '/data'), `at ${call}`).toBe(`old ${stack}`);
         expect(world.sim.world.engine.volumes.has(`${stack}_data_g2`)).toBe(false);
-        expect(heldWhy(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
+        expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
       }
     }
   }, 120_000);

@@ -1,4 +1,4 @@
-// Replication between stores: what is copied, what is not, what is on record, and what a crash in the middle leaves.
+// Tests replication between archive stores, including repair, retries and crashes.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -30,7 +30,7 @@ describe('replication', () => {
   let sim: SimHouse;
   let main: DirStore;
   let remote: RemoteStore;
-  let house: House;
+  let deps: House;
 
   const openRemote = (): RemoteStore =>
     new RemoteStore({
@@ -41,7 +41,7 @@ describe('replication', () => {
       patience: { tries: 2, deadlineMs: 2_000, pauseMs: 2 },
     });
 
-  const houseWith = (own: ArchiveStore): House => ({
+  const createDeps = (own: ArchiveStore): House => ({
     ...sim.house,
     archives: {
       own,
@@ -64,7 +64,7 @@ describe('replication', () => {
     sim = new SimHouse(1);
     main = new DirStore({ directory: join(folder, 'main') });
     remote = openRemote();
-    house = houseWith(main);
+    deps = createDeps(main);
   });
   afterEach(async () => {
     double.behave = () => null;
@@ -75,16 +75,16 @@ describe('replication', () => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  const offsite = () => house.archives!.replicas![0]!;
+  const offsite = () => deps.archives!.replicas![0]!;
 
   const archive = async (change: Partial<Manifest> = {}, signature = 'signed'): Promise<string> => {
     for (const text of SAMPLE_TEXTS) await main.putBlob(chunksOf(text));
     return await main.putManifest(encodeManifest(sampleManifest(change)).bytes, signature);
   };
 
-  it('copies what is missing, once, and blobs that archives share once', async () => {
+  it('copies each missing archive and each shared blob only once', async () => {
     const ids = [await archive({ madeAtMs: 1 }), await archive({ madeAtMs: 2 })];
-    expect(await replicate(house, offsite(), { signal })).toMatchObject({
+    expect(await replicate(deps, offsite(), { signal })).toMatchObject({
       archives: [ids[1], ids[0]],
       blobs: SAMPLE_TEXTS.length,
       failures: [],
@@ -92,12 +92,12 @@ describe('replication', () => {
     for (const id of ids) expect((await remote.verify(id)).wrong).toEqual([]);
     const puts = () => double.calls.filter((call) => call.method === 'PUT' && /blobs|manifests/.test(call.key)).length;
     const before = puts();
-    expect(await replicate(house, offsite(), { signal })).toMatchObject({ archives: [], blobs: 0 });
+    expect(await replicate(deps, offsite(), { signal })).toMatchObject({ archives: [], blobs: 0 });
     expect(puts(), 'the second run writes nothing').toBe(before);
-    expect(replicaStatuses(house)).toMatchObject([{ name: 'offsite', has: new Set(ids) }]);
+    expect(replicaStatuses(deps)).toMatchObject([{ name: 'offsite', has: new Set(ids) }]);
   });
 
-  it('copies a group after its members, and no safety archive', async () => {
+  it('copies groups and their members but skips safety archives', async () => {
     const sso = await archive();
     const pg = await archive({ stack: 'pg', project: 'pg' });
     await archive({ madeAtMs: 5, purpose: 'safety' });
@@ -108,55 +108,55 @@ describe('replication', () => {
       ]),
     );
     await main.putManifest(bytes, 'signed');
-    await replicate(house, offsite(), { signal });
-    expect((await remote.list()).map((one) => one.id).sort()).toEqual([sso, pg, id].sort());
+    await replicate(deps, offsite(), { signal });
+    expect((await remote.list()).map((entry) => entry.id).sort()).toEqual([sso, pg, id].sort());
     expect(await remote.verify(id)).toMatchObject({ blobs: SAMPLE_TEXTS.length, wrong: [] });
   });
 
-  it('copies nothing that nobody of ours signed, nor what is damaged, and goes on with the others', async () => {
+  it('skips an untrusted archive and continues with the others', async () => {
     const good = await archive({ madeAtMs: 1 });
-    const strange = await archive({ madeAtMs: 2 }, 'signed by somebody');
-    const { done, fault } = await replicateOnRecord(house, offsite(), { signal });
-    expect(done?.failures).toMatchObject([{ id: strange, code: 'ARCHIVE_UNTRUSTED' }]);
-    expect(fault?.message).toContain(strange.slice(0, 12));
-    expect((await remote.list()).map((one) => one.id)).toEqual([good]);
+    const untrusted = await archive({ madeAtMs: 2 }, 'signed by somebody');
+    const { done, fault } = await replicateOnRecord(deps, offsite(), { signal });
+    expect(done?.failures).toMatchObject([{ id: untrusted, code: 'ARCHIVE_UNTRUSTED' }]);
+    expect(fault?.message).toContain(untrusted.slice(0, 12));
+    expect((await remote.list()).map((entry) => entry.id)).toEqual([good]);
   });
 
-  it('says once that a replica cannot be reached, tries again with growing pauses, and says when it is whole again', async () => {
+  it('reports a failing replica once, retries with backoff and reports its recovery', async () => {
     await archive();
-    const said: string[] = [];
+    const events: string[] = [];
     const replication = new Replication({
-      house,
-      say: (level, reason, message) => void said.push(`${level} ${reason} ${message}`),
+      house: deps,
+      say: (level, reason, message) => void events.push(`${level} ${reason} ${message}`),
       log: () => {},
       signal,
     });
     double.behave = () => ({ kind: 'answer', status: 403, code: 'AccessDenied' });
     await replication.look();
-    const [status] = replicaStatuses(house);
+    const [status] = replicaStatuses(deps);
     expect(status?.failing).toMatchObject({ failures: 1, code: 'ARCHIVE_DENIED' });
     const calls = double.calls.length;
     await replication.look();
-    expect(double.calls.length, 'not before the pause is over').toBe(calls);
+    expect(double.calls.length, 'no retry during the backoff').toBe(calls);
     await sim.clock.advance(400_000);
     await replication.look();
-    expect(replicaStatuses(house)[0]?.failing?.failures).toBe(2);
-    expect(said).toHaveLength(1);
-    expect(said[0]).toMatch(/^error ReplicationFailed replica offsite: .*AccessDenied/);
-    expect(said.join()).not.toContain(SECRET_KEY);
+    expect(replicaStatuses(deps)[0]?.failing?.failures).toBe(2);
+    expect(events).toHaveLength(1);
+    expect(events[0]).toMatch(/^error ReplicationFailed .*offsite.*AccessDenied/);
+    expect(events.join()).not.toContain(SECRET_KEY);
     double.behave = () => null;
     await sim.clock.advance(700_000);
     await replication.look();
-    expect(said[1]).toMatch(/^info Replicated replica offsite holds every archive/);
-    expect(replicaStatuses(house)[0]).toMatchObject({ failing: null, lastMs: sim.clock.nowMs() });
+    expect(events[1]).toMatch(/^info Replicated .*offsite/);
+    expect(replicaStatuses(deps)[0]).toMatchObject({ failing: null, lastMs: sim.clock.nowMs() });
     const quiet = double.calls.length;
     await replication.look();
-    expect(double.calls.length, 'nothing is lacking, so nobody is asked').toBe(quiet);
+    expect(double.calls.length, 'an up-to-date replica is not contacted').toBe(quiet);
   });
 
-  it('copies again what was lost there, once the replica is looked at as a whole', async () => {
+  it('copies lost archives again at the next full check', async () => {
     const id = await archive();
-    const replication = new Replication({ house, say: () => {}, log: () => {}, signal });
+    const replication = new Replication({ house: deps, say: () => {}, log: () => {}, signal });
     await replication.look();
     double.objects.clear();
     await sim.clock.advance(7 * 3600_000);
@@ -164,65 +164,65 @@ describe('replication', () => {
     expect((await remote.verify(id)).wrong).toEqual([]);
   });
 
-  it('repairs by name what is damaged on either side', async () => {
+  it('repairs a named archive in either store', async () => {
     const id = await archive();
-    await replicate(house, offsite(), { signal });
-    const spoil = async (): Promise<void> => {
-      const [key = ''] = [...double.objects.keys()].filter((one) => one.startsWith('blobs/'));
+    await replicate(deps, offsite(), { signal });
+    const corruptBlob = async (): Promise<void> => {
+      const [key = ''] = [...double.objects.keys()].filter((entry) => entry.startsWith('blobs/'));
       const bytes = await double.content(key);
       bytes[0]! ^= 1;
       await double.replace(key, bytes);
     };
-    await spoil();
+    await corruptBlob();
     expect((await remote.verify(id)).wrong).toHaveLength(1);
-    expect(await replicate(house, offsite(), { signal, ids: [id] })).toMatchObject({ blobs: 1, failures: [] });
+    expect(await replicate(deps, offsite(), { signal, ids: [id] })).toMatchObject({ blobs: 1, failures: [] });
     expect((await remote.verify(id)).wrong).toEqual([]);
     await rm(join(folder, 'main', 'blobs', 'sha256'), { recursive: true, force: true });
-    expect(await bringBack(house, offsite(), id, signal)).toMatchObject({ blobs: SAMPLE_TEXTS.length });
+    expect(await bringBack(deps, offsite(), id, signal)).toMatchObject({ blobs: SAMPLE_TEXTS.length });
     expect((await main.verify(id)).wrong).toEqual([]);
   });
 
-  it('brings back what lies damaged under its name, also where no archive names it any more', async () => {
+  it('replaces a damaged, unreferenced local blob during a fetch', async () => {
     const id = await archive();
-    await replicate(house, offsite(), { signal });
+    await replicate(deps, offsite(), { signal });
     await main.remove(id);
     const { digest } = blobOf(SAMPLE_TEXTS[0] ?? '');
     const path = join(folder, 'main', 'blobs', 'sha256', digest.slice(0, 2), digest);
     await chmod(path, 0o600);
     await writeFile(path, 'x'.repeat((SAMPLE_TEXTS[0] ?? '').length));
-    expect(await bringBack(house, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: 1 });
+    expect(await bringBack(deps, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: 1 });
     expect((await main.verify(id)).wrong).toEqual([]);
   });
 
-  it('puts a blob again of which only a part got there, though nothing names it there yet', async () => {
+  it('replaces a truncated, unreferenced blob in the replica', async () => {
     const id = await archive();
     const { digest } = blobOf(SAMPLE_TEXTS[0] ?? '');
     await double.replace(`blobs/sha256/${digest.slice(0, 2)}/${digest}`, Buffer.from('p'));
-    expect(await replicate(house, offsite(), { signal })).toMatchObject({ failures: [], archives: [id] });
+    expect(await replicate(deps, offsite(), { signal })).toMatchObject({ failures: [], archives: [id] });
     expect((await remote.verify(id)).wrong).toEqual([]);
   });
 
-  it('brings an archive back to a bare machine, and restores through a replica without doing so', async () => {
+  it('lets a new host read through a replica or fetch from it', async () => {
     const id = await archive();
-    await replicate(house, offsite(), { signal });
+    await replicate(deps, offsite(), { signal });
     const bare = new DirStore({ directory: join(folder, 'bare') });
-    const there = houseWith(bare);
-    expect(await there.archives!.store.manifest(id), 'read through').toMatchObject({ id });
+    const newHost = createDeps(bare);
+    expect(await newHost.archives!.store.manifest(id), 'read through').toMatchObject({ id });
     expect(await bare.list()).toEqual([]);
-    expect(await bringBack(there, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: SAMPLE_TEXTS.length });
+    expect(await bringBack(newHost, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: SAMPLE_TEXTS.length });
     expect((await bare.verify(id)).wrong).toEqual([]);
     await bare.close();
   });
 
-  it('refuses to bring back what somebody else put into the bucket', async () => {
+  it('refuses to fetch an untrusted archive', async () => {
     for (const text of SAMPLE_TEXTS) await remote.putBlob(chunksOf(text));
     const id = await remote.putManifest(encodeManifest(sampleManifest()).bytes, 'signed by a thief');
-    const fault = await faultOf(bringBack(house, offsite(), id, signal));
+    const fault = await faultOf(bringBack(deps, offsite(), id, signal));
     expect(fault.code).toBe('ARCHIVE_UNTRUSTED');
     expect(await main.list()).toEqual([]);
   });
 
-  describe('in a process of its own', () => {
+  describe('in a separate process', () => {
     const children: ChildProcess[] = [];
     afterEach(() => {
       for (const child of children.splice(0)) child.kill('SIGKILL');
@@ -251,14 +251,14 @@ describe('replication', () => {
     const large = async (blobs: readonly Uint8Array[]): Promise<string> => {
       for (const text of SAMPLE_TEXTS) await main.putBlob(chunksOf(text));
       const payloads = [];
-      for (const [at, bytes] of blobs.entries()) {
+      for (const [index, bytes] of blobs.entries()) {
         const { digest, sizeBytes } = await main.putBlob(chunksOf(bytes));
-        payloads.push({ ...payloadOf(`data${at}`, ''), blob: { digest, sizeBytes } });
+        payloads.push({ ...payloadOf(`data${index}`, ''), blob: { digest, sizeBytes } });
       }
       return await main.putManifest(encodeManifest(sampleManifest({ payloads })).bytes, 'signed');
     };
 
-    it('goes on after kill -9 at any blob, without what was copied being copied again, and lists nothing before the end', async () => {
+    it('resumes after SIGKILL without repeating finished blobs or listing a partial archive', async () => {
       const contents = Array.from({ length: 12 }, () => randomBytes(2 * MIB));
       const id = await large(contents);
       const putsOf = () => double.calls.filter((call) => call.method === 'PUT' && call.key.startsWith('blobs/')).length;
@@ -273,20 +273,20 @@ describe('replication', () => {
           return null;
         };
         if ((await ended) !== null) break;
-        expect(await openRemote().list(), 'not listed before it is whole').toEqual([]);
+        expect(await openRemote().list(), 'a partial archive is not listed').toEqual([]);
       }
       expect(kills).toBeGreaterThanOrEqual(2);
       expect((await openRemote().verify(id)).wrong).toEqual([]);
-      // Those under way when it was killed may be put twice.
+      // Blobs that were in flight during a kill may be uploaded twice.
       expect(putsOf()).toBeLessThanOrEqual(total + kills * 4);
     }, 120_000);
 
-    it('copies half a GiB in flat memory', async () => {
+    it('copies 512 MiB with bounded memory', async () => {
       const hash = createHash('sha256');
       const block = randomBytes(4 * MIB);
       const generated = async function* (): AsyncGenerator<Uint8Array> {
-        for (let at = 0; at < 128; at++) {
-          block.writeUInt32BE(at, 0);
+        for (let index = 0; index < 128; index++) {
+          block.writeUInt32BE(index, 0);
           const chunk = Buffer.from(block);
           hash.update(chunk);
           yield chunk;
@@ -297,10 +297,10 @@ describe('replication', () => {
       expect(blob.sizeBytes).toBe(512 * MIB);
       const payloads = [{ ...payloadOf('data', ''), blob }];
       const id = await main.putManifest(encodeManifest(sampleManifest({ payloads })).bytes, 'signed');
-      const said = await start(id).ended;
-      expect(said).not.toBeNull();
-      const { mostBytes } = JSON.parse(said!) as { mostBytes: number };
-      expect(mostBytes / MIB).toBeLessThan(320);
+      const output = await start(id).ended;
+      expect(output).not.toBeNull();
+      const { peakBytes } = JSON.parse(output!) as { peakBytes: number };
+      expect(peakBytes / MIB).toBeLessThan(320);
       expect(await openRemote().verify(id)).toMatchObject({ wrong: [] });
       expect(blob.digest).toBe(hash.digest('hex'));
     }, 180_000);

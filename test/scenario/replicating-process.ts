@@ -1,4 +1,4 @@
-// Replicating process: copies one archive from a folder to an S3 server and says how far it is, so that a test can kill it in the middle.
+// Copies one archive to an S3 server and prints its peak memory use. It runs as a process that tests can kill.
 import { DirStore } from '../../src/adapters/archive/dir-store.ts';
 import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
 import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
@@ -19,9 +19,9 @@ const objects = new S3Objects({
   },
 });
 const to = new RemoteStore({ objects });
-let mostBytes = 0;
+let peakBytes = 0;
 const watch = setInterval(() => {
-  mostBytes = Math.max(mostBytes, process.memoryUsage.rss());
+  peakBytes = Math.max(peakBytes, process.memoryUsage.rss());
 }, 20);
 const copied = await copyArchive(id, {
   from: new DirStore({ directory }),
@@ -32,4 +32,4 @@ const copied = await copyArchive(id, {
 });
 clearInterval(watch);
 await to.close();
-process.stdout.write(`${JSON.stringify({ ...copied, mostBytes })}\n`);
+process.stdout.write(`${JSON.stringify({ ...copied, peakBytes })}\n`);

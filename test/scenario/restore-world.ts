@@ -1,5 +1,5 @@
-// A world for restores: the simulated engine with volumes that hold text, a real archive store on disk, a vault in memory, and a process
-// that can be made to die at any write, payload or engine call.
+// The restore test fixture: a simulated engine with text volumes, a real archive store, an in-memory vault and crash
+// injection.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,18 +18,18 @@ import { SimHouse } from '../sim/sim-house.ts';
 export const never = new AbortController().signal;
 const sha = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex');
 
-/** The process that runs: dies before or after its `at`-th call that changes something. */
+/** Simulates a process that crashes before or after its nth mutating call. */
 export class Process {
   calls = 0;
   dead = false;
-  readonly #at: number;
+  readonly #crashAt: number;
   readonly #when: 'before' | 'after';
   readonly story: string[] = [];
-  /** Dies before this call, whenever it comes. */
+  /** Also crashes before the first call with this name. */
   dieAt = '';
 
-  constructor(at = Number.POSITIVE_INFINITY, when: 'before' | 'after' = 'before') {
-    this.#at = at;
+  constructor(crashAt = Number.POSITIVE_INFINITY, when: 'before' | 'after' = 'before') {
+    this.#crashAt = crashAt;
     this.#when = when;
   }
 
@@ -44,38 +44,38 @@ export class Process {
           if (!changes(key)) return call();
           this.calls += 1;
           this.story.push(`${name}.${key}`);
-          const isMine = this.calls === this.#at;
-          if ((isMine && this.#when === 'before') || `${name}.${key}` === this.dieAt) this.#die();
+          const isCrashPoint = this.calls === this.#crashAt;
+          if ((isCrashPoint && this.#when === 'before') || `${name}.${key}` === this.dieAt) this.#crash();
           const result = call();
-          if (!isMine) return result;
+          if (!isCrashPoint) return result;
           if (result instanceof Promise)
             return result.then(
-              () => this.#die(),
-              () => this.#die(),
+              () => this.#crash(),
+              () => this.#crash(),
             );
-          return this.#die();
+          return this.#crash();
         };
       },
     });
   }
 
-  #die(): never {
+  #crash(): never {
     this.dead = true;
     throw new CrashError('the process died here');
   }
 }
 
-/** At which calls of a story, from 1, it is worth dying: of alike calls in a row at the first and the last. */
-export const crashPoints = (story: readonly string[]): readonly number[] =>
-  story.flatMap((name, at) => (name === story[at - 1] && name === story[at + 1] ? [] : [at + 1]));
+/** Returns the 1-based call numbers to crash at. A run of identical calls contributes only its first and last. */
+export const crashPoints = (callLog: readonly string[]): readonly number[] =>
+  callLog.flatMap((name, index) => (name === callLog[index - 1] && name === callLog[index + 1] ? [] : [index + 1]));
 
 export class RestoreWorld {
   readonly sim: SimHouse;
   readonly archives: DirStore;
-  /** Volume or absolute folder → its text. */
+  /** The text content of each volume. */
   readonly data = new Map<string, string>();
   readonly secrets = new Map<string, string>();
-  /** How a secret was asked to be minted: `<scope> <key>` → `<length> <alphabet>`. */
+  /** The policy of each generated secret: `<scope> <key>` maps to `<length> <alphabet>`. */
   readonly policies: Record<string, string> = {};
   process = new Process();
   bench: Workbench;
@@ -87,7 +87,7 @@ export class RestoreWorld {
     this.bench = this.#open();
   }
 
-  /** As after kill -9: everything in memory is gone. */
+  /** Discards all in-memory state, as SIGKILL would. */
   restart(process = new Process()): void {
     this.sim.crash();
     this.process = process;
@@ -96,14 +96,14 @@ export class RestoreWorld {
 
   #open(): Workbench {
     const { process } = this;
-    const { house } = this.sim;
+    const { house: deps } = this.sim;
     const reads =
       /^(find|mark|list|read|inspectVolume|volumeSizeBytes|diskOf|sweepHelpers|close|info|observe|events|resolve|logs)/;
     const opened: House = {
-      ...house,
-      store: process.guard('store', house.store, (name) => /^(put|delete|append|journal$|forget)/.test(name)),
-      runtime: process.guard('runtime', house.runtime, (name) => !reads.test(name)),
-      oneShots: process.guard('oneShots', house.oneShots, (name) => /^(start|remove|kill)$/.test(name)),
+      ...deps,
+      store: process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name)),
+      runtime: process.guard('runtime', deps.runtime, (name) => !reads.test(name)),
+      oneShots: process.guard('oneShots', deps.oneShots, (name) => /^(start|remove|kill)$/.test(name)),
       payloads: process.guard('payloads', this.payloads(), (name) => !reads.test(name)),
       vault: process.guard('vault', this.vault(), (name) => /^(put|remove|mint)$/.test(name)),
       envelope: {
@@ -128,9 +128,9 @@ export class RestoreWorld {
     return this.sim.bench;
   }
 
-  /** Of the engine, and of the state directory; null = not to be seen. */
+  /** The disks of the engine and of the state directory. Null makes a disk invisible. */
   readonly disks: Record<'volumes' | 'folders', Disk | null> = { volumes: null, folders: null };
-  /** Of what lies below these folders; the longest one wins. */
+  /** Additional disks by mount point. The longest matching path wins. */
   readonly mounted = new Map<string, Disk>();
 
   vault(): Vault {
@@ -215,8 +215,8 @@ export class RestoreWorld {
       volumeSizeBytes: async () => 3 * 1024 * 1024,
       diskOf: async (where) => {
         if (where === 'volumes') return this.disks.volumes;
-        const at = [...this.mounted.keys()].filter((folder) => `${where.folder}/`.startsWith(`${folder}/`));
-        const longest = at.sort((a, b) => b.length - a.length)[0];
+        const mountPoints = [...this.mounted.keys()].filter((folder) => `${where.folder}/`.startsWith(`${folder}/`));
+        const longest = mountPoints.sort((a, b) => b.length - a.length)[0];
         return longest === undefined ? this.disks.folders : (this.mounted.get(longest) ?? null);
       },
       sweepHelpers: async () => [],
@@ -224,9 +224,9 @@ export class RestoreWorld {
     };
   }
 
-  /** What the running container of a service sees in its volume or folder. */
+  /** Returns the text in the volume or folder that a container mounts at `target`. */
   sees(container: string, target: string): string {
-    const mount = this.sim.world.container(container).spec.mounts.find((one) => one.destination === target);
+    const mount = this.sim.world.container(container).spec.mounts.find((candidate) => candidate.destination === target);
     if (!mount) throw new Error(`${container} mounts nothing at ${target}`);
     if (mount.kind === 'volume') return this.data.get(mount.name) ?? '';
     const file = join(mount.source, 'content');
@@ -256,7 +256,7 @@ export class RestoreWorld {
     };
   }
 
-  /** An archive of the stack as it is declared at the tip, with `volumes` (key → text) and `folders` (path → text). */
+  /** Archives the stack's latest declaration with the given volume and folder contents. */
   async archive(
     stack: string,
     content: {
@@ -269,8 +269,8 @@ export class RestoreWorld {
       readonly without?: readonly (keyof Manifest)[];
     },
   ): Promise<string> {
-    const at = await this.bench.reader.read(await this.sim.source.fetch());
-    const declared = at.fleet.stacks.get(stack)!;
+    const snapshot = await this.bench.reader.read(await this.sim.source.fetch());
+    const declared = snapshot.fleet.stacks.get(stack)!;
     const { layout } = declared;
     const files: Manifest['files'][number][] = [];
     for (const { path, mode, oid } of declared.files)
@@ -281,7 +281,7 @@ export class RestoreWorld {
       });
     const source: Manifest['files'][number][] = [];
     if (layout.kind === 'app')
-      for (const { path, mode, oid } of at.listing.entries)
+      for (const { path, mode, oid } of snapshot.listing.entries)
         if (path.startsWith(`${layout.app.directory}/`))
           source.push({
             path,
@@ -290,7 +290,7 @@ export class RestoreWorld {
           });
     const keys = Object.keys(content.secrets ?? {}).map((key) => ({ scope: `stack/${stack}`, key }));
     const sealed = Buffer.from(
-      JSON.stringify(keys.map((one) => ({ ...one, value: content.secrets?.[one.key] }))),
+      JSON.stringify(keys.map((secret) => ({ ...secret, value: content.secrets?.[secret.key] }))),
     ).toString('base64');
     const manifest: Manifest = {
       format: 'windlass-archive',
@@ -382,7 +382,7 @@ export class RestoreWorld {
   }
 }
 
-/** Whatever else was thrown is thrown on. */
+/** Returns the Fault that `work` rejects with. Other errors are rethrown. */
 export async function faultOf(work: Promise<unknown>): Promise<Fault> {
   const error = await work.then(
     () => new Error('it did not fail'),
@@ -399,7 +399,7 @@ const sortedDeep = (value: unknown): unknown =>
       ? Object.fromEntries(
           Object.entries(value)
             .sort(([a], [b]) => (a < b ? -1 : 1))
-            .map(([key, one]) => [key, sortedDeep(one)]),
+            .map(([key, child]) => [key, sortedDeep(child)]),
         )
       : value;
 

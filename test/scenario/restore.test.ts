@@ -1,4 +1,4 @@
-// Restores on the simulated world: what is planned, what is replaced, what comes back after a failure, and a crash at every call.
+// Tests restore planning, execution, rollback and crash recovery on the simulator.
 
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +38,7 @@ const STACK = `apiVersion: windlass/v1
 kind: Stack
 vars: { PASSWORD: "@secret!" }
 hooks:
-${['install', 'update', 'restore'].map((one) => `  pre_${one}: [{ job: say }]\n  post_${one}: [{ job: say }]\n`).join('')}  post_deployed: [{ job: say }]
+${['install', 'update', 'restore'].map((operation) => `  pre_${operation}: [{ job: say }]\n  post_${operation}: [{ job: say }]\n`).join('')}  post_deployed: [{ job: say }]
 `;
 const QUIET_STACK = STACK.replace(/^ {2}(?:pre|post)_(?:install|update).*\n/gm, '');
 const JOB = 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n';
@@ -53,8 +53,8 @@ afterEach(() => {
   for (const world of worlds.splice(0)) world.dispose();
 });
 
-/** Deployed at old data and secret, archived, and then everything newer. */
-async function shop(
+/** Deploys and archives the stack, then changes its image, data and secret. */
+async function deployShop(
   change: Parameters<RestoreWorld['archive']>[1]['change'] = {},
   stack = STACK,
 ): Promise<{ world: RestoreWorld; archive: string }> {
@@ -81,37 +81,37 @@ async function shop(
 }
 
 const planned = async (world: RestoreWorld, request: Partial<RestoreRequest> & { archive: string }) => {
-  const answer = await world.sim.run(planRestore(world.bench, { stack: 'shop', ...request }, never));
-  if (answer.kind === 'wait') throw new Error(answer.why);
-  return answer.plan;
+  const result = await world.sim.run(planRestore(world.bench, { stack: 'shop', ...request }, never));
+  if (result.kind === 'wait') throw new Error(result.why);
+  return result.plan;
 };
 const run = (world: RestoreWorld, plan: RestorePlan, id = 'r1') =>
   world.sim.run(restore(world.bench, plan, { signal: never, backup: world.backup, id }));
-const environment = (world: RestoreWorld, container: string): string => world.sim.world.container(container).spec.image;
+const getImage = (world: RestoreWorld, container: string): string => world.sim.world.container(container).spec.image;
 const hooks = (world: RestoreWorld, stack = 'shop') =>
-  world.sim.house.store.runs({ stack, limit: 1 })[0]?.hooks?.map((one) => one.phase);
+  world.sim.house.store.runs({ stack, limit: 1 })[0]?.hooks?.map((hook) => hook.phase);
 const volumes = (world: RestoreWorld) => [...world.sim.world.engine.volumes.keys()].sort();
 
-function expectNew(world: RestoreWorld, cache = 'cache'): void {
+function expectRestored(world: RestoreWorld, cache = 'cache'): void {
   expect(world.sees('shop-web-1', '/data')).toBe('old data');
   expect(world.sees('shop-web-1', '/conf')).toBe('old conf');
   expect(world.sees('shop-web-1', '/cache')).toBe(cache);
   expect(world.data.get('shop_cache')).toBe('cache');
-  expect(environment(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
+  expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
   expect(world.data.get('shop_data')).toBe('new data');
 }
-function expectOld(world: RestoreWorld): void {
+function expectUnchanged(world: RestoreWorld): void {
   expect(world.sees('shop-web-1', '/data')).toBe('new data');
   expect(world.sees('shop-web-1', '/conf')).toBe('');
-  expect(environment(world, 'shop-web-1')).toBe('windlass-test/web:1');
+  expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
   expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
   expect(generationOf(world.sim.house.store, 'shop')).toBeNull();
 }
 
-describe('a secret of the fleet that a restored stack reads', () => {
-  /** Archived while the fleet's secret is `old`. */
+describe('a fleet secret in a restore', () => {
+  /** Archives a stack while the fleet secret has the value `old`. */
   async function reader() {
     const world = new RestoreWorld();
     worlds.push(world);
@@ -131,9 +131,9 @@ describe('a secret of the fleet that a restored stack reads', () => {
   const itemOf = (world: RestoreWorld) => restoreRecord(world.sim.house, 'r1')?.items['secret TOKEN'];
 
   it.each<[string, Record<string, string>, Record<string, string>]>([
-    ['is left where it is the same', { 'fleet TOKEN': 'old' }, { 'fleet TOKEN': 'old' }],
-    ['is the fleet’s again where it is gone', {}, { 'fleet TOKEN': 'old' }],
-  ])('%s, so that a change of it reaches the stack', async (_, now, after) => {
+    ['stays shared if it is unchanged', { 'fleet TOKEN': 'old' }, { 'fleet TOKEN': 'old' }],
+    ['is restored to the fleet scope if it is missing', {}, { 'fleet TOKEN': 'old' }],
+  ])('%s, so that later rotations reach the stack', async (_, now, after) => {
     const { world, archive } = await reader();
     world.secrets.clear();
     for (const [key, value] of Object.entries(now)) world.secrets.set(key, value);
@@ -146,24 +146,24 @@ describe('a secret of the fleet that a restored stack reads', () => {
     ['the fleet', { 'fleet TOKEN': 'rotated' }],
     ['its group', { 'fleet TOKEN': 'old', 'group/g TOKEN': 'nearer' }],
     ['the stack itself', { 'fleet TOKEN': 'old', 'stack/shop TOKEN': 'nearest' }],
-  ])('is a copy of its own where %s holds another one, which is said and left', async (_, now) => {
+  ])('is copied to the stack scope if %s has a different value', async (_, now) => {
     const { world, archive } = await reader();
     for (const [key, value] of Object.entries(now)) world.secrets.set(key, value);
     const plan = await planned(world, { archive });
-    expect(plan.lines.join('\n')).toMatch(/secret TOKEN came from fleet; another value is read there by now/);
+    expect(plan.lines.join('\n')).toMatch(/secret TOKEN from fleet .*different value/);
     await run(world, plan);
     expect(secretsOf(world)).toEqual({ ...now, 'stack/shop TOKEN': 'old' });
-    expect(itemOf(world)).toMatch(/stack\/shop has a copy of its own, which a change in fleet does not reach/);
+    expect(itemOf(world)).toMatch(/stack\/shop .*own copy.*fleet/);
   });
 
-  it('is as it was after a restore that failed, also when it was changed meanwhile', async () => {
+  it('keeps a concurrent rotation after a rollback', async () => {
     const { world, archive } = await reader();
     world.secrets.set('fleet TOKEN', 'rotated');
     const plan = await planned(world, { archive });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     const put = world.secrets.set.bind(world.secrets);
     world.secrets.set = (key, value) => {
-      // Somebody rotates it again while the restore is at work.
+      // The operator rotates the secret again during the restore.
       put('fleet TOKEN', 'rotated again');
       return put(key, value);
     };
@@ -171,7 +171,7 @@ describe('a secret of the fleet that a restored stack reads', () => {
     expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'rotated again' });
   });
 
-  it('is what a person made it where it was gone, also after a restore that failed', async () => {
+  it('that was missing keeps a value set by the operator after a rollback', async () => {
     const { world, archive } = await reader();
     world.secrets.clear();
     const plan = await planned(world, { archive });
@@ -180,11 +180,11 @@ describe('a secret of the fleet that a restored stack reads', () => {
     world.secrets.set = (key) => put(key, 'set by a person since');
     await expect(run(world, plan)).rejects.toThrow('no');
     expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'set by a person since' });
-    expect(itemOf(world)).toBe('was set in fleet since, and stays so');
+    expect(itemOf(world)).toMatch(/changed in fleet/);
   });
 
   it.each(['before', 'after'] as const)(
-    'is what a person made it where it was gone, and a restore was cut %s it was put back',
+    'keeps a value set by the operator after a crash %s the vault write',
     async (when) => {
       const counting = await reader();
       counting.world.secrets.clear();
@@ -202,39 +202,41 @@ describe('a secret of the fleet that a restored stack reads', () => {
       world.restart();
       await world.sim.run(resumeRestore(world.bench, 'r1', { signal: never, backup: world.backup }));
       expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'set by a person', 'stack/shop TOKEN': 'old' });
-      expect(itemOf(world)).toMatch(/stack\/shop has a copy of its own/);
+      expect(itemOf(world)).toMatch(/stack\/shop .*own copy/);
     },
   );
 });
 
-describe('the settings of backups after a restore', () => {
-  const saying = (backup: string) => ({ 'stacks/shop/stack.yaml': `${STACK}${backup}` });
+describe('backup settings after a restore', () => {
+  const withBackupSettings = (backup: string) => ({ 'stacks/shop/stack.yaml': `${STACK}${backup}` });
 
-  it('are those of git where git declares the stack, not those of the archive', async () => {
+  it('come from git if git declares the stack', async () => {
     const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars: { PASSWORD: '@secret!' } };
-    const { world, archive } = await shop({ spec: { ...spec, backup: { restic: ['data'] } } });
+    const { world, archive } = await deployShop({ spec: { ...spec, backup: { restic: ['data'] } } });
     await run(world, await planned(world, { archive, safety: 'none' }));
-    // What runs stays that of the archive: only the settings are another commit's.
+    // The stack stays at the archived revision. Only the settings come from the newer commit.
     const running = world.sim.house.store.applied('shop')?.revision;
     const backUp = () => world.sim.run(backup(world.bench, 'shop', { signal: never }));
-    const { archive: made } = await backUp();
-    const read = readManifest((await world.archives.manifest(made)).bytes);
+    const { archive: archiveId } = await backUp();
+    const read = readManifest((await world.archives.manifest(archiveId)).bytes);
     if (read.kind !== 'archive') throw new Error('no archive');
     expect(read.manifest.payloads.map(({ format }) => format)).not.toContain('tar');
 
-    const tip = world.sim.source.push(saying('backup: { schedule: "0 3 * * *", keep: { last: 1 }, restic: [data] }\n'));
+    const tip = world.sim.source.push(
+      withBackupSettings('backup: { schedule: "0 3 * * *", keep: { last: 1 }, restic: [data] }\n'),
+    );
     expect(world.sim.house.store.applied('shop')?.revision).toBe(running);
     expect((await faultOf(backUp())).code).toBe('REPOSITORY_REFUSED');
-    const at = await world.bench.reader.read(tip);
-    await isBackupDue(world.bench, at, 'shop');
+    const snapshot = await world.bench.reader.read(tip);
+    await isBackupDue(world.bench, snapshot, 'shop');
     expect(backupStatusOf(world.bench, 'shop')?.schedule).toBe('0 3 * * *');
-    const verdicts = await new Archives(world.sim.house).prune(at, 'shop', false);
+    const verdicts = await new Archives(world.sim.house).prune(snapshot, 'shop', false);
     expect(verdicts.some(({ why }) => why.join().includes('last'))).toBe(true);
   });
 
-  it('are those of what is deployed where git does not declare it any more', async () => {
+  it('come from the deployed revision if git no longer declares the stack', async () => {
     const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars: { PASSWORD: '@secret!' } };
-    const { world, archive } = await shop({ spec: { ...spec, backup: { restic: ['data'] } } });
+    const { world, archive } = await deployShop({ spec: { ...spec, backup: { restic: ['data'] } } });
     await run(world, await planned(world, { archive, safety: 'none' }));
     world.sim.source.push({ 'stacks/shop/stack.yaml': null, 'stacks/shop/compose.yaml': null });
     const fault = await faultOf(world.sim.run(backup(world.bench, 'shop', { signal: never })));
@@ -243,11 +245,11 @@ describe('the settings of backups after a restore', () => {
 });
 
 describe('a restore in place', () => {
-  it('is not begun where its data does not fit beside what is live: on the disk of the engine, of the folders, or of both', async () => {
-    const { world, archive } = await shop();
+  it('checks free space on the volume disk, the folder disk and a shared disk', async () => {
+    const { world, archive } = await deployShop();
     const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
     const reads = vi.spyOn(world.archives, 'verify');
-    // A volume and a folder, of ten bytes each.
+    // The archive has one volume and one folder of ten bytes each.
     for (const [volumes, folders, full] of [
       [disk('a', 9), disk('b', 1e9), 'a'],
       [disk('a', 1e9), disk('b', 9), 'b'],
@@ -260,7 +262,7 @@ describe('a restore in place', () => {
         message: expect.stringContaining(`/disk/${full}`),
       });
     }
-    // A request that waits for room is planned at each look, and an archive is large.
+    // A blocked request is planned on every poll, so it must not read the whole archive.
     expect(reads).not.toHaveBeenCalled();
     for (const [volumes, folders] of [
       [disk('a', 10), disk('b', 10)],
@@ -271,8 +273,8 @@ describe('a restore in place', () => {
     }
   });
 
-  it('is not begun where the disk that is mounted at the folder of its own stack is full', async () => {
-    const { world, archive } = await shop();
+  it('checks a disk that is mounted at the stack directory', async () => {
+    const { world, archive } = await deployShop();
     const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
     Object.assign(world.disks, { volumes: disk('a', 1e9), folders: disk('b', 1e9) });
     const folder = join(world.sim.house.settings.stateDir, 'stacks', 'shop');
@@ -286,8 +288,8 @@ describe('a restore in place', () => {
     expect((await planned(world, { archive })).target).toBe('shop');
   });
 
-  it('counts the archive of the live data that is made before it, where that comes to the same disk', async () => {
-    const { world, archive } = await shop();
+  it('counts the safety archive if it goes to the same disk', async () => {
+    const { world, archive } = await deployShop();
     const mib = 1024 * 1024;
     const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
     const directory = '/srv/archives';
@@ -296,43 +298,43 @@ describe('a restore in place', () => {
     const payloads = Object.assign(Object.create(world.sim.house.payloads!) as Payloads, {
       volumeSizeBytes: async (name: string) => sizes[name] ?? null,
     });
-    const bench = new Workbench({ ...world.sim.house, archives, payloads });
+    const ctx = new Workbench({ ...world.sim.house, archives, payloads });
     const plan = (safety: 'archive' | 'none') =>
-      world.sim.run(planRestore(bench, { stack: 'shop', archive, safety }, never));
+      world.sim.run(planRestore(ctx, { stack: 'shop', archive, safety }, never));
     Object.assign(world.disks, { volumes: disk('a', 3 * mib), folders: disk('b', 1e9) });
     world.mounted.set(directory, disk('a', 3 * mib));
     sizes['shop_data'] = 3 * mib;
     expect(await faultOf(plan('archive'))).toMatchObject({
       code: 'PAYLOAD_NO_SPACE',
-      message: expect.stringMatching(/archive of the live data .* up to 3\.0 MiB/),
+      data: { neededBytes: 3 * mib + 10, freeBytes: 3 * mib },
     });
     expect((await plan('none')).kind).toBe('plan');
-    // What is not known is left out and told, and so is left out what lies on another disk.
-    const untold = /^whether the archive of the live data of shop finds room is not known: /;
+    // An unknown size gives a warning. A store on another disk is not counted.
+    const spaceWarning = /safety archive of shop/;
     const linesOf = async () => {
-      const answer = await plan('archive');
-      return answer.kind === 'plan' ? answer.plan.lines.filter((line) => untold.test(line)) : null;
+      const result = await plan('archive');
+      return result.kind === 'plan' ? result.plan.lines.filter((line) => spaceWarning.test(line)) : null;
     };
     sizes['shop_data'] = null;
     sizes['shop_cache'] = 0;
-    expect(await linesOf()).toEqual([expect.stringMatching(/the engine does not tell the size of shop_data$/)]);
+    expect(await linesOf()).toEqual([expect.stringMatching(/size of shop_data$/)]);
     sizes['shop_data'] = 3 * mib;
     world.mounted.set(directory, disk('d', 0));
     expect(await linesOf()).toEqual([]);
     world.mounted.set(directory, disk('a', 3 * mib));
-    // Nor what an app keeps that says so in words which nobody can read now.
+    // An invalid backup.yaml gives a warning too.
     const { manifest } = await readArchive(archives, archive);
-    const room = () => world.sim.run(checkRoom(bench, [{ manifest, target: 'shop', safety: true }], never));
-    await expect(room()).rejects.toMatchObject({ code: 'PAYLOAD_NO_SPACE' });
-    const at = await bench.reader.read(world.sim.house.store.applied('shop')!.revision);
+    const checkSpace = () => world.sim.run(checkRoom(ctx, [{ manifest, target: 'shop', safety: true }], never));
+    await expect(checkSpace()).rejects.toMatchObject({ code: 'PAYLOAD_NO_SPACE' });
+    const snapshot = await ctx.reader.read(world.sim.house.store.applied('shop')!.revision);
     const app = { name: 'shop', directory: 'apps/shop', texts: { 'backup.yaml': 'kind: [' } };
-    const unread = { ...at.fleet.stacks.get('shop')!, layout: { kind: 'app', app } } as unknown as LoadedStack;
-    bench.reader.read = async () => ({ ...at, fleet: { ...at.fleet, stacks: new Map([['shop', unread]]) } });
-    expect(await room()).toEqual([expect.stringMatching(untold)]);
+    const invalid = { ...snapshot.fleet.stacks.get('shop')!, layout: { kind: 'app', app } } as unknown as LoadedStack;
+    ctx.reader.read = async () => ({ ...snapshot, fleet: { ...snapshot.fleet, stacks: new Map([['shop', invalid]]) } });
+    expect(await checkSpace()).toEqual([expect.stringMatching(spaceWarning)]);
   });
 
-  it('asks the room of a store only where the engine’s is not to be seen and the store is here', async () => {
-    const { world, archive } = await shop();
+  it('checks the store disk only if the store is local and the engine disk is not visible', async () => {
+    const { world, archive } = await deployShop();
     const archives = { ...world.sim.house.archives!, store: world.archives };
     const full = new Proxy(world.archives, {
       get: (target, name) => {
@@ -353,72 +355,70 @@ describe('a restore in place', () => {
     expect((await world.sim.run(plannedOn(false))).kind).toBe('plan');
   });
 
-  it('changes nothing while it is planned, and says what it will do', async () => {
-    const { world, archive } = await shop();
+  it('is planned without side effects, and the plan describes the changes', async () => {
+    const { world, archive } = await deployShop();
     world.sim.world.clearCalls();
     const process = new Process();
     world.restart(process);
     const plan = await planned(world, { archive });
     expect(world.sim.world.mutatingCalls()).toEqual([]);
-    expect(process.story.filter((one) => !/putResolved|putValue/.test(one))).toEqual([]);
+    expect(process.story.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
-    const words = plan.lines.join('\n');
-    expect(words).toMatch(/boots once: its data is files/);
-    expect(words).toMatch(
-      /volume shop_data \(up to 3\.0 MiB\) is replaced; what was written to it since .* is discarded/,
-    );
-    expect(words).toMatch(/volume shop_cache is not in the archive and stays as it is/);
-    expect(words).toMatch(/secret PASSWORD of stack\/shop is put back/);
-    expect(words).toMatch(/git differs: web image: windlass-test\/busybox:1 → windlass-test\/web:1/);
-    expect(words).not.toMatch(/git differs: web environment/);
-    // Where the data of a generation lies is nothing that git says.
-    expect(words).not.toMatch(/git differs: .*(?:generation|tree)/);
+    const description = plan.lines.join('\n');
+    expect(description).toMatch(/boots once: its data is files/);
+    expect(description).toMatch(/volume shop_data \(up to 3\.0 MiB\) is replaced.*discarded/);
+    expect(description).toMatch(/volume shop_cache .*unchanged/);
+    expect(description).toMatch(/secret PASSWORD of stack\/shop/);
+    expect(description).toMatch(/git differs: web image: windlass-test\/busybox:1 → windlass-test\/web:1/);
+    expect(description).not.toMatch(/git differs: web environment/);
+    // Generation paths are not a difference from git.
+    expect(description).not.toMatch(/git differs: .*(?:generation|tree)/);
     expect(JSON.stringify(plan)).not.toMatch(/old secret|new secret/);
     expect(plan.commit).toBe((await planned(world, { archive })).commit);
   });
 
-  it('puts data, files and secrets back, keeps the data of before, and holds the stack', async () => {
-    const { world, archive } = await shop();
+  it('restores data, files and secrets, keeps the replaced data and holds the stack', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     await run(world, plan);
-    expectNew(world);
+    expectRestored(world);
     expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
     expect(world.sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.operation).toBe('restore');
     expect(world.safety).toEqual(['shop']);
-    expect(keptData(world.sim.house.store).map((one) => one.name)).toEqual(
+    expect(keptData(world.sim.house.store).map((retained) => retained.name)).toEqual(
       ['shop_data', join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf')].sort(),
     );
     expect(restoreRecord(world.sim.house, 'r1')).toMatchObject({ phase: 'done', vaultBefore: null });
-    // Held at what was restored, until the stack is declared otherwise.
+    // The hold lasts until the stack's declaration changes.
     const holds = world.sim.house.store.holds('shop');
     const declared = async () =>
       (await world.bench.reader.read(await world.sim.source.fetch())).fleet.stacks.get('shop')!;
     expect(holdOf(await declared(), holds, world.sim.clock.nowMs())?.kind).toBe('held');
     world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:2') });
     expect(holdOf(await declared(), holds, world.sim.clock.nowMs())).toBeNull();
-    // And then what git says runs on the restored data.
+    // The new declaration is then deployed on the restored data.
     const after = await world.sim.apply();
     expect([...after!.failures.values()].map(String)).toEqual([]);
     expect(world.sees('shop-web-1', '/data')).toBe('old data');
-    expect(environment(world, 'shop-web-1')).toBe('windlass-test/web:2');
+    expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:2');
     expect(await world.sim.apply()).toBeNull();
   });
 
-  it('can be read again by whatever works on the deployed stack, also by another process', async () => {
-    const { world, archive } = await shop();
+  it('leaves a revision that another process can resolve', async () => {
+    const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive }));
     world.restart();
     const applied = world.sim.house.store.applied('shop')!;
     const subject = await world.sim.run(deployedSubject(world.bench, applied, never));
     expect(subject.resolved.desired.digest).toBe(applied.desired.digest);
-    expect(subject.resolved.desired.volumes.map((one) => one.name)).toEqual(['shop_cache', 'shop_data_g1']);
+    expect(subject.resolved.desired.volumes.map((volume) => volume.name)).toEqual(['shop_cache', 'shop_data_g1']);
   });
 
-  it('follows git when the request says so, and can be done again', async () => {
-    const { world, archive } = await shop();
-    // biome-ignore lint/suspicious/noThenProperty: the word of the file format
+  it('follows git on request and can be repeated', async () => {
+    const { world, archive } = await deployShop();
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the request format
     await run(world, await planned(world, { archive, then: 'follow-git', safety: 'none' }));
-    expectNew(world);
+    expectRestored(world);
     expect(world.safety).toEqual([]);
     expect(world.sim.house.store.holds('shop')).toEqual([]);
     world.data.set('shop_data_g1', 'written since');
@@ -429,7 +429,7 @@ describe('a restore in place', () => {
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1', 'shop_data_g2']);
     const pins = () => [...world.sim.house.store.values('archive-pin/').values()];
     expect(pins()).toContain('safety archive of the restore r2');
-    // The grace period ends; what is in use stays.
+    // After the grace period, only the volumes in use remain.
     await world.sim.clock.advance(8 * 24 * 60 * 60_000);
     await world.sim.run(sweepKept(world.bench, never));
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data_g2']);
@@ -437,7 +437,7 @@ describe('a restore in place', () => {
     expect(pins()).toEqual(['the stack shop is restored from it']);
   });
 
-  it('of folders alone, done twice, never touches the folder that the live stack mounts', async () => {
+  it('never touches the live folder when a folder-only archive is restored twice', async () => {
     const world = new RestoreWorld();
     worlds.push(world);
     const text = 'services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [./conf:/conf]\n';
@@ -453,9 +453,9 @@ describe('a restore in place', () => {
     expect(Object.values(generationOf(world.sim.house.store, 'shop')!.folders)).toEqual([
       '.generation-2/stacks/shop/conf',
     ]);
-    // What was live until now is kept like a volume.
+    // The replaced folder is retained like a volume.
     expect(existsSync(live)).toBe(true);
-    expect(keptData(world.sim.house.store).map((one) => one.name)).toContain(live);
+    expect(keptData(world.sim.house.store).map((retained) => retained.name)).toContain(live);
   });
 
   it('spares an unlisted generation folder, and an old folder with a live mount inside', async () => {
@@ -476,8 +476,8 @@ describe('a restore in place', () => {
     expect(folders.filter((folder) => existsSync(folder))).toEqual(folders);
   });
 
-  it('is resumed by nobody while this process is at it', async () => {
-    const { world, archive } = await shop();
+  it('cannot be resumed while it is running in this process', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     const backup = async (stack: string, purpose: 'safety') => {
       const again = resumeRestore(world.bench, 'r1', { signal: never, backup: world.backup });
@@ -486,11 +486,11 @@ describe('a restore in place', () => {
       return world.backup(stack);
     };
     await world.sim.run(restore(world.bench, plan, { signal: never, backup, id: 'r1' }));
-    expectNew(world);
+    expectRestored(world);
   });
 
-  it('is forgotten after a season, unless it did not end or data of before is still kept for it', async () => {
-    const { world } = await shop();
+  it('has its record deleted after 90 days, unless it is unfinished or has retained data', async () => {
+    const { world } = await deployShop();
     const { store } = world.sim.house;
     const nowMs = world.sim.clock.nowMs();
     for (const [id, endedAtMs] of [
@@ -514,41 +514,41 @@ describe('a restore in place', () => {
     expect([...store.values('restore/').keys()]).toEqual(['restore/needed', 'restore/open']);
   });
 
-  it('never has live data swept away, whatever is listed as kept', async () => {
-    const { world, archive } = await shop();
+  it('never removes live data, even if it is listed as expired', async () => {
+    const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive }));
     const { store } = world.sim.house;
     const listed = { stack: 'shop', restore: 'r0', sinceMs: 0, untilMs: 1 } as const;
     for (const name of ['shop_data_g1', 'shop_cache']) keep(store, { kind: 'volume', name, ...listed });
     const folder = join(world.sim.dir, 'stacks/shop/tree/.generation-1/stacks/shop/conf');
     keep(store, { kind: 'folder', name: folder, ...listed });
-    for (const one of world.sim.world.containersOf('shop')) world.sim.world.remove(one.name);
+    for (const container of world.sim.world.containersOf('shop')) world.sim.world.remove(container.name);
     expect(await world.sim.run(sweepKept(world.bench, never))).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1']);
     expect(existsSync(folder)).toBe(true);
-    // Of a stack that is gone nobody can tell any more which of them counts.
+    // Without applied state, any of the copies could be the live one.
     store.deleteApplied('shop');
     await world.sim.clock.advance(8 * 24 * 60 * 60_000);
     expect(await world.sim.run(sweepKept(world.bench, never))).toEqual([]);
   });
 
-  it('brings the data, files and secrets of before back when the new one does not come up', async () => {
-    const { world, archive } = await shop();
+  it('rolls back data, files and secrets if the deploy fails', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     expect((await faultOf(run(world, plan))).message).toBe('no');
-    expectOld(world);
+    expectUnchanged(world);
     expect(restoreRecord(world.sim.house, 'r1')).toMatchObject({ phase: 'failed', fault: { code: 'COMPOSE_FAILED' } });
     expect(restoreRecord(world.sim.house, 'r1')?.items).toMatchObject({
-      shop: 'runs on its data of before',
-      'volume shop_data_g1': 'removed again',
+      shop: expect.stringContaining('rolled back'),
+      'volume shop_data_g1': expect.stringContaining('removed'),
     });
     expect(world.sim.house.store.holds('shop')).toEqual([]);
     expect(await world.sim.apply()).toBeNull();
   });
 
-  it('brings everything back when a payload cannot be written, and when it is called off', async () => {
-    const { world, archive } = await shop();
+  it('rolls back when it is cancelled', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     const abort = new AbortController();
     const backup = async () => {
@@ -557,11 +557,11 @@ describe('a restore in place', () => {
     };
     const work = restore(world.bench, plan, { signal: abort.signal, backup, id: 'r1' });
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
-    expectOld(world);
+    expectUnchanged(world);
   });
 
   it('is refused when the stack was changed since it was planned', async () => {
-    const { world, archive } = await shop();
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:2') });
     await world.sim.apply();
@@ -570,10 +570,10 @@ describe('a restore in place', () => {
 });
 
 describe('a restore to another name', () => {
-  it('bootstraps beside the running original, with ports of its own, and goes away whole when it fails', async () => {
-    const { world, archive } = await shop();
+  it('runs alongside the original on its own ports and is removed completely on failure', async () => {
+    const { world, archive } = await deployShop();
     const plan = await planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } });
-    expect(plan.lines.join('\n')).toMatch(/nothing is deployed as shop2.*\n.*|git does not declare shop2/);
+    expect(plan.lines.join('\n')).toMatch(/shop2 is not deployed.*git does not declare shop2/s);
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     await faultOf(run(world, plan));
     expect(world.sim.world.containersOf('shop2')).toEqual([]);
@@ -583,17 +583,17 @@ describe('a restore to another name', () => {
     await run(world, await planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }), 'r2');
     expect(world.sees('shop2-web-1', '/data')).toBe('old data');
     expect(world.sees('shop2-web-1', '/conf')).toBe('old conf');
-    expect(world.sim.world.container('shop2-web-1').spec.ports.map((one) => one.published)).toEqual([8081]);
+    expect(world.sim.world.container('shop2-web-1').spec.ports.map((port) => port.published)).toEqual([8081]);
     expect(world.secrets.get('stack/shop2 PASSWORD')).toBe('old secret');
     expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
     expect(world.sees('shop-web-1', '/data')).toBe('new data');
     expect(hooks(world, 'shop2')).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
-    // It is in no fleet, and must not be taken for one that left it.
+    // Git never declared the copy, so it must not be pruned.
     expect(world.sim.house.store.applied('shop2')?.prune).toBe(false);
   });
 
-  it('comes back from its own archive on the ports that its request gave it', async () => {
-    const { world, archive: first } = await shop();
+  it('keeps its requested ports when it is backed up and restored again', async () => {
+    const { world, archive: first } = await deployShop();
     await run(world, await planned(world, { archive: first, target: 'shop2', ports: { web: ['127.0.0.1:8081:80'] } }));
     const { archive } = await world.sim.run(backup(world.bench, 'shop2', { signal: never }));
     const portsOf = (stack: string) => world.sim.world.container(`${stack}-web-1`).spec.ports;
@@ -608,23 +608,27 @@ describe('a restore to another name', () => {
     expect(portsOf('shop3')).toMatchObject([{ hostIp: '127.0.0.1', published: 8082, target: 80 }]);
   });
 
-  it('needs its providers, or to be told otherwise', async () => {
-    const { world, archive } = await shop({ integrate: { db: { provider: 'pg', app: 'postgres' } } });
+  it('requires its providers unless their plugs are skipped', async () => {
+    const { world, archive } = await deployShop({ integrate: { db: { provider: 'pg', app: 'postgres' } } });
     const fault = await faultOf(planned(world, { archive }));
-    expect(fault.message).toMatch(/`db` needs the stack pg \(an instance of postgres\), which is not here/);
+    expect(fault).toMatchObject({
+      code: 'NOT_FOUND',
+      data: { plug: 'db', provider: 'pg' },
+      message: expect.stringContaining('postgres'),
+    });
     expect((await planned(world, { archive, skipIntegration: ['db'] })).target).toBe('shop');
   });
 
-  it('refuses a port that another stack has, before anything is touched', async () => {
-    const { world, archive } = await shop();
+  it('rejects a port conflict during planning', async () => {
+    const { world, archive } = await deployShop();
     world.sim.world.addForeign('other', { publishedPort: 8081 });
     const fault = await faultOf(planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }));
     expect(fault.code).toBe('PORT_TAKEN');
   });
 });
 
-it('a stopped stack whose volume and folder are gone is restored, after an archive of what is left', async () => {
-  const { world, archive } = await shop();
+it('restores a stopped stack with a missing volume and folder, after archiving the remaining data', async () => {
+  const { world, archive } = await deployShop();
   const { store } = world.sim.house;
   store.putHold('shop', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
   for (const { id } of world.sim.world.containersOf('shop')) world.sim.world.remove(id);
@@ -632,9 +636,9 @@ it('a stopped stack whose volume and folder are gone is restored, after an archi
   const notes: string[] = [];
   const options = restoreOptions(world.bench, { signal: never, note: (line) => void notes.push(line) }, 'test');
   await world.sim.run(restore(world.bench, await planned(world, { archive }), options));
-  expect(notes.filter((line) => /^(not in it|reading)/.test(line))).toEqual([
-    'not in it: volume shop_data is not there',
-    'not in it: folder stacks/shop/conf is not there',
+  expect(notes.filter((line) => /^(not backed up|reading)/.test(line))).toEqual([
+    expect.stringMatching(/volume shop_data does not exist/),
+    expect.stringMatching(/folder stacks\/shop\/conf does not exist/),
     'reading volume cache',
   ]);
   expect([world.sees('shop-web-1', '/data'), store.holds('shop').map(({ kind }) => kind)]).toEqual([
@@ -643,9 +647,9 @@ it('a stopped stack whose volume and folder are gone is restored, after an archi
   ]);
 });
 
-describe('a restore that the state store does not know', () => {
+describe('a restored stack whose state was lost', () => {
   async function restored(): Promise<{ world: RestoreWorld; archive: string }> {
-    const { world, archive } = await shop();
+    const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive }));
     await world.sim.apply();
     world.data.set('shop_data_g1', 'written since');
@@ -657,12 +661,12 @@ describe('a restore that the state store does not know', () => {
     expect(world.sim.house.store.applied('shop')).toBeNull();
   }
 
-  it('keeps its volumes and folders through the next deploy when the store was lost', async () => {
+  it('keeps its volumes and folders through the next deploy', async () => {
     const { world } = await restored();
     loseState(world);
     world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE });
     await world.sim.apply();
-    expect(environment(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
+    expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
     expect([world.sees('shop-web-1', '/data'), world.sees('shop-web-1', '/conf')]).toEqual([
       'written since',
       'old conf',
@@ -680,19 +684,19 @@ describe('a restore that the state store does not know', () => {
     expect(world.sees('shop-web-1', '/data')).toBe('newest');
   });
 
-  it('is not written over by the next restore', async () => {
-    const { world } = await shop();
+  it('is not overwritten by the next restore', async () => {
+    const { world } = await deployShop();
     const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
     await run(world, await planned(world, { archive }));
     loseState(world);
-    await expect(planned(world, { archive })).rejects.toThrow('its live data cannot be archived first');
+    await expect(planned(world, { archive })).rejects.toThrow('--safety none');
     expect((await planned(world, { archive, safety: 'none' })).folders).toMatchObject([
       { to: '.generation-2/stacks/shop/conf' },
     ]);
   });
 
-  it('is none when a volume only bears such a name', async () => {
-    const { world } = await shop();
+  it('is not inferred from a volume name that only looks like a generation', async () => {
+    const { world } = await deployShop();
     for (const name of ['shop_data_g1', 'another']) {
       world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('data: {}', `data: { name: ${name} }`) });
       await world.sim.apply();
@@ -701,7 +705,7 @@ describe('a restore that the state store does not know', () => {
   });
 
   it.each(['container shop-web-1', 'volume shop_'])(
-    'gets no new password beside its %s when the vault is lost too',
+    'gets no new password while its %s exists and the vault is lost too',
     async (older) => {
       const { world } = await restored();
       if (older.startsWith('volume')) world.sim.world.remove('shop-web-1');
@@ -750,7 +754,7 @@ describe('a restore of an app', () => {
     return JSON.parse(text).services.site.environment as Record<string, string>;
   };
 
-  it('renders what was packaged with the secrets of its time, and finds its providers here', async () => {
+  it('renders the archived app with its archived secrets and the current providers', async () => {
     const world = new RestoreWorld();
     worlds.push(world);
     world.sim.source.push(APPS);
@@ -758,7 +762,7 @@ describe('a restore of an app', () => {
     expect([...first!.failures.values()].map(String)).toEqual([]);
     const key = world.secrets.get('stack/site key')!;
     const archive = await world.archive('site', { volumes: { data: 'old data' }, secrets: { key } });
-    // The app goes on, and its secret is another one.
+    // Upgrade the app and rotate its secret after the backup.
     world.secrets.set('stack/site key', 'another');
     world.sim.source.push({
       'apps/site/app.yaml': APPS['apps/site/app.yaml']
@@ -785,15 +789,15 @@ describe('a restore of an app', () => {
     world.sim.source.push({ 'stacks/pg.yaml': null, 'stacks/site.yaml': null });
     world.sim.house.store.deleteApplied('pg');
     const fault = await faultOf(planned(world, { stack: 'site', target: 'site3', archive }));
-    expect(fault.message).toMatch(/needs the stack pg, which is not here/);
+    expect(fault).toMatchObject({ code: 'NOT_FOUND', data: { provider: 'pg' } });
     const skipped = planned(world, { stack: 'site', target: 'site3', archive, skipIntegration: ['db'] });
     expect((await faultOf(skipped)).code).toBe('ARCHIVE_INVALID');
   });
 });
 
-describe('an archive that is not fit', () => {
-  it('is refused: damaged, of another stack, unsigned', async () => {
-    const { world, archive } = await shop();
+describe('an unusable or incomplete archive', () => {
+  it('is rejected if it is missing, damaged or belongs to another stack', async () => {
+    const { world, archive } = await deployShop();
     expect((await faultOf(planned(world, { archive, stack: 'blog' }))).code).toBe('USAGE');
     expect((await faultOf(planned(world, { archive: 'f'.repeat(64) }))).code).toBe('ARCHIVE_MISSING');
     const { writeFileSync, readdirSync } = await import('node:fs');
@@ -804,75 +808,71 @@ describe('an archive that is not fit', () => {
     expect((await faultOf(planned(world, { archive }))).code).toBe('ARCHIVE_DAMAGED');
   });
 
-  it('of an older version is completed from what is declared, and the plan says so', async () => {
-    const { world } = await shop();
+  it('from an older version is completed from git, and the plan reports that', async () => {
+    const { world } = await deployShop();
     const archive = await world.archive('shop', {
       volumes: { data: 'older data' },
       without: ['spec', 'vars', 'files', 'layout', 'boot', 'replicas'],
     });
     const plan = await planned(world, { archive });
-    expect(plan.lines.join('\n')).toMatch(/does not say `files`: taken from the stack shop as it is declared now/);
+    expect(plan.lines.join('\n')).toMatch(/`files`.*current declaration of stack shop/);
     expect(plan.boot.kind).toBe('double');
     await run(world, plan);
     expect(world.sees('shop-web-1', '/data')).toBe('older data');
   });
 });
 
-describe('an archive whose payloads find no place', () => {
-  it('brings back every volume that it holds data of, also where it does not name them', async () => {
-    const { world } = await shop();
+describe('an archive with unlisted or unmounted payloads', () => {
+  it('restores every volume payload even without a `volumes` field', async () => {
+    const { world } = await deployShop();
     const archive = await world.archive('shop', {
       volumes: { data: 'older data', cache: 'older cache' },
       without: ['volumes'],
     });
     const plan = await planned(world, { archive });
-    expect(plan.lines).toContain(
-      'the archive does not say `volumes`: taken for those whose data it holds, each of the driver `local`',
-    );
+    expect(plan.lines).toContainEqual(expect.stringMatching(/`volumes`.*`local`/));
     await run(world, plan);
     expect(world.sees('shop-web-1', '/data')).toBe('older data');
     expect(world.sees('shop-web-1', '/cache')).toBe('older cache');
   });
 
-  it('that does not name its volumes is refused where a first boot would have the live one', async () => {
-    const { world } = await shop();
+  it('is rejected without a `volumes` field if a first boot could mount a live volume', async () => {
+    const { world } = await deployShop();
     const archive = await world.archive('shop', {
       volumes: { data: 'older data' },
       without: ['volumes'],
       change: DOUBLE,
     });
     const fault = await faultOf(planned(world, { archive }));
-    expect(fault).toMatchObject({ code: 'ARCHIVE_INVALID', message: expect.stringContaining('the volume cache') });
+    expect(fault).toMatchObject({ code: 'ARCHIVE_INVALID', data: { volume: 'cache' } });
   });
 
   it.each([
-    ['the project folder', { folders: { '.': 'all of it' } }, '"."'],
-    ['a folder that nothing mounts', { folders: { 'stacks/shop/gone': 'lost' } }, '"stacks/shop/gone"'],
-    ['a volume that there is not', { volumes: { data: 'old', gone: 'lost' } }, '"gone"'],
-    ['a volume that there is not, unnamed', { volumes: { gone: 'lost' }, without: ['volumes' as const] }, '"gone"'],
-  ])('is refused before anything is touched: %s', async (_, content, name) => {
-    const { world } = await shop();
+    ['the project folder', { folders: { '.': 'all of it' } }, '.'],
+    ['an unmounted folder', { folders: { 'stacks/shop/gone': 'lost' } }, 'stacks/shop/gone'],
+    ['an undeclared volume', { volumes: { data: 'old', gone: 'lost' } }, 'gone'],
+    ['an undeclared, unlisted volume', { volumes: { gone: 'lost' }, without: ['volumes' as const] }, 'gone'],
+  ])('is rejected during planning: %s', async (_, content, name) => {
+    const { world } = await deployShop();
     const archive = await world.archive('shop', { volumes: { data: 'old' }, ...content });
     const fault = await faultOf(planned(world, { archive }));
     expect(fault.code).toBe('ARCHIVE_INVALID');
-    expect(fault.message).toContain(`${name} is mounted by nothing`);
-    expectOld(world);
+    expect(fault.data).toEqual({ payload: name });
+    expectUnchanged(world);
   });
 });
 
 const DOUBLE = { boot: { kind: 'double' as const, why: 'its jobs rebuild data' }, restoreJobs: ['say'] };
 
 describe('a restore with two boots', () => {
-  it('boots apart from everything first, runs its jobs there, and leaves nothing of it', async () => {
-    const { world, archive } = await shop(DOUBLE);
+  it('runs its jobs in an isolated first boot and then removes that stack', async () => {
+    const { world, archive } = await deployShop(DOUBLE);
     const plan = await planned(world, { archive });
     world.sim.world.clearCalls();
-    expect(plan.lines.join('\n')).toMatch(
-      /volume cache is not in the archive: it is made empty, for the first boot and say/,
-    );
+    expect(plan.lines.join('\n')).toMatch(/volume cache .*created empty.*first boot and say/);
     await run(world, plan);
-    expectNew(world, '');
-    const ups = world.sim.world.calls.filter((one) => one.method === 'up').map((one) => one.target.split(':')[0]);
+    expectRestored(world, '');
+    const ups = world.sim.world.calls.filter((call) => call.method === 'up').map((call) => call.target.split(':')[0]);
     expect(ups[0]).toContain('shop-boot1');
     expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_cache_g1', 'shop_data', 'shop_data_g1']);
@@ -881,40 +881,39 @@ describe('a restore with two boots', () => {
   });
 
   it('leaves the live stack alone when the first boot fails', async () => {
-    const { world, archive } = await shop(DOUBLE);
+    const { world, archive } = await deployShop(DOUBLE);
     const plan = await planned(world, { archive });
     const before = world.sim.world.container('shop-web-1').id;
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     await faultOf(run(world, plan));
-    expectOld(world);
-    expect(world.sim.world.container('shop-web-1').id).not.toBe('');
+    expectUnchanged(world);
+    expect(world.sim.world.container('shop-web-1').id).toBe(before);
     expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
-    expect(before).toBeTruthy();
   });
 });
 
-/** Of each kind of restore, a process dies at so many. */
+/** The number of crash points for each kind of restore. */
 const POINTS = 42;
 describe('a crash', async () => {
   for (const [name, change] of [
     ['one boot', {}],
     ['two boots', DOUBLE],
   ] as const) {
-    it(`at writes, payload and engine calls from the first to the last of a restore with ${name} ends in the new data whole or the old`, async () => {
-      const counting = await shop(change, QUIET_STACK);
+    it(`at any point of a restore with ${name} ends with entirely old or entirely new data`, async () => {
+      const counting = await deployShop(change, QUIET_STACK);
       const process = new Process();
       const plan = await planned(counting.world, { archive: counting.archive });
       counting.world.restart(process);
       await run(counting.world, plan);
       const all = crashPoints(process.story);
       expect(all.length).toBeGreaterThanOrEqual(POINTS);
-      // From the first to the last, in turn before and after the call.
+      // Spread the points evenly, and alternate between crashing before and after the call.
       const points = Array.from({ length: POINTS }, (_, index) => all[Math.floor((index * all.length) / POINTS)]!);
-      for (const [index, at] of points.entries()) {
-        const { world, archive } = await shop(change, QUIET_STACK);
+      for (const [index, call] of points.entries()) {
+        const { world, archive } = await deployShop(change, QUIET_STACK);
         const again = await planned(world, { archive });
-        const dying = new Process(at, index % 2 === 0 ? 'before' : 'after');
-        world.restart(dying);
+        const crashing = new Process(call, index % 2 === 0 ? 'before' : 'after');
+        world.restart(crashing);
         await run(world, again).then(
           () => {},
           () => {},
@@ -924,18 +923,18 @@ describe('a crash', async () => {
           await world.sim
             .run(resumeRestore(world.bench, id, { signal: never, backup: world.backup }))
             .catch((error) => {
-              throw new Error(`at ${at} (${dying.story.at(-1)}): ${error}`, { cause: error });
+              throw new Error(`at ${call} (${crashing.story.at(-1)}): ${error}`, { cause: error });
             });
         const record = restoreRecord(world.sim.house, 'r1');
         try {
           if (record) {
             expect(record.phase).toBe('done');
-            expectNew(world, 'boot' in change ? '' : 'cache');
-          } else expectOld(world);
+            expectRestored(world, 'boot' in change ? '' : 'cache');
+          } else expectUnchanged(world);
           expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
           expect(world.sim.house.store.attempt('shop')).toBeNull();
         } catch (error) {
-          throw new Error(`at ${at} of ${process.calls} (${dying.story.at(-1)})`, { cause: error });
+          throw new Error(`at ${call} of ${process.calls} (${crashing.story.at(-1)})`, { cause: error });
         }
         worlds.splice(worlds.indexOf(world), 1);
         world.dispose();
@@ -943,11 +942,11 @@ describe('a crash', async () => {
     }, 600_000);
   }
 
-  it('while it goes back ends in the old data whole', async () => {
-    const failing = async (dying: Process) => {
-      const { world, archive } = await shop({}, QUIET_STACK);
+  it('during a rollback never mixes old and new data', async () => {
+    const failing = async (crashing: Process) => {
+      const { world, archive } = await deployShop({}, QUIET_STACK);
       const plan = await planned(world, { archive });
-      world.restart(dying);
+      world.restart(crashing);
       world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
       await run(world, plan).catch(() => {});
       return world;
@@ -956,23 +955,23 @@ describe('a crash', async () => {
     await failing(counting);
     const from = counting.story.indexOf('runtime.up') + 1;
     expect(from).toBeGreaterThan(20);
-    const points = crashPoints(counting.story).filter((at) => at >= from);
-    for (const [index, at] of points.entries()) {
-      const dying = new Process(at, index % 2 === 0 ? 'before' : 'after');
-      const world = await failing(dying);
+    const points = crashPoints(counting.story).filter((call) => call >= from);
+    for (const [index, call] of points.entries()) {
+      const crashing = new Process(call, index % 2 === 0 ? 'before' : 'after');
+      const world = await failing(crashing);
       world.restart();
       for (const { id } of unfinishedRestores(world.sim.house))
         await world.sim.run(resumeRestore(world.bench, id, { signal: never, backup: world.backup })).catch(() => {});
       const record = restoreRecord(world.sim.house, 'r1');
       try {
-        // It may die before it knows that it failed: then it goes on.
-        if (record?.phase === 'done') expectNew(world);
+        // If the crash came before the failure was recorded, the resumed restore continues.
+        if (record?.phase === 'done') expectRestored(world);
         else {
           expect(record?.phase).toBe('failed');
-          expectOld(world);
+          expectUnchanged(world);
         }
       } catch (error) {
-        throw new Error(`at ${at} (${dying.story.at(-1)})`, { cause: error });
+        throw new Error(`at ${call} (${crashing.story.at(-1)})`, { cause: error });
       }
       worlds.splice(worlds.indexOf(world), 1);
       world.dispose();

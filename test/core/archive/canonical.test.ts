@@ -13,7 +13,7 @@ describe('canonical JSON', () => {
     ],
     ['\u000f\n"\\/<script>', '"\\u000f\\n\\"\\\\/<script>"'],
     [-0, '0'],
-  ])('of %j is one text', (value, expected) => {
+  ])('encodes %j in its canonical form', (value, expected) => {
     expect(canonicalText(value)).toBe(expected);
   });
 
@@ -26,11 +26,11 @@ describe('canonical JSON', () => {
     [{ a: undefined }],
     [() => 1],
     [1n],
-  ])('refuses %s, which JSON cannot hold exactly', (value) => {
+  ])('rejects %s, which JSON cannot represent exactly', (value) => {
     expect(() => canonicalText(value)).toThrow();
   });
 
-  it('gives every value back, and the same text for the same value', () => {
+  it('round-trips values and encodes them deterministically', () => {
     fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 5 }), (value) => {
         let text: string;
@@ -45,7 +45,7 @@ describe('canonical JSON', () => {
     );
   });
 
-  it('refuses what is nested too deep, before and after parsing', () => {
+  it('detects excessive nesting before and after parsing', () => {
     let value: unknown = 1;
     for (let index = 0; index < 70; index++) value = [value];
     expect(() => canonicalText(value)).toThrow(/deeper/);

@@ -20,25 +20,28 @@ const hard = (path: string, target: string) => entry(path, 'hardlink', target);
 const code = (entries: readonly ArchiveEntry[], limits: Partial<EntryLimits> = {}): string | null =>
   checkEntries(entries, { ...ENTRY_LIMITS, ...limits })?.code ?? null;
 
-describe('entries that may be written', () => {
+describe('accepted entries', () => {
   it.each<[string, readonly ArchiveEntry[]]>([
     [
       'a tree as tar writes it',
       [folder('./'), folder('./a/'), entry('./a/b'), link('./a/c', 'b'), hard('./d', './a/b')],
     ],
-    ['a folder after what lies in it', [entry('a/b'), folder('a')]],
-    ['names with odd but plain characters', [entry('a\\b'), entry('..a'), entry('a..'), entry(' '), entry('é\n')]],
-    ['a link that means something only in the container', [link('current', '/srv/app/v1'), link('up', '../../x')]],
-    ['a pipe, which a service left', [entry('spool/pipe', 'fifo')]],
+    ['a directory listed after its contents', [entry('a/b'), folder('a')]],
+    [
+      'names with unusual but harmless characters',
+      [entry('a\\b'), entry('..a'), entry('a..'), entry(' '), entry('é\n')],
+    ],
+    ['symlinks that resolve only inside the container', [link('current', '/srv/app/v1'), link('up', '../../x')]],
+    ['a named pipe', [entry('spool/pipe', 'fifo')]],
     ['a hard link to a symlink', [link('a', 'b'), hard('c', 'a')]],
-    ['a name of 255 bytes that are no UTF-8', [entry('\udcff'.repeat(255))]],
-    ['nothing', []],
+    ['a name of 255 non-UTF-8 bytes', [entry('\udcff'.repeat(255))]],
+    ['an empty list', []],
   ])('%s', (_, entries) => {
     expect(code(entries)).toBeNull();
   });
 });
 
-describe('entries that are refused', () => {
+describe('rejected entries', () => {
   it.each<[string, readonly ArchiveEntry[]]>([
     ['ENTRY_NAME_EMPTY', [entry('')]],
     ['ENTRY_NAME_EMPTY', [entry('./')]],
@@ -79,7 +82,7 @@ describe('entries that are refused', () => {
     expect(code(entries)).toBe(expected);
   });
 
-  it('beyond the limits: one file, all files, their number', () => {
+  it('enforces the file size, total size and entry count limits', () => {
     const sized = (path: string, sizeBytes: number) => entry(path, 'file', null, sizeBytes);
     const limits = { maxFileBytes: 100, maxTotalBytes: 150, maxEntries: 3 };
     expect(code([sized('a', 101)], limits)).toBe('ENTRY_TOO_LARGE');
@@ -88,7 +91,7 @@ describe('entries that are refused', () => {
     expect(code([folder('a'), folder('b'), folder('c'), folder('d')], limits)).toBe('ENTRIES_TOO_MANY');
   });
 
-  it('when this host reads the tree itself: links that lead out of it', () => {
+  it('rejects escaping symlinks under the `inside` policy', () => {
     const inside = (entries: readonly ArchiveEntry[]) => code(entries, { symlinks: 'inside' });
     expect(inside([link('a/b/c', '../../d')])).toBeNull();
     expect(inside([link('a', './b//c/..')])).toBeNull();
@@ -102,10 +105,10 @@ describe('entries that are refused', () => {
       expect(inside([link(path, target)]), `${path} → ${target}`).toBe('ENTRY_LINK_ESCAPE');
   });
 
-  it('are named without moving the cursor of a terminal', () => {
-    const mistake = new EntryCheck().add(entry(`/\u001b[2J${'x'.repeat(400)}`))!;
-    expect(mistake.summary).not.toContain('\u001b');
-    expect(mistake.path).toHaveLength(200);
-    expect(mistake.summary).toContain(ENTRY_CODES.ENTRY_ABSOLUTE);
+  it('escapes and truncates paths in errors', () => {
+    const error = new EntryCheck().add(entry(`/\u001b[2J${'x'.repeat(400)}`))!;
+    expect(error.summary).not.toContain('\u001b');
+    expect(error.path).toHaveLength(200);
+    expect(error.summary).toContain(ENTRY_CODES.ENTRY_ABSOLUTE);
   });
 });

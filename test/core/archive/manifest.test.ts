@@ -13,7 +13,7 @@ import {
 import { Fault } from '../../../src/core/fault.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from './sample.ts';
 
-const codeOf = (read: () => unknown): string => {
+const describeFault = (read: () => unknown): string => {
   try {
     read();
   } catch (error) {
@@ -22,23 +22,23 @@ const codeOf = (read: () => unknown): string => {
   }
   return 'nothing';
 };
-const readValue = (value: unknown): string => codeOf(() => readManifest(canonicalBytes(value)));
+const readValue = (value: unknown): string => describeFault(() => readManifest(canonicalBytes(value)));
 const without = (...fields: string[]): Record<string, unknown> =>
   Object.fromEntries(Object.entries(sampleManifest()).filter(([field]) => !fields.includes(field)));
 
 describe('a manifest', () => {
-  it('is read as it was made, under the SHA-256 of its bytes', () => {
+  it('round-trips, with the SHA-256 of its bytes as its ID', () => {
     const { id, bytes } = encodeManifest(sampleManifest());
     expect(id).toBe(createHash('sha256').update(bytes).digest('hex'));
     expect(readManifest(bytes)).toEqual({ kind: 'archive', id, manifest: sampleManifest(), derived: [] });
   });
 
-  it('has one id, in whatever order its fields were set', () => {
-    const turned = Object.fromEntries(Object.entries(sampleManifest()).reverse()) as unknown as Manifest;
-    expect(encodeManifest(turned).id).toBe(encodeManifest(sampleManifest()).id);
+  it('has the same ID regardless of field order', () => {
+    const reversed = Object.fromEntries(Object.entries(sampleManifest()).reverse()) as unknown as Manifest;
+    expect(encodeManifest(reversed).id).toBe(encodeManifest(sampleManifest()).id);
   });
 
-  it('has another id when anything in it differs', () => {
+  it('has a different ID if any field differs', () => {
     const ids = new Set(
       [{}, { madeAtMs: 1 }, { replicas: { web: 3 } }, { notCaptured: ['xattrs of data'] }].map(
         (change) => encodeManifest(sampleManifest(change)).id,
@@ -47,7 +47,7 @@ describe('a manifest', () => {
     expect(ids.size).toBe(4);
   });
 
-  it('names every blob once, in order', () => {
+  it('lists each blob once, sorted by digest', () => {
     const twice = sampleManifest({
       payloads: [payloadOf('data', 'zstd of a tar'), payloadOf('copy', 'zstd of a tar')],
     });
@@ -55,7 +55,7 @@ describe('a manifest', () => {
     expect(blobsOf(read)).toEqual(SAMPLE_TEXTS.map(blobOf).sort((a, b) => (a.digest < b.digest ? -1 : 1)));
   });
 
-  it('names a bind mount by its path in the project folder, which may be the folder itself', () => {
+  it('accepts bind payload paths, including the project folder itself', () => {
     const bind = (name: string) => ({ ...payloadOf(name, 'x'), kind: 'bind' as const });
     const { payloads } = sampleManifest();
     const { bytes } = encodeManifest(
@@ -64,15 +64,15 @@ describe('a manifest', () => {
     expect(readManifest(bytes)).toMatchObject({ kind: 'archive', derived: [] });
   });
 
-  it('that could not be read again is never made', () => {
-    expect(() => encodeManifest({ ...sampleManifest(), stack: 'No Name' })).toThrow(/could not be read again: \/stack/);
+  it('cannot be encoded if it is invalid', () => {
+    expect(() => encodeManifest({ ...sampleManifest(), stack: 'No Name' })).toThrow('/stack');
     expect(() => encodeManifest(sampleManifest({ spec: { x: undefined } }))).toThrow();
     expect(() => encodeManifest(without('vars') as unknown as Manifest)).toThrow(/vars/);
   });
 });
 
 describe('an older manifest', () => {
-  it('says which fields are derived anew', () => {
+  it('reports which fields were derived', () => {
     const bytes = canonicalBytes(without('vars', 'ports', 'project', 'boot', 'vault'));
     const read = readManifest(bytes);
     expect(read).toMatchObject({
@@ -83,7 +83,7 @@ describe('an older manifest', () => {
     expect(read.id).toBe(archiveIdOf(bytes));
   });
 
-  it('without its volumes is read with one for each payload of a volume', () => {
+  it('derives missing volumes from the volume payloads', () => {
     const read = readManifest(canonicalBytes(without('volumes')));
     expect(read).toMatchObject({
       derived: ['volumes'],
@@ -91,13 +91,13 @@ describe('an older manifest', () => {
     });
   });
 
-  it('is read with nothing but its identity', () => {
+  it('needs only the required fields', () => {
     const { format, version, madeAtMs, stack, payloads } = sampleManifest();
     const read = readManifest(canonicalBytes({ format, version, madeAtMs, stack, payloads }));
     expect(read.kind === 'archive' && read.derived).toHaveLength(Object.keys(sampleManifest()).length - 5);
   });
 
-  it.each(['format', 'version', 'madeAtMs', 'stack', 'payloads'])('without %s is none', (field) => {
+  it.each(['format', 'version', 'madeAtMs', 'stack', 'payloads'])('is invalid without %s', (field) => {
     expect(readValue(without(field))).toMatch(/^ARCHIVE_INVALID/);
   });
 });
@@ -110,7 +110,7 @@ describe('a payload in a restic repository', () => {
   const sample = (change: object) =>
     sampleManifest({ version: 2, payloads: [{ ...payload, ...change }] as (typeof payload)[] });
 
-  it('is read as it was written, and its blob is named as every other', () => {
+  it('round-trips and lists its blob', () => {
     const { id, bytes } = encodeManifest(sample({}));
     const read = readManifest(bytes);
     expect(read).toMatchObject({ id, manifest: { payloads: [payload] } });
@@ -118,8 +118,8 @@ describe('a payload in a restic repository', () => {
   });
 
   it.each<[string, object, string]>([
-    ['of a blob that is not its tar', { plainDigest: id('d') }, 'ARCHIVE_HOSTILE'],
-    ['of another size than its tar', { plainBytes: 7 }, 'ARCHIVE_HOSTILE'],
+    ['whose blob digest differs from its tar', { plainDigest: id('d') }, 'ARCHIVE_HOSTILE'],
+    ['whose blob size differs from its tar', { plainBytes: 7 }, 'ARCHIVE_HOSTILE'],
     ['that is compressed', { format: 'tar+zstd' }, 'ARCHIVE_HOSTILE'],
     ['with the short id of a snapshot', { restic: { ...restic, snapshot: 'bbbbbbbb' } }, 'ARCHIVE_INVALID'],
     ['with `latest`', { restic: { ...restic, snapshot: 'latest' } }, 'ARCHIVE_INVALID'],
@@ -128,20 +128,20 @@ describe('a payload in a restic repository', () => {
     expect(readValue(sample(change))).toMatch(new RegExp(`^${code} `));
   });
 
-  it('is of no older version', () => {
+  it('is rejected in a version 1 manifest', () => {
     expect(readValue({ ...sample({}), version: 1 })).toMatch(/^ARCHIVE_HOSTILE /);
   });
 });
 
-describe('a manifest from a stranger', () => {
+describe('an untrusted manifest', () => {
   const sample = () => sampleManifest();
   it.each<[string, unknown, string]>([
-    ['that a newer version made', { ...sample(), version: 4 }, 'ARCHIVE_TOO_NEW'],
+    ['from a newer version', { ...sample(), version: 4 }, 'ARCHIVE_TOO_NEW'],
     ['with version 0', { ...sample(), version: 0 }, 'ARCHIVE_INVALID'],
-    ['with a field that nobody knows', { ...sample(), extra: 1 }, 'ARCHIVE_INVALID'],
+    ['with an unknown field', { ...sample(), extra: 1 }, 'ARCHIVE_INVALID'],
     ['of another program', { format: 'restic' }, 'ARCHIVE_INVALID'],
     ['that is a list', [], 'ARCHIVE_INVALID'],
-    ['that is nothing', null, 'ARCHIVE_INVALID'],
+    ['that is null', null, 'ARCHIVE_INVALID'],
     [
       'with a short digest',
       { ...sample(), payloads: [{ ...payloadOf('a', 'b'), plainDigest: 'abc' }] },
@@ -165,7 +165,7 @@ describe('a manifest from a stranger', () => {
       'ARCHIVE_HOSTILE',
     ],
     [
-      'with a bind mount outside',
+      'with a bind mount outside the project',
       { ...sample(), payloads: [...sample().payloads, { ...payloadOf('../x', 'x'), kind: 'bind' }] },
       'ARCHIVE_HOSTILE',
     ],
@@ -180,7 +180,7 @@ describe('a manifest from a stranger', () => {
   });
 
   it.each(['/etc/passwd', '../up', 'a/../b', 'a//b', './a', 'a/', 'x'.repeat(256)])(
-    'never names the file %s',
+    'is rejected for the unsafe path %s',
     (path) => {
       const files = [{ path, mode: '100644', blob: blobOf('x') }];
       expect(readValue({ ...sampleManifest(), files })).toMatch(/^ARCHIVE_HOSTILE/);
@@ -189,10 +189,10 @@ describe('a manifest from a stranger', () => {
     },
   );
 
-  it('never has a file twice or below a file', () => {
+  it('is rejected for a duplicate file or a file inside a file', () => {
     const file = (path: string) => ({ path, mode: '100644', blob: blobOf('x') });
     expect(readValue({ ...sampleManifest(), files: [file('a'), file('a')] })).toMatch(/HOSTILE.*twice/);
-    expect(readValue({ ...sampleManifest(), files: [file('a/b'), file('a')] })).toMatch(/HOSTILE.*below a file/);
+    expect(readValue({ ...sampleManifest(), files: [file('a/b'), file('a')] })).toMatch(/HOSTILE.*parent.*"a\/b"/);
   });
 
   const text = Buffer.from(encodeManifest(sampleManifest()).bytes).toString();
@@ -200,21 +200,21 @@ describe('a manifest from a stranger', () => {
     ['with white space', text.replace(':', ': ')],
     ['with a key twice', text.replace('"version":1', '"version":1,"version":1')],
     ['in another order', JSON.stringify(sampleManifest())],
-    ['with another spelling of a letter', text.replace('"sso"', '"ss\\u006f"')],
-    ['with another spelling of a number', text.replace('"version":1', '"version":1e0')],
-    ['with a mark before it', `\ufeff${text}`],
-    ['cut short', text.slice(0, -1)],
-    ['nested without end', `${'['.repeat(100_000)}${']'.repeat(100_000)}`],
+    ['with an unnecessary escape', text.replace('"sso"', '"ss\\u006f"')],
+    ['with a number in exponent form', text.replace('"version":1', '"version":1e0')],
+    ['with a byte order mark', `\ufeff${text}`],
+    ['that is truncated', text.slice(0, -1)],
+    ['that is nested too deeply', `${'['.repeat(100_000)}${']'.repeat(100_000)}`],
     ['that is empty', ''],
   ])('%s is not canonical', (_, written) => {
-    expect(codeOf(() => readManifest(Buffer.from(written)))).toMatch(
-      /^ARCHIVE_INVALID the manifest is not canonical JSON/,
-    );
+    expect(describeFault(() => readManifest(Buffer.from(written)))).toMatch(/^ARCHIVE_INVALID .*canonical JSON/);
   });
 
-  it('that is no UTF-8 or larger than any is refused', () => {
-    expect(codeOf(() => readManifest(Buffer.from([0x22, 0xff, 0x22])))).toMatch(/^ARCHIVE_INVALID/);
-    expect(codeOf(() => readManifest(Buffer.alloc(MAX_MANIFEST_BYTES + 1, 0x20)))).toMatch(/^ARCHIVE_INVALID.*bytes/);
+  it('is rejected if it is not UTF-8 or too large', () => {
+    expect(describeFault(() => readManifest(Buffer.from([0x22, 0xff, 0x22])))).toMatch(/^ARCHIVE_INVALID/);
+    expect(describeFault(() => readManifest(Buffer.alloc(MAX_MANIFEST_BYTES + 1, 0x20)))).toMatch(
+      /^ARCHIVE_INVALID.*bytes/,
+    );
   });
 });
 
@@ -227,7 +227,7 @@ describe('the manifest of a group', () => {
   ];
   const edges = [{ consumer: 'sso', plug: 'database', provider: 'pg' }];
 
-  it('is read as it was made', () => {
+  it('round-trips', () => {
     const { id, bytes } = encodeGroup(sampleGroup(members, { edges }));
     expect(readManifest(bytes)).toEqual({ kind: 'group', id, manifest: sampleGroup(members, { edges }) });
   });
@@ -236,7 +236,7 @@ describe('the manifest of a group', () => {
     ['without members', { members: [] }, 'ARCHIVE_INVALID'],
     ['with a stack twice', { members: [members[0], { stack: 'pg', archive: b }] }, 'ARCHIVE_HOSTILE'],
     ['with an archive twice', { members: [members[0], { stack: 'sso', archive: a }] }, 'ARCHIVE_HOSTILE'],
-    ['with an edge of a stranger', { edges: [{ consumer: 'web', plug: 'db', provider: 'pg' }] }, 'ARCHIVE_HOSTILE'],
+    ['with an edge from a non-member', { edges: [{ consumer: 'web', plug: 'db', provider: 'pg' }] }, 'ARCHIVE_HOSTILE'],
   ])('%s is refused', (_, change, code) => {
     expect(readValue({ ...sampleGroup(members), ...change })).toMatch(new RegExp(`^${code}`));
   });

@@ -1,4 +1,4 @@
-// The order of a recover: providers first, names rewritten everywhere, and what cannot be ordered is refused.
+// Tests the ordering and renaming of stacks in a group recovery.
 import { describe, expect, it } from 'vitest';
 import { type RecoverInput, recoverOrder } from '../../../src/core/archive/recover-order.ts';
 
@@ -17,48 +17,47 @@ const GROUP: RecoverInput = {
   ],
   stacks: ['site', 'pg', 'api', 'mail'],
 };
-const named = (input: RecoverInput) => recoverOrder(input).map((layer) => layer.map((one) => one.target));
+const listTargets = (input: RecoverInput) => recoverOrder(input).map((layer) => layer.map((node) => node.target));
 
-describe('the order of a recover', () => {
-  for (const [what, change, expected] of [
-    ['puts providers before their consumers, and equals by name', {}, [['mail', 'pg'], ['api'], ['site']]],
-    ['leaves out what is not wanted', { stacks: ['site', 'api'] }, [['api'], ['site']]],
+describe('recovery order', () => {
+  for (const [title, change, expected] of [
+    ['puts providers before consumers and sorts each layer by name', {}, [['mail', 'pg'], ['api'], ['site']]],
+    ['omits stacks that were not requested', { stacks: ['site', 'api'] }, [['api'], ['site']]],
     ['drops the edges of a skipped plug', { skipIntegration: ['backend'] }, [['mail', 'pg', 'site'], ['api']]],
-    [
-      'needs both plugs of a provider gone to drop it',
-      { skipIntegration: ['db'] },
-      [['mail', 'pg'], ['api'], ['site']],
-    ],
+    ['keeps a provider while any plug still uses it', { skipIntegration: ['db'] }, [['mail', 'pg'], ['api'], ['site']]],
     ['sorts by the new names', { rename: { pg: 'a', mail: 'z' } }, [['a', 'z'], ['api'], ['site']]],
   ] as const)
-    it(what, () => expect(named({ ...GROUP, ...change })).toEqual(expected));
+    it(title, () => expect(listTargets({ ...GROUP, ...change })).toEqual(expected));
 
-  it('rewrites the provider of every consumer of a renamed stack, and leaves others as the archive says', () => {
+  it('points consumers at a renamed provider and leaves other plugs unchanged', () => {
     const nodes = recoverOrder({ ...GROUP, rename: { pg: 'pg2' } }).flat();
-    expect(nodes.find((one) => one.stack === 'api')).toEqual({
+    expect(nodes.find((node) => node.stack === 'api')).toEqual({
       stack: 'api',
       target: 'api',
       archive: 'b',
       integrate: { db: 'pg2', replica: 'pg2' },
       needs: ['pg2'],
     });
-    expect(nodes.find((one) => one.stack === 'site')).toMatchObject({ integrate: { backend: 'api' }, needs: ['api'] });
+    expect(nodes.find((node) => node.stack === 'site')).toMatchObject({
+      integrate: { backend: 'api' },
+      needs: ['api'],
+    });
   });
 
   it('swaps two names without confusing them', () => {
     const nodes = recoverOrder({ ...GROUP, rename: { pg: 'mail', mail: 'pg' } }).flat();
-    expect(nodes.find((one) => one.stack === 'api')?.needs).toEqual(['mail']);
-    expect(nodes.find((one) => one.target === 'mail')?.archive).toBe('a');
+    expect(nodes.find((node) => node.stack === 'api')?.needs).toEqual(['mail']);
+    expect(nodes.find((node) => node.target === 'mail')?.archive).toBe('a');
   });
 
-  const circle = [...GROUP.edges, { consumer: 'pg', plug: 'ui', provider: 'site' }];
-  for (const [what, change, code, words] of [
-    ['a circle', { edges: circle }, 'ARCHIVE_INVALID', /in a circle.*(api → pg → site → api)/],
-    ['a stack that the archive does not hold', { stacks: ['pg', 'blog'] }, 'NOT_FOUND', /no stack blog/],
-    ['a new name for what is not recovered', { stacks: ['pg'], rename: { api: 'b' } }, 'USAGE', /stack api/],
-    ['two of one name', { rename: { pg: 'api' } }, 'USAGE', /both be recovered as api/],
+  const cycle = [...GROUP.edges, { consumer: 'pg', plug: 'ui', provider: 'site' }];
+  for (const [title, change, code, pattern] of [
+    ['a cycle', { edges: cycle }, 'ARCHIVE_INVALID', /api → pg → site → api/],
+    ['a stack that is not in the archive', { stacks: ['pg', 'blog'] }, 'NOT_FOUND', /stack blog/],
+    ['renaming a stack that is not recovered', { stacks: ['pg'], rename: { api: 'b' } }, 'USAGE', /stack api/],
+    ['two stacks with the same target', { rename: { pg: 'api' } }, 'USAGE', /pg and api/],
   ] as const)
-    it(`refuses ${what}`, () => {
+    it(`refuses ${title}`, () => {
       let thrown: unknown;
       try {
         recoverOrder({ ...GROUP, ...change });
@@ -66,10 +65,14 @@ describe('the order of a recover', () => {
         thrown = error;
       }
       expect(thrown).toMatchObject({ code });
-      expect(String(thrown)).toMatch(words);
+      expect(String(thrown)).toMatch(pattern);
     });
 
-  it('orders what a skipped plug cuts out of a circle', () => {
-    expect(named({ ...GROUP, edges: circle, skipIntegration: ['ui'] })).toEqual([['mail', 'pg'], ['api'], ['site']]);
+  it('accepts a cycle that a skipped plug breaks', () => {
+    expect(listTargets({ ...GROUP, edges: cycle, skipIntegration: ['ui'] })).toEqual([
+      ['mail', 'pg'],
+      ['api'],
+      ['site'],
+    ]);
   });
 });

@@ -1,4 +1,4 @@
-// Sample: one manifest that uses every field, for the tests of whatever reads or stores manifests.
+// Sample manifests for tests that read or store archives.
 import { createHash } from 'node:crypto';
 import type { GroupManifest, Manifest } from '../../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../src/core/archive/payload.ts';
@@ -27,7 +27,7 @@ export const FILE_TEXT = 'listen: 80\n';
 export const APP_TEXT = 'apiVersion: windlass/v1\nkind: App\nversion: "26.0"\n';
 export const VOLUME_TEXT = 'zstd of a tar';
 
-/** Blobs that `sampleManifest()` names. */
+/** The contents of the blobs that `sampleManifest()` references. */
 export const SAMPLE_TEXTS = [SECRET_TEXT, FILE_TEXT, APP_TEXT, VOLUME_TEXT] as const;
 
 export function sampleManifest(change: Partial<Manifest> = {}): Manifest {

@@ -1,12 +1,12 @@
-// Where a store lies, from what windlass.yaml says.
+// Tests the validation of archive store settings.
 import { describe, expect, it } from 'vitest';
 import { type SaidStore, storePlaceOf } from '../../../src/core/archive/store-place.ts';
 
 const SFTP: SaidStore = { kind: 'sftp', url: 'sftp://u@h/p', sshKeyFile: '/k', hostKey: 'SHA256:x' };
 
-describe('the place of a store', () => {
+describe('archive store settings', () => {
   it.each<[string, SaidStore, object]>([
-    ['nothing said', {}, { kind: 'dir', directory: null }],
+    ['the defaults', {}, { kind: 'dir', directory: null }],
     ['a folder', { directory: '/a' }, { kind: 'dir', directory: '/a' }],
     [
       'AWS',
@@ -14,7 +14,7 @@ describe('the place of a store', () => {
       { endpoint: null, pathStyle: false, region: 'eu-central-1', prefix: '', credentials: { kind: 'env' } },
     ],
     [
-      'an S3 server of one’s own',
+      'a self-hosted S3 server',
       { kind: 's3', url: 'https://s3.example:9000', bucket: 'b', prefix: '/a/b/', credentialsFile: '/c' },
       {
         endpoint: 'https://s3.example:9000',
@@ -37,33 +37,37 @@ describe('the place of a store', () => {
       { ...SFTP, hostKey: undefined as never, knownHostsFile: '/n' },
       { hostKey: { kind: 'file', path: '/n' } },
     ],
-  ])('is understood: %s', (_, said, wanted) => {
-    expect(storePlaceOf(said, 'archives')).toMatchObject(wanted);
+  ])('accepts %s', (_, config, expected) => {
+    expect(storePlaceOf(config, 'archives')).toMatchObject(expected);
   });
 
   it.each<[string, SaidStore, RegExp]>([
-    ['a bucket of a folder', { bucket: 'b' }, /archives\.bucket means nothing to a store of kind dir/],
-    ['no bucket', { kind: 's3', region: 'r' }, /archives\.bucket is missing/],
-    ['neither server nor region', { kind: 's3', bucket: 'b' }, /neither url .* nor region/],
-    ['half a key', { kind: 's3', bucket: 'b', region: 'r', accessKey: 'ref+env://A' }, /go together/],
+    ['a bucket on a directory store', { bucket: 'b' }, /archives\.bucket .*kind dir/],
+    ['no bucket', { kind: 's3', region: 'r' }, /archives\.bucket .*required/],
+    ['neither server nor region', { kind: 's3', bucket: 'b' }, /url .* region/],
+    [
+      'an access key without a secret key',
+      { kind: 's3', bucket: 'b', region: 'r', accessKey: 'ref+env://A' },
+      /archives\.accessKey .*archives\.secretKey/,
+    ],
     [
       'two kinds of keys',
       { kind: 's3', bucket: 'b', region: 'r', accessKey: 'x', secretKey: 'y', credentialsFile: '/c' },
-      /one of them/,
+      /credentialsFile .*accessKey/,
     ],
-    ['a password in a URL', { kind: 's3', bucket: 'b', url: 'https://me:hush@h' }, /without a user/],
+    ['a password in an S3 URL', { kind: 's3', bucket: 'b', url: 'https://me:hush@h' }, /archives\.url .*credentials/],
     ['another protocol', { kind: 's3', bucket: 'b', url: 'ftp://h' }, /http or https/],
-    ['a prefix that leads out', { kind: 's3', bucket: 'b', region: 'r', prefix: 'a/../..' }, /no folder/],
-    ['a password of SFTP in the URL', { ...SFTP, url: 'sftp://me:hush@h/p' }, /without a password/],
-    ['nobody', { ...SFTP, url: 'sftp://h/p' }, /USER@HOST/],
-    ['no folder', { ...SFTP, url: 'sftp://u@h/' }, /no folder/],
-    ['a folder that leads out', { ...SFTP, url: 'sftp://u@h/~/a/%2e%2e/%2e%2e/b/..%2f' }, /no folder/],
-    ['no host key', { kind: 'sftp', url: 'sftp://u@h/p', sshKeyFile: '/k' }, /server's key/],
-    ['nothing to log in with', { kind: 'sftp', url: 'sftp://u@h/p', hostKey: 'SHA256:x' }, /log in/],
-    ['a bucket of SFTP', { ...SFTP, bucket: 'b' }, /archives\.bucket means nothing/],
-  ])('is refused: %s', (_, said, words) => {
-    const place = storePlaceOf(said, 'archives');
-    expect('wrong' in place ? place.wrong : '').toMatch(words);
+    ['a prefix with `..`', { kind: 's3', bucket: 'b', region: 'r', prefix: 'a/../..' }, /archives\.prefix/],
+    ['a password in an SFTP URL', { ...SFTP, url: 'sftp://me:hush@h/p' }, /archives\.url .*password/],
+    ['no user', { ...SFTP, url: 'sftp://h/p' }, /USER@HOST/],
+    ['no directory', { ...SFTP, url: 'sftp://u@h/' }, /archives\.url .*directory/],
+    ['a directory with `..`', { ...SFTP, url: 'sftp://u@h/~/a/%2e%2e/%2e%2e/b/..%2f' }, /archives\.url .*directory/],
+    ['no host key', { kind: 'sftp', url: 'sftp://u@h/p', sshKeyFile: '/k' }, /hostKey .*knownHostsFile/],
+    ['no credentials', { kind: 'sftp', url: 'sftp://u@h/p', hostKey: 'SHA256:x' }, /sshKeyFile .*password/],
+    ['a bucket on an SFTP store', { ...SFTP, bucket: 'b' }, /archives\.bucket .*kind sftp/],
+  ])('rejects %s', (_, config, pattern) => {
+    const place = storePlaceOf(config, 'archives');
+    expect('wrong' in place ? place.wrong : '').toMatch(pattern);
     expect(JSON.stringify(place)).not.toContain('hush');
   });
 });

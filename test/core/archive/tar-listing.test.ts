@@ -16,11 +16,11 @@ import {
 function list(tar: Buffer, pieces: readonly number[] = [tar.length]): { entries: TarEntry[]; summary: TarSummary } {
   const entries: TarEntry[] = [];
   const listing = new TarListing({ onEntry: (entry) => void entries.push(entry), fingerprint: true });
-  let at = 0;
-  for (let index = 0; at < tar.length; index += 1) {
+  let position = 0;
+  for (let index = 0; position < tar.length; index += 1) {
     const size = Math.max(1, pieces[index % pieces.length]!);
-    listing.write(tar.subarray(at, at + size));
-    at += size;
+    listing.write(tar.subarray(position, position + size));
+    position += size;
   }
   return { entries, summary: listing.end() };
 }
@@ -65,8 +65,8 @@ const sparse = (path: string, size: number, pieces: readonly (readonly [number, 
     ],
   });
 
-describe('the listing of a tar', () => {
-  it('names every entry with its owner, mode, size, link, time and attributes', () => {
+describe('a tar listing', () => {
+  it('reports the owner, mode, size, link, time and attributes of every entry', () => {
     const { entries, summary } = list(tarOf(TREE));
     expect(entries.map((entry) => [plainName(entry.path), entry.type, entry.size])).toEqual([
       ['.', 'directory', 0],
@@ -93,7 +93,7 @@ describe('the listing of a tar', () => {
     });
   });
 
-  it('is the same whatever pieces the stream comes in', () => {
+  it('does not depend on chunk boundaries', () => {
     const tar = tarOf(TREE);
     const whole = list(tar);
     fc.assert(
@@ -119,7 +119,7 @@ describe('the listing of a tar', () => {
     expect(entries).toMatchObject([{ path: long, linkTarget: `${long}/target` }]);
   });
 
-  it('keeps two names that are no UTF-8 apart', () => {
+  it('keeps different non-UTF-8 names distinct', () => {
     const { entries } = list(
       tarOf([file('x'), { path: Buffer.from([0x61, 0xe4]) }, { path: Buffer.from([0x61, 0xe5]) }]),
     );
@@ -138,19 +138,19 @@ describe('the listing of a tar', () => {
     ['name', file('./g', 'x')],
     ['type', folder('./f')],
   ];
-  it.each(changes)('has another digest of its list when one %s differs', (_, changed) => {
+  it.each(changes)('has a different entry digest if the %s differs', (_, changed) => {
     const digest = (entry: MadeEntry) => list(tarOf([entry])).summary.entries.digest;
     expect(digest(changed)).not.toBe(digest(file('./f', 'x')));
   });
 
-  it('has another fingerprint when only content differs, and the same list', () => {
-    const [one, other] = ['x', 'y'].map((content) => list(tarOf([file('./f', content)])).summary);
-    expect(other?.entries).toEqual(one?.entries);
-    expect(other?.fingerprint?.exact).not.toBe(one?.fingerprint?.exact);
-    expect(other?.fingerprint?.portable).not.toBe(one?.fingerprint?.portable);
+  it('reflects a content change in the fingerprint but not in the entry digest', () => {
+    const [first, second] = ['x', 'y'].map((content) => list(tarOf([file('./f', content)])).summary);
+    expect(second?.entries).toEqual(first?.entries);
+    expect(second?.fingerprint?.exact).not.toBe(first?.fingerprint?.exact);
+    expect(second?.fingerprint?.portable).not.toBe(first?.fingerprint?.portable);
   });
 
-  it('has a fingerprint that holes and the zeros in their place share', () => {
+  it('gives sparse and non-sparse copies the same fingerprint', () => {
     const fingerprint = (entry: MadeEntry) => list(tarOf([entry])).summary.fingerprint;
     fc.assert(
       fc.property(
@@ -158,14 +158,14 @@ describe('the listing of a tar', () => {
         fc.nat(20_000),
         (gaps, tail) => {
           const pieces: [number, Buffer][] = [];
-          let at = 0;
+          let position = 0;
           for (const [gap, length] of gaps) {
-            // Zeros inside of what is stored, too.
+            // Some stored extents consist of zeros too.
             const bytes = Buffer.alloc(length, length % 3);
-            pieces.push([at + gap, bytes]);
-            at += gap + length;
+            pieces.push([position + gap, bytes]);
+            position += gap + length;
           }
-          const size = at + tail;
+          const size = position + tail;
           const dense = Buffer.alloc(size);
           for (const [offset, bytes] of pieces) bytes.copy(dense, offset);
           expect(fingerprint(sparse('./f', size, pieces))).toEqual(fingerprint(file('./f', dense)));
@@ -179,7 +179,7 @@ describe('the listing of a tar', () => {
     );
   });
 
-  it('leaves out of the portable fingerprint what the engine loses, and nothing else', () => {
+  it('omits only the metadata that Docker loses from the portable fingerprint', () => {
     const portable = (entry: MadeEntry) => list(tarOf([entry])).summary.fingerprint?.portable;
     const plain = portable(file('./f', 'x', { mode: 0o755 }));
     expect(portable(file('./f', 'x', { mode: 0o6755 }))).toBe(plain);
@@ -200,10 +200,10 @@ describe('the listing of a tar', () => {
     ['that ends in a file', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.concat(head).subarray(0, 515)],
     ['without an end mark', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.concat(head)],
     ['with half an end mark', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.concat([...head, Buffer.alloc(512)])],
-    ['with something behind its end', 'PAYLOAD_CORRUPT TAR_TRAILING', Buffer.concat([...head, END, ...head, END])],
+    ['with data after its end marker', 'PAYLOAD_CORRUPT TAR_TRAILING', Buffer.concat([...head, END, ...head, END])],
     ['with a changed header', 'PAYLOAD_CORRUPT TAR_CHECKSUM', wrongSum],
-    ['that is something else', 'PAYLOAD_CORRUPT TAR_VALUE', Buffer.alloc(2048, 'x')],
-    ['with a type nobody knows', 'PAYLOAD_HOSTILE TAR_TYPE', tarOf([{ path: 'f', type: 'S' }])],
+    ['that is not in tar format', 'PAYLOAD_CORRUPT TAR_VALUE', Buffer.alloc(2048, 'x')],
+    ['with an unknown entry type', 'PAYLOAD_HOSTILE TAR_TYPE', tarOf([{ path: 'f', type: 'S' }])],
     ['with a global header', 'PAYLOAD_HOSTILE TAR_TYPE', tarOf([{ path: 'f', type: 'g' }])],
     [
       'with content in a symlink',
@@ -212,7 +212,7 @@ describe('the listing of a tar', () => {
     ],
     ['with a wrong extended header', 'PAYLOAD_CORRUPT TAR_VALUE', tarOf([file('f', '', { pax: { size: '-4' } })])],
     [
-      'with a header without measure',
+      'with an oversized extended header',
       'PAYLOAD_HOSTILE TAR_HEADER_SIZE',
       tarOf([{ path: 'f', type: 'x', size: 2 ** 30 }]),
     ],
@@ -232,7 +232,7 @@ describe('the listing of a tar', () => {
     expect(refusal(tar)).toBe(code);
   });
 
-  it('hands nothing of an entry on before it was judged', () => {
+  it('stops at an entry that `onEntry` rejects', () => {
     const listing = new TarListing({
       onEntry: ({ path }) => {
         if (path === 'bad') throw new Error('refused');
