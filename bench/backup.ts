@@ -7,7 +7,7 @@ import { backup } from '../src/operations/archive/backup.ts';
 import { planRestore } from '../src/operations/archive/plan-restore.ts';
 import { restore } from '../src/operations/archive/restore.ts';
 import { deploy } from '../src/operations/deploy.ts';
-import type { Judged } from '../src/operations/survey.ts';
+import type { Judged } from '../src/operations/evaluated-stack.ts';
 import { Workbench } from '../src/operations/workbench.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Controller } from '../src/controller/controller.ts';
 import { deploy } from '../src/operations/deploy.ts';
-import type { Judged } from '../src/operations/survey.ts';
+import type { Judged } from '../src/operations/evaluated-stack.ts';
 import { Workbench } from '../src/operations/workbench.ts';
 import { BenchFleet, composeOf, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { openSimRuntime } from '../src/adapters/sim/runtime.ts';
 import { SimWorld } from '../src/adapters/sim/world.ts';
 import { deploy } from '../src/operations/deploy.ts';
-import type { Judged } from '../src/operations/survey.ts';
+import type { Judged } from '../src/operations/evaluated-stack.ts';
 import { needsWork, Workbench } from '../src/operations/workbench.ts';
 import { BenchFleet } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';

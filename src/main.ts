@@ -82,7 +82,10 @@ async function main(): Promise<number> {
  * directory.
  */
 async function open(flags: Flags, needs: Needs, checksPaths: boolean, warn: (line: string) => void): Promise<Opened> {
-  const { cloneAround, settingsOf } = await import('./settings.ts');
+  const [{ settingsOf }, { cloneAround }] = await Promise.all([
+    import('./settings.ts'),
+    import('./source-settings.ts'),
+  ]);
   const detached = needs === 'scratch' || needs === 'snapshot';
   const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
   let settings = await settingsOf(flags, { detached });

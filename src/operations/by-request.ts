@@ -1,48 +1,11 @@
 // Tracks the stacks that a restore, clone, move or recover request created and that git does not declare.
 // Their desired state is a synthetic commit built from their archive.
 import type { LoadedFleet } from '../core/spec/loaded.ts';
-import type { Applied, Hold } from '../core/state/applied.ts';
+import type { Applied } from '../core/state/applied.ts';
 import type { Store } from '../ports/store.ts';
 import { forgetMade, madeCommit, releaseMadePins } from './archive/archive-source.ts';
 import { forgetVolumes } from './archive/generations.ts';
-import { forgetInstalling, leftOf } from './gone.ts';
-
-const createHold = (because: Hold['because'] & string, reason: string, sinceMs: number): Hold => ({
-  kind: 'held',
-  reason,
-  sinceMs,
-  untilMs: 0,
-  service: '',
-  because,
-});
-
-/** The hold that a finished restore puts on its stack. */
-export const restoredHold = (archive: string, sinceMs: number): Hold =>
-  createHold('restored', `restored from archive ${archive.slice(0, 12)}`, sinceMs);
-
-/**
- * Whether the hold protects a restored stack from being redeployed from git. It has no effect on an undeclared stack.
- */
-export const isAgainstGit = ({ because }: Hold): boolean => because === 'restored';
-
-/** The hold that keeps a stack from starting with empty volumes after its restore did not happen. */
-export const unrestoredHold = (request: string, stack: string, sinceMs: number): Hold =>
-  createHold(
-    'unrestored',
-    `request ${request} did not restore the stack from its archive; run \`windlass resume ${stack}\` to deploy it without that data`,
-    sinceMs,
-  );
-
-export const isUnrestored = ({ because }: Hold): boolean => because === 'unrestored';
-
-/** The hold that a move puts on the stack's old name. */
-export const movingHold = (target: string, request: string, sinceMs: number): Hold =>
-  createHold('moved', `request ${request} is moving the stack to ${target}`, sinceMs);
-
-export const movedHold = (target: string, help: string, sinceMs: number): Hold =>
-  createHold('moved', `the stack was moved to ${target}${help === '' ? '' : `: ${help}`}`, sinceMs);
-
-export const isMoved = ({ because }: Hold): boolean => because === 'moved';
+import { forgetInstalling, leftOf } from './inventory.ts';
 
 /**
  * Deletes the records of an uninstalled stack, including its synthetic commit. Unless `isDataRemoved` is set, the names

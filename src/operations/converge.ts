@@ -4,8 +4,8 @@ import { CAUSES, type Cause, type Change } from '../core/diff/change.ts';
 import { anonymousMounts, containerName, hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
 import { Fault, type FaultCode } from '../core/fault.ts';
 import type { DesiredService } from '../core/state/desired.ts';
+import type { Judged } from './evaluated-stack.ts';
 import type { House } from './house.ts';
-import type { Judged } from './survey.ts';
 
 export interface ConvergeContext {
   readonly signal: AbortSignal;

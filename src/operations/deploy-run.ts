@@ -4,8 +4,8 @@ import { Fault } from '../core/fault.ts';
 import type { HookRecord } from '../core/status/event.ts';
 import { planKey } from '../engine/cache.ts';
 import type { StepContext } from '../engine/step.ts';
+import type { Judged } from './evaluated-stack.ts';
 import type { House } from './house.ts';
-import type { Judged } from './survey.ts';
 import type { Workbench } from './workbench.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */

@@ -2,8 +2,8 @@
 import type { LoadedFleet } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
 import type { Store } from '../ports/store.ts';
-import { isAgainstGit, isUnrestored } from './by-request.ts';
-import { everDeployed } from './gone.ts';
+import { everDeployed } from './inventory.ts';
+import { isAgainstGit, isUnrestored } from './request-holds.ts';
 
 /**
  * A typical case is an invalid stack that was then removed from git. Nothing is deleted while the fleet has a load

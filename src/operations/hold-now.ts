@@ -1,12 +1,13 @@
 // Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
+import { holdOf, isInTime } from './active-holds.ts';
 import { type RestoreRecord, unfinishedRestores } from './archive/restore.ts';
-import { isAgainstGit, unrestoredHold, wasMade } from './by-request.ts';
+import { wasMade } from './by-request.ts';
 import type { FleetAt } from './fleet-at.ts';
 import type { House } from './house.ts';
 import { acceptedKey } from './lineage.ts';
-import { holdOf, isInTime } from './survey.ts';
+import { isAgainstGit, unrestoredHold } from './request-holds.ts';
 
 /** A caller that checks many stacks can load `unfinished` once and pass it in. */
 export function holdNow(

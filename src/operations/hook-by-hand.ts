@@ -7,14 +7,14 @@ import type { Applied } from '../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
 import { unfinishedRestores } from './archive/restore.ts';
 import type { FleetAt } from './fleet-at.ts';
-import { isOnRecord } from './gone.ts';
 import { deployedOrLost, type HookSubject } from './hook-subject.ts';
 import { hooksDigestOf } from './hooks/hooks-digest.ts';
 import { takeUpHooks } from './hooks/resume-interrupted.ts';
 import { forget, recordOf } from './hooks/run-history.ts';
 import { type PhaseOptions, runPhase } from './hooks/run-phase.ts';
+import { isOnRecord } from './inventory.ts';
 import { holdLeases } from './leases.ts';
-import { InvalidStack } from './resolve.ts';
+import { InvalidStack } from './resolve/invalid-stack.ts';
 import type { Workbench } from './workbench.ts';
 
 /**

@@ -7,7 +7,8 @@ import type { Model } from '../core/state/desired.ts';
 import type { FleetAt } from './fleet-at.ts';
 import { type HookPreview, previewPhases } from './hooks-of.ts';
 import { isMissing } from './lineage.ts';
-import { InvalidStack, type Resolved } from './resolve.ts';
+import { InvalidStack } from './resolve/invalid-stack.ts';
+import type { Resolved } from './resolve.ts';
 import type { Workbench } from './workbench.ts';
 
 /** The stack, at a specific commit, that a phase runs against. */

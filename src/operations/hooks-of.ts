@@ -6,9 +6,9 @@ import type { SecretRef } from '../core/render/context.ts';
 import { renderHooks } from '../core/render/hooks.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Attempt } from '../core/state/applied.ts';
+import type { Judged } from './evaluated-stack.ts';
 import type { FleetAt } from './fleet-at.ts';
-import { InvalidStack } from './resolve.ts';
-import type { Judged } from './survey.ts';
+import { InvalidStack } from './resolve/invalid-stack.ts';
 
 /** The stored attempt's progress counts only if it was for the same desired state. */
 function collectDeployFacts(evaluated: Judged, attempt: Attempt | null) {

@@ -6,11 +6,11 @@ import { projectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { listMountSources } from '../core/render/mount-sources.ts';
 import { generationOf } from './archive/generations.ts';
+import type { Judged } from './evaluated-stack.ts';
 import type { House } from './house.ts';
 import { checkAdoption } from './overlay/adoption.ts';
 import { findLocalData, listWrittenFiles } from './overlay/local-data.ts';
-import { treeDirOf } from './resolve.ts';
-import type { Judged } from './survey.ts';
+import { treeDirOf } from './resolve/paths.ts';
 
 const MAX_FILES_SHOWN = 5;
 

@@ -3,22 +3,18 @@
 import { containerName } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { Fault } from '../core/fault.ts';
-import { type Dependency, requiredStacks } from '../core/plan/dependencies.ts';
+import { requiredStacks } from '../core/plan/dependencies.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Desired, PublishedPort as Port } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
-
-interface Claimant {
-  readonly name: string;
-  readonly resolved: { readonly desired: Desired };
-  readonly dependencies?: readonly Dependency[];
-}
-
-interface PortClaim {
-  readonly hostIp: string;
-  readonly holder: string;
-  readonly project: string;
-}
+import {
+  addressesOverlap,
+  type Claimant,
+  formatPort,
+  indexPortClaims,
+  listDeclaredNames,
+  listDeclaredPorts,
+} from './claims.ts';
 
 /**
  * The deployed stacks that git no longer declares (`undeclared`), and those of them that this plan removes (`pruned`).
@@ -31,34 +27,6 @@ export interface Leaving {
 }
 
 export const NONE_LEAVING: Leaving = { now: [], all: [] };
-
-/** A port without a host address is bound to all IPv4 and IPv6 addresses. */
-const coversAddress = (wildcard: string, address: string): boolean =>
-  wildcard === '' || (wildcard === '0.0.0.0' && !address.includes(':')) || (wildcard === '::' && address.includes(':'));
-const addressesOverlap = (a: string, b: string): boolean => a === b || coversAddress(a, b) || coversAddress(b, a);
-const formatPort = ({ published, protocol }: Pick<Port, 'published' | 'protocol'>): string =>
-  `${published}/${protocol}`;
-
-function listDeclaredPorts({ services }: Desired): readonly { readonly port: Port; readonly service: string }[] {
-  return services
-    .filter(({ replicas }) => replicas > 0)
-    .flatMap(({ name, ports }) => ports.map((port) => ({ port, service: name })))
-    .filter(({ port }) => port.published !== 0);
-}
-
-function indexPortClaims(index: ObservedIndex, describeHolder: (project: string, container: string) => string) {
-  const taken = new Map<string, PortClaim[]>();
-  for (const { state, ports, project, name } of index.observed.containers) {
-    if (state !== 'running' && state !== 'paused') continue;
-    for (const port of ports)
-      if (port.published !== 0) {
-        const key = formatPort(port);
-        const claim = { hostIp: port.hostIp, holder: describeHolder(project, name), project };
-        (taken.get(key) ?? taken.set(key, []).get(key)!).push(claim);
-      }
-  }
-  return taken;
-}
 
 /** Finds a conflict within one stack: a fixed port for several replicas, or the same port for two services. */
 export function ownClash({ name, resolved: { desired } }: Claimant): Fault | null {
@@ -84,11 +52,6 @@ export function ownClash({ name, resolved: { desired } }: Claimant): Fault | nul
   }
   return null;
 }
-
-const listDeclaredNames = ({ services }: Desired): readonly { readonly name: string; readonly service: string }[] =>
-  services.flatMap(({ replicas, containerName, name }) =>
-    replicas > 0 && containerName !== null ? [{ name: containerName, service: name }] : [],
-  );
 
 /** Lists the names that Compose generates for services without `container_name`. */
 const listGeneratedNames = (desired: Desired): readonly string[] =>
@@ -292,40 +255,4 @@ export function restingClash({ name, resolved }: Claimant, quiesced: readonly Cl
           });
         }
   return null;
-}
-
-export interface Succession {
-  /** The stack that is being pruned. */
-  readonly leaver: Applied;
-  /** The resource that the successor takes over, such as `port 8080/tcp` or `container name proxy`. */
-  readonly what: string;
-  readonly by: string;
-}
-
-/**
- * Finds the pruned stacks whose port or container name one of `stacks` needs. Each is removed just before its successor
- * starts, and keeps running if the successor cannot be deployed.
- */
-export function successionsOf(
-  stacks: readonly Claimant[],
-  index: ObservedIndex,
-  outgoing: readonly Applied[],
-): readonly Succession[] {
-  if (outgoing.length === 0) return [];
-  const taken = indexPortClaims(index, (project) => project);
-  return outgoing.flatMap((predecessor) => {
-    const names = new Set((index.containers.get(predecessor.project) ?? []).map((container) => container.name));
-    for (const { name, resolved } of stacks) {
-      for (const { port } of listDeclaredPorts(resolved.desired)) {
-        const claims = taken.get(formatPort(port)) ?? [];
-        if (
-          claims.some((claim) => claim.project === predecessor.project && addressesOverlap(claim.hostIp, port.hostIp))
-        )
-          return [{ leaver: predecessor, what: `port ${formatPort(port)}`, by: name }];
-      }
-      const wanted = listDeclaredNames(resolved.desired).find((entry) => names.has(entry.name));
-      if (wanted) return [{ leaver: predecessor, what: `container name ${wanted.name}`, by: name }];
-    }
-    return [];
-  });
 }

@@ -1,12 +1,12 @@
 // Previews a manual rollback: its target commit and the changes that it would make.
 import { Fault } from '../core/fault.ts';
 import { neverDeployed } from '../core/spec/unknown-stack.ts';
+import type { Judged, Surveyed } from './evaluated-stack.ts';
 import type { FleetAt } from './fleet-at.ts';
-import { isOnRecord } from './gone.ts';
 import { stackAt } from './hook-subject.ts';
 import { type HookPreview, previewHooks } from './hooks-of.ts';
+import { isOnRecord } from './inventory.ts';
 import { rollbackTarget } from './rollback.ts';
-import type { Judged, Surveyed } from './survey.ts';
 import type { Workbench } from './workbench.ts';
 
 export interface RollbackPreview {

@@ -2,9 +2,9 @@
 // Otherwise the old containers would see the failed revision's files through their bind mounts.
 import { asFault } from '../core/fault.ts';
 import type { DeployRun } from './deploy-run.ts';
+import type { Judged } from './evaluated-stack.ts';
 import { areWritten } from './mounted-files/tracked-files.ts';
 import { writeFilesBack } from './steps/materialize.ts';
-import type { Judged } from './survey.ts';
 
 /** The most conflicting files that one event lists. */
 const MAX_FILES_SHOWN = 5;

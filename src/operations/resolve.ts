@@ -16,10 +16,6 @@ import { InvalidStack } from './resolve/invalid-stack.ts';
 import { runPipeline } from './resolve/pipeline.ts';
 import { type HostFile, Resolution, type ResolveRequest } from './resolve/resolution.ts';
 
-export { isOfVault } from './resolve/cache.ts';
-export { FILE_BYTES, filesToWrite, homeOf, projectDirOf, treeDirOf } from './resolve/paths.ts';
-export { InvalidStack };
-
 /** More parallel runs of `docker compose config` gain nothing on two cores. */
 const MAX_PARALLEL_RESOLVES = 2;
 

@@ -3,10 +3,10 @@
 import { Fault } from '../core/fault.ts';
 import type { Applied } from '../core/state/applied.ts';
 import { isSilent } from '../core/status/fault-reason.ts';
+import type { Judged } from './evaluated-stack.ts';
 import type { FleetAt } from './fleet-at.ts';
 import { isLost, stackAt } from './hook-subject.ts';
-import { InvalidStack } from './resolve.ts';
-import type { Judged } from './survey.ts';
+import { InvalidStack } from './resolve/invalid-stack.ts';
 import { type Refused, refusedKey, type Workbench } from './workbench.ts';
 
 /** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */

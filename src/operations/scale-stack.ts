@@ -7,12 +7,13 @@ import { formatChange } from '../core/plan/format.ts';
 import { neverDeployed } from '../core/spec/unknown-stack.ts';
 import type { Desired, DesiredService } from '../core/state/desired.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
-import { isOnRecord } from './gone.ts';
+import { holdOf } from './active-holds.ts';
+import type { Judged } from './evaluated-stack.ts';
 import { isOneShot } from './hook-check.ts';
 import { takeUpHooks } from './hooks/resume-interrupted.ts';
 import { withHooks } from './hooks/run-phase.ts';
+import { isOnRecord } from './inventory.ts';
 import { holdLeases } from './leases.ts';
-import { holdOf, type Judged } from './survey.ts';
 import { withCounts } from './with-counts.ts';
 import type { Workbench } from './workbench.ts';
 

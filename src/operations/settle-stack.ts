@@ -3,9 +3,10 @@ import type { Hold } from '../core/state/applied.ts';
 import type { StackEvent } from '../core/status/event.ts';
 import { isSilent } from '../core/status/fault-reason.ts';
 import { recentHeals } from '../core/status/heal.ts';
-import { type ComeBack, type Outcome, settle, type Verification } from '../core/status/settle.ts';
+import type { ComeBack, Outcome, Verification } from '../core/status/outcome.ts';
+import { settle } from '../core/status/settle.ts';
+import type { Judged } from './evaluated-stack.ts';
 import type { House } from './house.ts';
-import type { Judged } from './survey.ts';
 
 export interface SettledStack {
   readonly comeBack: ComeBack;

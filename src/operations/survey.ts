@@ -1,6 +1,5 @@
 // Evaluates stacks by comparing their desired, observed and applied state, without changing the engine.
 
-import type { StackDiff } from '../core/diff/change.ts';
 import { projectContainers } from '../core/diff/containers.ts';
 import type { DiffInput, Reloaded } from '../core/diff/context.ts';
 import { diffStack } from '../core/diff/diff.ts';
@@ -8,19 +7,17 @@ import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { reloadedOf } from '../core/diff/mounts.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import {
-  type Dependency,
   declaredDependencies,
   hasMissingResources,
   inferDependencies,
   requiredStacks,
 } from '../core/plan/dependencies.ts';
-import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import type { Applied, Attempt, Hold } from '../core/state/applied.ts';
 import type { Desired } from '../core/state/desired.ts';
-import { type Health, healthOf } from '../core/status/health.ts';
+import { healthOf } from '../core/status/health.ts';
 import { recallGeneration } from './archive/generations.ts';
 import { forbidden } from './converge.ts';
+import type { Judged, Surveyed } from './evaluated-stack.ts';
 import type { FleetAt } from './fleet-at.ts';
 import { hookDiagnostics } from './hook-check.ts';
 import type { House } from './house.ts';
@@ -29,40 +26,13 @@ import { findConflictFault } from './mounted-files/conflicts.ts';
 import { loadOwnership } from './mounted-files/ownership.ts';
 import type { ResolvedStack } from './mounted-files/stack-mounts.ts';
 import { clashesOf, type Leaving, NONE_LEAVING } from './ports-claimed.ts';
-import { withoutOmittedFiles } from './resolve/paths.ts';
-import { InvalidStack, type Resolved, type Resolver, treeDirOf } from './resolve.ts';
+import { InvalidStack } from './resolve/invalid-stack.ts';
+import { treeDirOf, withoutOmittedFiles } from './resolve/paths.ts';
+import type { Resolved, Resolver } from './resolve.ts';
 import { findDamagedPlaintext } from './sops/plaintext.ts';
 
 export const editedKey = (stack: string): string => `edited/${stack}`;
 export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
-
-export interface Judged {
-  readonly kind: 'judged';
-  readonly name: string;
-  readonly stack: LoadedStack;
-  readonly at: FleetAt;
-  readonly resolved: Resolved;
-  readonly index: ObservedIndex;
-  readonly diff: StackDiff;
-  readonly health: Health;
-  readonly applied: Applied | null;
-  readonly attempt: Attempt | null;
-  /** The stacks to deploy before this one. */
-  readonly dependencies: readonly Dependency[];
-  /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
-  readonly insteadOf: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
-}
-
-export type Surveyed =
-  | Judged
-  | { readonly kind: 'invalid'; readonly name: string; readonly diagnostics: readonly Diagnostic[] }
-  | {
-      readonly kind: 'refused';
-      readonly name: string;
-      readonly stack: LoadedStack | null;
-      readonly fault: Fault;
-      readonly judged: Judged | null;
-    };
 
 export class Surveyor {
   readonly #deps: House;
@@ -241,14 +211,6 @@ export class Surveyor {
   }
 }
 
-/** Lists the stacks that have changes, including those whose deploy is currently blocked. */
-export const comingOf = (evaluations: readonly Surveyed[]): readonly Judged[] =>
-  evaluations.flatMap((evaluation) => {
-    const evaluated =
-      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
-    return evaluated && evaluated.diff.changes.length > 0 ? [evaluated] : [];
-  });
-
 /** Blocks a stack whose dependency cannot be deployed, because it would fail on a missing network or login. */
 function checkDependencies(evaluated: Judged, blocked: ReadonlySet<string>): Fault | null {
   const provider = requiredStacks(evaluated.dependencies).find((name) => blocked.has(name));
@@ -256,28 +218,4 @@ function checkDependencies(evaluated: Judged, blocked: ReadonlySet<string>): Fau
   return new Fault('DEPENDENCY_NOT_READY', `stack ${evaluated.name} depends on ${provider}, which cannot be deployed`, {
     data: { provider },
   });
-}
-
-/** Whether the hold has no expiry or has not reached it. */
-export const isInTime = ({ untilMs }: Pick<Hold, 'untilMs'>, nowMs: number): boolean =>
-  untilMs === 0 || untilMs > nowMs;
-
-/** Lists the holds that cover the whole stack and are still in effect. */
-export const inForce = (stack: LoadedStack, holds: readonly Hold[], nowMs: number): readonly Hold[] =>
-  holds.filter(
-    (hold) =>
-      hold.service === '' &&
-      isInTime(hold, nowMs) &&
-      (hold.whileDeclared === undefined || hold.whileDeclared === stack.sourceDigest),
-  );
-
-/** Returns the stored or declared hold with the highest precedence: suspended, then stopped, then held. */
-export function holdOf(stack: LoadedStack, holds: readonly Hold[], nowMs: number): Hold | null {
-  const active = inForce(stack, holds, nowMs);
-  const byKind = (kind: Hold['kind']) => active.find((hold) => hold.kind === kind);
-  const suspended = byKind('suspended');
-  if (suspended) return suspended;
-  if (stack.suspend && isInTime(stack.suspend, nowMs))
-    return { kind: 'suspended', reason: stack.suspend.reason, sinceMs: 0, untilMs: stack.suspend.untilMs, service: '' };
-  return byKind('stopped') ?? byKind('held') ?? null;
 }

@@ -1,6 +1,6 @@
 // Verifies a commit's signatures before it is deployed. The verifier is loaded only if signatures are required.
 import { Fault } from '../core/fault.ts';
-import type { Verification } from '../core/status/settle.ts';
+import type { Verification } from '../core/status/outcome.ts';
 import type { FleetAt } from './fleet-at.ts';
 import type { House } from './house.ts';
 import { acceptedKey } from './lineage.ts';

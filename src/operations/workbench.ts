@@ -5,16 +5,19 @@ import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../core/state/applied.ts';
+import { holdOf, inForce } from './active-holds.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import { vaultOfStacks } from './archive/boot-secrets.ts';
-import { isMoved, isUnrestored, livesByRequest } from './by-request.ts';
+import { livesByRequest } from './by-request.ts';
+import type { Judged, Surveyed } from './evaluated-stack.ts';
 import { type FleetAt, FleetReader } from './fleet-at.ts';
 import { hooksDigestOf } from './hooks/hooks-digest.ts';
 import type { House } from './house.ts';
 import { Look } from './look.ts';
 import type { Leaving } from './ports-claimed.ts';
+import { isMoved, isUnrestored } from './request-holds.ts';
 import { Resolver } from './resolve.ts';
-import { holdOf, inForce, type Judged, type Surveyed, Surveyor } from './survey.ts';
+import { Surveyor } from './survey.ts';
 
 export interface Refused {
   /** The digest of the desired state that was rolled back. */

@@ -7,7 +7,8 @@ import { run } from '../../src/adapters/process/run.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { evaluateEnvFile, withoutUnset } from '../../src/core/render/interpolation.ts';
 import { maskModel } from '../../src/operations/mask-model.ts';
-import { InvalidStack, type Resolved } from '../../src/operations/resolve.ts';
+import { InvalidStack } from '../../src/operations/resolve/invalid-stack.ts';
+import type { Resolved } from '../../src/operations/resolve.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 
 type Files = Record<string, string>;

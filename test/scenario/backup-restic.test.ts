@@ -7,7 +7,7 @@ import { Fault } from '../../src/core/fault.ts';
 import { Archives } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { putGeneration } from '../../src/operations/archive/generations.ts';
-import { treeDirOf } from '../../src/operations/resolve.ts';
+import { treeDirOf } from '../../src/operations/resolve/paths.ts';
 import type { BlobRepository } from '../../src/ports/blob-repository.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';

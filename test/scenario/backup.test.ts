@@ -12,7 +12,7 @@ import { putGeneration } from '../../src/operations/archive/generations.ts';
 import { stacksAtRest, wake } from '../../src/operations/archive/quiesce.ts';
 import { takeUpHooks } from '../../src/operations/hooks/resume-interrupted.ts';
 import { holdLeases } from '../../src/operations/leases.ts';
-import { treeDirOf } from '../../src/operations/resolve.ts';
+import { treeDirOf } from '../../src/operations/resolve/paths.ts';
 import { restoreOptions } from '../../src/operations/trust/request-work.ts';
 import { Surface } from '../../src/surface.ts';
 import { windlass } from '../cli/fake-terminal.ts';

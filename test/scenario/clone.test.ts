@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import type { Move } from '../../src/core/spec/request.ts';
+import { holdOf } from '../../src/operations/active-holds.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import {
   type CloneOptions,
@@ -17,7 +18,6 @@ import { stacksAtRest, wake } from '../../src/operations/archive/quiesce.ts';
 import { restore, unfinishedRestores } from '../../src/operations/archive/restore.ts';
 import type { House } from '../../src/operations/house.ts';
 import { accept } from '../../src/operations/lineage.ts';
-import { holdOf } from '../../src/operations/survey.ts';
 import { changesOf, doWork, leasesOf, planWork, stackOf, workDigest } from '../../src/operations/trust/request-work.ts';
 import { itemsOf } from '../../src/operations/trust/work-items.ts';
 import { orphans } from '../../src/operations/uninstall.ts';

@@ -2,10 +2,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { behaviours } from '../../src/adapters/sim/behaviour.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { everDeployed, goneOf } from '../../src/operations/gone.ts';
+import type { Judged } from '../../src/operations/evaluated-stack.ts';
+import { goneOf } from '../../src/operations/gone.ts';
+import { everDeployed } from '../../src/operations/inventory.ts';
 import { manualRollback, rollbackTarget } from '../../src/operations/rollback.ts';
 import { settleStack } from '../../src/operations/settle-stack.ts';
-import type { Judged } from '../../src/operations/survey.ts';
 import { uninstall } from '../../src/operations/uninstall.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimHouse } from '../sim/sim-house.ts';

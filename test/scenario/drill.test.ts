@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { DrillSchedule } from '../../src/controller/backup-schedule.ts';
+import { DrillSchedule } from '../../src/controller/drill-schedule.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { Archives, verifiedAtMs } from '../../src/operations/archive/archives.ts';
 import { disownDrills, drill, sweepDrills } from '../../src/operations/archive/drill.ts';

@@ -6,6 +6,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { LoadedStack } from '../../src/core/spec/loaded.ts';
+import { holdOf } from '../../src/operations/active-holds.ts';
 import { Archives } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { backupStatusOf, isBackupDue } from '../../src/operations/archive/backup-due.ts';
@@ -19,7 +20,6 @@ import {
 import { restore, restoreRecord, resumeRestore, unfinishedRestores } from '../../src/operations/archive/restore.ts';
 import { checkRoom } from '../../src/operations/archive/room.ts';
 import { deployedSubject } from '../../src/operations/hook-subject.ts';
-import { holdOf } from '../../src/operations/survey.ts';
 import { restoreOptions } from '../../src/operations/trust/request-work.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';

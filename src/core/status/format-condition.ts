@@ -66,3 +66,13 @@ function firstLine(message: string): string {
   const clean = line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ');
   return others.length > 0 ? `${clean} …` : clean;
 }
+
+const MAX_MESSAGE_LENGTH = 2_000;
+
+export function shortenRevision(revision: string): string {
+  return revision === '' ? 'no revision' : revision.slice(0, 7);
+}
+
+export function truncateMessage(message: string): string {
+  return message.length <= MAX_MESSAGE_LENGTH ? message : `${message.slice(0, MAX_MESSAGE_LENGTH - 1)}…`;
+}

@@ -12,7 +12,8 @@ import { didYouMean, listed } from '../../core/spec/suggest.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { type FleetAt, SPEC_BYTES } from '../fleet-at.ts';
 import type { House } from '../house.ts';
-import { projectDirOf, type Resolved, treeDirOf } from '../resolve.ts';
+import { projectDirOf, treeDirOf } from '../resolve/paths.ts';
+import type { Resolved } from '../resolve.ts';
 import { decryptedDirOf } from '../sops/plaintext.ts';
 import { originalFolder } from './generations.ts';
 

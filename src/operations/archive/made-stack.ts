@@ -9,7 +9,7 @@ import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
 import type { FleetAt } from '../fleet-at.ts';
-import { FILE_BYTES } from '../resolve.ts';
+import { FILE_BYTES } from '../resolve/paths.ts';
 import type { Workbench } from '../workbench.ts';
 import { blobOid, type MadeCommit, type MadeFile, readWhole, textFile } from './archive-source.ts';
 import { FOLDER_KEY } from './pinned-layout.ts';

@@ -12,12 +12,13 @@ import type { Desired, DesiredService, DesiredVolume } from '../../core/state/de
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
 import type { ArchiveHouse } from '../../ports/archive-house.ts';
 import type { Payloads } from '../../ports/payloads.ts';
+import type { Judged } from '../evaluated-stack.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import type { House } from '../house.ts';
 import { acceptedKey } from '../lineage.ts';
 import { NONE_LEAVING, restingClash } from '../ports-claimed.ts';
-import { isOfVault, treeDirOf } from '../resolve.ts';
-import type { Judged } from '../survey.ts';
+import { isOfVault } from '../resolve/cache.ts';
+import { treeDirOf } from '../resolve/paths.ts';
 import { Workbench } from '../workbench.ts';
 import { ArchiveSource, type MadeCommit } from './archive-source.ts';
 import { mountsOf } from './data-holders.ts';

@@ -4,7 +4,7 @@ import { projectContainers } from '../../core/diff/containers.ts';
 import { parseMint } from '../../core/spec/ref.ts';
 import type { PublishedPort, VolumeOwner } from '../../core/state/desired.ts';
 import { canonicalJson } from '../../engine/digest.ts';
-import type { Judged } from '../survey.ts';
+import type { Judged } from '../evaluated-stack.ts';
 import type { Workbench } from '../workbench.ts';
 import { scopeFor, varOf } from './made-stack.ts';
 import type { RestorePlan } from './plan-restore.ts';

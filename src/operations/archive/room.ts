@@ -6,7 +6,8 @@ import { captures, isForRestic } from '../../core/spec/backup-selection.ts';
 import type { Disk } from '../../ports/payloads.ts';
 import { stackAt } from '../hook-subject.ts';
 import { backupOf } from '../hooks/backup-spec.ts';
-import { InvalidStack, treeDirOf } from '../resolve.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { treeDirOf } from '../resolve/paths.ts';
 import type { Workbench } from '../workbench.ts';
 
 export interface Coming {

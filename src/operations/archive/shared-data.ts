@@ -1,8 +1,9 @@
 // Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
 import { declaredMounts } from '../../core/render/mount-targets.ts';
 import type { ContainerState } from '../../core/state/observed.ts';
-import { homeOf, type Resolved } from '../resolve.ts';
-import type { Judged } from '../survey.ts';
+import type { Judged } from '../evaluated-stack.ts';
+import { homeOf } from '../resolve/paths.ts';
+import type { Resolved } from '../resolve.ts';
 import type { Workbench } from '../workbench.ts';
 import { containersOf } from './generations.ts';
 

@@ -2,7 +2,7 @@
 import { backupOf as readBackup } from '../../core/render/render.ts';
 import type { Backup } from '../../core/spec/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import { InvalidStack } from '../resolve.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
 
 /** Returns the app's backup.yaml, or null if there is none. Throws InvalidStack if the file is invalid. */
 export function backupOf(stack: LoadedStack): Backup | null {

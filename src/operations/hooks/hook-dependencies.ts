@@ -13,10 +13,11 @@ import { hook } from '../../refs/hook.ts';
 import { node } from '../../refs/node.ts';
 import { createRefs } from '../../refs/registry.ts';
 import { stack as stackRefs } from '../../refs/stack.ts';
-import { everDeployed } from '../gone.ts';
 import { isOneShot } from '../hook-check.ts';
 import { type HookSubject, modelAt } from '../hook-subject.ts';
-import { homeOf, type Resolved, treeDirOf } from '../resolve.ts';
+import { everDeployed } from '../inventory.ts';
+import { homeOf, treeDirOf } from '../resolve/paths.ts';
+import type { Resolved } from '../resolve.ts';
 import { openSecrets } from '../secrets.ts';
 import type { Workbench } from '../workbench.ts';
 

@@ -11,7 +11,7 @@ import type { FleetAt } from '../fleet-at.ts';
 import { stackAt } from '../hook-subject.ts';
 import { actionsOf } from '../hooks-of.ts';
 import { acceptedKey } from '../lineage.ts';
-import { InvalidStack } from '../resolve.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Workbench } from '../workbench.ts';
 import { getAttemptOperation, uninstallPhases } from './completed-phases.ts';
 import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';

@@ -7,7 +7,7 @@ import type { HookResult } from '../../hooks/result.ts';
 import { startHook } from '../../hooks/run.ts';
 import type { HookSubject } from '../hook-subject.ts';
 import { actionsOf } from '../hooks-of.ts';
-import { homeOf } from '../resolve.ts';
+import { homeOf } from '../resolve/paths.ts';
 import type { Workbench } from '../workbench.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { createHookDeps } from './hook-dependencies.ts';

@@ -2,8 +2,8 @@
 import { isPre } from '../../core/hook/phase.ts';
 import type { HookRun } from '../../core/hook/run-state.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { holdOf } from '../active-holds.ts';
 import type { FleetAt } from '../fleet-at.ts';
-import { holdOf } from '../survey.ts';
 import type { Workbench } from '../workbench.ts';
 
 export const NEWER_REVISION_MESSAGE = 'a newer revision arrived';

@@ -2,8 +2,8 @@
 import type { DeployedStack, LoadedFleet, NameRecord } from '../../core/spec/loaded.ts';
 import type { Store } from '../../ports/store.ts';
 import { madeCommit } from '../archive/archive-source.ts';
-import { everDeployed } from '../gone.ts';
 import type { House } from '../house.ts';
+import { everDeployed } from '../inventory.ts';
 import { homeOf } from '../resolve/paths.ts';
 
 const RECORD_PREFIX = 'project-name/';

@@ -6,7 +6,7 @@ import { isOurs, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
-import { treeDirOf } from '../resolve.ts';
+import { treeDirOf } from '../resolve/paths.ts';
 import { followTrackedLinks, listStackMounts, type ResolvedStack, type StackMounts } from './stack-mounts.ts';
 
 interface WritableFiles {

@@ -3,10 +3,12 @@
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
+import type { Judged, Surveyed } from '../evaluated-stack.ts';
 import type { House } from '../house.ts';
 import { holdLeases, isHeld } from '../leases.ts';
-import { FILE_BYTES, InvalidStack, treeDirOf } from '../resolve.ts';
-import { editedKey, type Judged, type Surveyed } from '../survey.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { FILE_BYTES, treeDirOf } from '../resolve/paths.ts';
+import { editedKey } from '../survey.ts';
 import { type Conflict, findConflicts } from './conflicts.ts';
 import { listFileRoots } from './roots.ts';
 import { savedDirOf } from './tracked-files.ts';

@@ -9,7 +9,7 @@ import type { Store } from '../../ports/store.ts';
 import { filesInPlace, generationOf } from '../archive/generations.ts';
 import type { House } from '../house.ts';
 import { hasBlob } from '../overlay/local-data.ts';
-import { filesToWrite, treeDirOf } from '../resolve.ts';
+import { filesToWrite, treeDirOf } from '../resolve/paths.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 

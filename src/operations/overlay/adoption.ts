@@ -6,9 +6,9 @@ import { declaredMounts } from '../../core/render/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { filesInPlace, generationOf } from '../archive/generations.ts';
+import type { Judged } from '../evaluated-stack.ts';
 import type { House } from '../house.ts';
-import { treeDirOf } from '../resolve.ts';
-import type { Judged } from '../survey.ts';
+import { treeDirOf } from '../resolve/paths.ts';
 import { findLocalData } from './local-data.ts';
 import { isAtOrBelow, trackedBelow } from './paths.ts';
 

@@ -4,8 +4,9 @@ import type { Fault } from '../../core/fault.ts';
 import { keyMeant, pathOfWords } from '../../core/spec/compose-words.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import { describeUnset, SET_VARIABLE_HELP } from './check-variables.ts';
+import type { Finding } from './invalid-stack.ts';
 import { FILE_BYTES } from './paths.ts';
-import type { Finding, Resolution } from './resolution.ts';
+import type { Resolution } from './resolution.ts';
 import { replaceScratch, type Scratch } from './scratch.ts';
 
 /** Compose quotes the line of an env file that it cannot parse. The values in that line are not known, so they cannot be redacted. */

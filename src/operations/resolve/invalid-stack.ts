@@ -9,3 +9,6 @@ export class InvalidStack extends Error {
     this.diagnostics = diagnostics;
   }
 }
+
+/** A diagnostic about the stack being resolved. Its place defaults to the stack's. */
+export type Finding = Omit<Diagnostic, 'severity' | 'stack'>;

@@ -9,7 +9,7 @@ import type { HostFileStat } from '../../ports/host-files.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import type { House } from '../house.ts';
 import { UNREADABLE } from './host-watch.ts';
-import { InvalidStack } from './invalid-stack.ts';
+import { type Finding, InvalidStack } from './invalid-stack.ts';
 import { treeDirOf } from './paths.ts';
 import { TrackedFiles } from './tracked-files.ts';
 
@@ -21,9 +21,6 @@ export interface HostFile {
   readonly repositoryPath: string | null;
   readonly kind: 'env' | 'compose' | 'secret' | 'config';
 }
-
-/** A diagnostic about the stack being resolved. Its place defaults to the stack's. */
-export type Finding = Omit<Diagnostic, 'severity' | 'stack'>;
 
 export interface ResolveRequest {
   readonly stack: LoadedStack;

@@ -5,8 +5,8 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { dirname, isBelow, resolvePath } from '../../core/spec/repository-path.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
+import type { Finding } from './invalid-stack.ts';
 import { FILE_BYTES } from './paths.ts';
-import type { Finding } from './resolution.ts';
 
 const MAX_LINKS = 16;
 const MAX_LFS_POINTER_BYTES = 1024;

@@ -6,7 +6,8 @@ import { formatChange } from '../../core/plan/format.ts';
 import type { Step } from '../../engine/step.ts';
 import { converge as carryOut } from '../converge.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import { editedKey, type Judged, reloadedKey } from '../survey.ts';
+import type { Judged } from '../evaluated-stack.ts';
+import { editedKey, reloadedKey } from '../survey.ts';
 
 /**
  * One repair may reveal another, as when a started container lacks an alias. Needing more rounds means that something

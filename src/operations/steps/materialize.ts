@@ -6,14 +6,15 @@ import type { Step } from '../../engine/step.ts';
 import type { Store } from '../../ports/store.ts';
 import { filesInPlace, generationOf } from '../archive/generations.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
+import type { Judged } from '../evaluated-stack.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../mounted-files/ownership.ts';
 import { areWritten, describeFiles, savedDirOf } from '../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../overlay/tracked-files.ts';
-import { FILE_BYTES, treeDirOf } from '../resolve.ts';
+import { FILE_BYTES, treeDirOf } from '../resolve/paths.ts';
 import { isPlaintextCurrent, writePlaintext } from '../sops/plaintext.ts';
-import { editedKey, type Judged } from '../survey.ts';
+import { editedKey } from '../survey.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
   const { files, store } = run.house;

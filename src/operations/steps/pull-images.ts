@@ -6,7 +6,7 @@ import { LABELS } from '../../core/state/labels.ts';
 import { planKey } from '../../engine/cache.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import type { Judged } from '../survey.ts';
+import type { Judged } from '../evaluated-stack.ts';
 
 const DEADLINE_MS = 30 * 60_000;
 

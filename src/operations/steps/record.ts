@@ -5,10 +5,10 @@ import { imageNamed } from '../../core/diff/index-observed.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Step } from '../../engine/step.ts';
 import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import { forgetInstalling } from '../gone.ts';
+import type { Judged } from '../evaluated-stack.ts';
 import { hooksDigestOf } from '../hooks/hooks-digest.ts';
+import { forgetInstalling } from '../inventory.ts';
 import { recordWritableFiles } from '../mounted-files/ownership.ts';
-import type { Judged } from '../survey.ts';
 import { isRecorded } from '../workbench.ts';
 import { settledKey } from './settle.ts';
 

@@ -3,9 +3,9 @@
 import { asFault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
-import { unrestoredHold } from '../by-request.ts';
 import { type Awaited, NONE_AWAITED } from '../hold-now.ts';
 import type { House } from '../house.ts';
+import { unrestoredHold } from '../request-holds.ts';
 import { lookAtTrust } from './look.ts';
 import { broughtBack, type RequestWork } from './request-work.ts';
 

@@ -6,7 +6,7 @@ import {
   formatConditions,
   formatState,
 } from '../../../src/core/status/format-condition.ts';
-import type { Outcome } from '../../../src/core/status/settle.ts';
+import type { Outcome } from '../../../src/core/status/outcome.ts';
 import { settle } from '../../../src/core/status/settle.ts';
 
 const commit = '4be1c2d'.padEnd(40, '0');

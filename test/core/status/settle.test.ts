@@ -3,7 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { FAULTS, type FaultCode } from '../../../src/core/fault.ts';
 import { CONDITION_TYPES, type Condition, type ConditionType, REASONS } from '../../../src/core/status/condition.ts';
 import { FAULT_REASONS } from '../../../src/core/status/fault-reason.ts';
-import { type Outcome, SETTLE_RULES, type Settled, type SettleInput, settle } from '../../../src/core/status/settle.ts';
+import type { Outcome, SettleInput } from '../../../src/core/status/outcome.ts';
+import { type Settled, settle } from '../../../src/core/status/settle.ts';
+import { SETTLE_RULES } from '../../../src/core/status/status-rules.ts';
 
 const A = 'a'.repeat(40);
 const B = 'b'.repeat(40);

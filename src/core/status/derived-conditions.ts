@@ -1,0 +1,138 @@
+// Computes the five conditions other than Ready from the facts and the result of the matching status rule.
+import type { Condition, Reason } from './condition.ts';
+import { shortenRevision } from './format-condition.ts';
+import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal.ts';
+import type { ComeBack, StatusFacts } from './outcome.ts';
+
+export interface ConditionValue {
+  readonly status: Condition['status'];
+  readonly reason: Reason;
+  readonly message: string;
+}
+
+/**
+ * The result of a status rule. A `reconciling` reason sets Reconciling to True, and `stalled` means that the operator
+ * must act.
+ */
+export interface RuleResult {
+  readonly ready: ConditionValue;
+  readonly reconciling: Reason | null;
+  readonly stalled: boolean;
+  readonly comeBack: ComeBack;
+}
+
+/** The reason `Retrying` carries an earlier failure through reconciles that end without a result. */
+export function computeReconciling(facts: StatusFacts, { reconciling, ready }: RuleResult): ConditionValue {
+  if (reconciling === null) return { status: 'False', reason: 'Idle', message: '' };
+  const isRetry = facts.isFailing || reconciling === 'Retrying';
+  const message =
+    facts.failures > 0 && isRetry ? `retrying automatically; failed attempts: ${facts.failures}` : ready.message;
+  return { status: 'True', reason: isRetry ? 'Retrying' : reconciling, message };
+}
+
+export function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResult): ConditionValue {
+  const before = facts.previous.find((entry) => entry.type === 'Stalled');
+  // A stall persists while Ready is carried over or the stack cannot be observed: the operator still has to act.
+  const isUndecided = facts.outcome.kind === 'unknown' || (!stalled && ready === facts.ready);
+  if (isUndecided && before?.status === 'True') return before;
+  return stalled
+    ? { status: 'True', reason: ready.reason, message: ready.message }
+    : { status: 'False', reason: 'Idle', message: '' };
+}
+
+const HEALTH_REASONS: ReadonlySet<Reason> = new Set(['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout']);
+
+export function computeHealthy(
+  { outcome, health, appliedRevision }: StatusFacts,
+  { ready }: RuleResult,
+): ConditionValue {
+  if (outcome.kind === 'unknown') return { status: 'Unknown', reason: ready.reason, message: ready.message };
+  if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };
+  if (health?.state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
+  if (health?.state === 'failed')
+    return {
+      status: 'False',
+      reason: HEALTH_REASONS.has(ready.reason) ? ready.reason : 'Unhealthy',
+      message: health.detail,
+    };
+  if (health?.state === 'waiting') return { status: 'Unknown', reason: 'Progressing', message: health.detail };
+  // The deploy's settle step has already checked the health.
+  if (outcome.kind === 'deployed' || outcome.kind === 'healed')
+    return { status: 'True', reason: 'Settled', message: '' };
+  const message = appliedRevision === '' ? 'nothing is deployed yet' : 'health was not checked';
+  return { status: 'Unknown', reason: 'Unknown', message };
+}
+
+export function computeDrifted(facts: StatusFacts, { ready }: RuleResult): ConditionValue {
+  const { outcome, nowMs, appliedRevision } = facts;
+  const before = facts.previous.find((entry) => entry.type === 'Drifted');
+  switch (outcome.kind) {
+    case 'healed':
+      if (outcome.healsInARow >= PERSISTENT_HEALS || isStillPersistent(facts, before)) return reportPersistentDrift();
+      return { status: 'False', reason: 'DriftHealed', message: `${formatChangeCount(outcome.changes)} healed` };
+    case 'drift-found':
+      if (outcome.policy === 'off')
+        return {
+          status: 'True',
+          reason: 'DriftIgnored',
+          message: `${formatChangeCount(outcome.changes)} ignored (drift: off)`,
+        };
+      if (isStillPersistent(facts, before)) return reportPersistentDrift();
+      return {
+        status: 'True',
+        reason: 'DriftDetected',
+        message:
+          outcome.policy === 'heal'
+            ? `${formatChangeCount(outcome.changes)} waiting to be healed`
+            : formatChangeCount(outcome.changes),
+      };
+    case 'deployed':
+      return { status: 'False', reason: 'InSync', message: '' };
+    case 'in-sync':
+      if (isStillPersistent(facts, before)) return reportPersistentDrift();
+      // Keep the time of the last heal visible until the next deploy.
+      if (before?.status === 'False' && before.reason === 'DriftHealed') return before;
+      return { status: 'False', reason: 'InSync', message: '' };
+    case 'unknown':
+      // Keep the last known reason, so that the drift event is not repeated when the engine recovers.
+      return { status: 'Unknown', reason: before?.reason ?? 'Unknown', message: ready.message };
+    default:
+      if (outcome.kind === 'failed' && facts.drift !== undefined && facts.drift > 0)
+        return { status: 'True', reason: 'DriftDetected', message: `${formatChangeCount(facts.drift)} not healed` };
+      if (before !== undefined) return before;
+      return {
+        status: 'Unknown',
+        reason: 'Unknown',
+        message: appliedRevision === '' ? 'nothing is deployed yet' : 'drift was not checked',
+      };
+  }
+
+  function reportPersistentDrift(): ConditionValue {
+    const message = `drift recurred ${PERSISTENT_HEALS} times within an hour: something other than Windlass is changing the stack`;
+    const keptMessage = before?.reason === 'PersistentDrift' ? before.message : message;
+    return { status: 'True', reason: 'PersistentDrift', message: keptMessage };
+  }
+
+  /** Persistent drift ends only after an hour without a heal, not when the stack is briefly in sync between heals. */
+  function isStillPersistent({ recentHeals }: StatusFacts, drifted: Condition | undefined): boolean {
+    if (drifted?.reason !== 'PersistentDrift') return false;
+    return recentHeals === undefined ? nowMs - drifted.sinceMs < HEAL_WINDOW_MS : recentHeals > 0;
+  }
+}
+
+export function computeVerified({ verified, revision }: StatusFacts): ConditionValue {
+  switch (verified.kind) {
+    case 'disabled':
+      return { status: 'Unknown', reason: 'VerifyDisabled', message: 'deploys need no signature (trust.deploy: none)' };
+    case 'ok':
+      return { status: 'True', reason: 'Verified', message: verified.signer ? `signed by ${verified.signer}` : '' };
+    case 'refused': {
+      const suffix = revision === '' ? '' : `; ${shortenRevision(revision)} keeps running`;
+      return { status: 'False', reason: verified.reason, message: `${verified.message}${suffix}` };
+    }
+  }
+}
+
+function formatChangeCount(changes: number): string {
+  return changes === 1 ? '1 change' : `${changes} changes`;
+}

@@ -1,0 +1,87 @@
+// The outcomes of a reconcile, and the other facts from which a stack's status is computed.
+import type { FaultCode } from '../fault.ts';
+import type { Diagnostic } from '../spec/diagnostic.ts';
+import type { Condition } from './condition.ts';
+
+export type Outcome =
+  /** The running stack matches the desired state. */
+  | { readonly kind: 'in-sync' }
+  /** A new desired state was deployed and has settled. */
+  | { readonly kind: 'deployed' }
+  /** Drift was repaired and the stack settled. `healsInARow` counts the heals of the last hour, including this one. */
+  | { readonly kind: 'healed'; readonly healsInARow: number; readonly changes: number }
+  /** Drift was found but not repaired, because of the policy or because healing is in backoff until `healAtMs`. */
+  | {
+      readonly kind: 'drift-found';
+      readonly policy: 'heal' | 'warn' | 'off';
+      readonly changes: number;
+      readonly healAtMs?: number;
+    }
+  /** A deploy or heal is starting. */
+  | { readonly kind: 'progressing' }
+  | { readonly kind: 'waiting'; readonly provider: string }
+  | { readonly kind: 'outside-window'; readonly nextOpenMs: number }
+  | { readonly kind: 'prune-guarded'; readonly message: string }
+  | { readonly kind: 'superseded' }
+  | HoldOutcome<'suspended'>
+  | HoldOutcome<'stopped'>
+  | HoldOutcome<'held'>
+  | { readonly kind: 'invalid'; readonly diagnostics: readonly Diagnostic[] }
+  | { readonly kind: 'failed'; readonly fault: FaultFacts }
+  /** The stack could not be observed, so its state is unknown and nothing was done. */
+  | { readonly kind: 'unknown'; readonly fault: FaultFacts };
+
+export interface HoldOutcome<Kind> {
+  readonly kind: Kind;
+  readonly reason: string;
+  /** When the hold expires. If this is absent or 0, it lasts until the operator lifts it. */
+  readonly untilMs?: number;
+}
+
+/** The fields of a Fault that the status rules read. */
+export interface FaultFacts {
+  readonly code: FaultCode;
+  readonly message: string;
+}
+
+export type Verification =
+  /** `trust.deploy` is `none`. */
+  | { readonly kind: 'disabled' }
+  | { readonly kind: 'ok'; readonly signer?: string | null }
+  /** The newest fetched revision was rejected and is not deployed. */
+  | {
+      readonly kind: 'refused';
+      readonly reason: 'NotVerified' | 'HistoryRewritten' | 'PolicyDrift';
+      readonly message: string;
+      readonly revision: string;
+    };
+
+export interface SettleInput {
+  readonly nowMs: number;
+  readonly previous: readonly Condition[];
+  /** The newest verified revision, or '' if there is none yet. */
+  readonly revision: string;
+  /** The last deployed revision, or '' if the stack was never deployed. */
+  readonly appliedRevision: string;
+  /** Why the stack was rolled back to an older revision, or null if it was not. */
+  readonly rolledBack: string | null;
+  readonly verified: Verification;
+  readonly outcome: Outcome;
+  /** The stack's current health, or null if it was not checked. */
+  readonly health: { readonly state: 'healthy' | 'waiting' | 'failed'; readonly detail: string } | null;
+  /** The number of differences from the deployed state. Absent if drift was not checked. */
+  readonly drift?: number;
+  /** The number of consecutive failed attempts before this outcome. */
+  readonly failures: number;
+  /** The number of heals in the last hour. If it is given, persistent drift ends an hour after the last heal. */
+  readonly recentHeals?: number;
+}
+
+/** When to reconcile again: `never` waits for a trigger, and `interval` waits for the periodic resync. */
+export type ComeBack = 'never' | 'interval' | 'backoff' | { readonly afterMs: number };
+
+export interface StatusFacts extends SettleInput {
+  readonly ready: Condition | undefined;
+  /** Whether a failure was reported and the stack has not recovered since. */
+  readonly isFailing: boolean;
+}

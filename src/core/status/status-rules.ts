@@ -1,0 +1,239 @@
+// The ordered table that maps a reconcile's outcome to the Ready condition and a requeue time. The first match wins.
+import { FAULTS } from '../fault.ts';
+import type { Diagnostic } from '../spec/diagnostic.ts';
+import type { Reason } from './condition.ts';
+import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
+import { FAULT_REASONS } from './fault-reason.ts';
+import { shortenRevision } from './format-condition.ts';
+import type { ComeBack, FaultFacts, HoldOutcome, Outcome, StatusFacts } from './outcome.ts';
+
+interface StatusRule {
+  readonly description: string;
+  readonly when: (facts: StatusFacts) => boolean;
+  readonly result: (facts: StatusFacts) => RuleResult;
+}
+
+type OutcomeKind = Outcome['kind'];
+type OutcomeOf<K extends OutcomeKind> = Extract<Outcome, { readonly kind: K }>;
+
+/** Builds a rule for the given outcome kinds, and narrows the outcome's type for its callbacks. */
+function ruleFor<K extends OutcomeKind>(
+  kinds: readonly K[],
+  row: {
+    readonly description: string;
+    readonly when?: (outcome: OutcomeOf<K>, facts: StatusFacts) => boolean;
+    readonly result: (outcome: OutcomeOf<K>, facts: StatusFacts) => RuleResult;
+  },
+): StatusRule {
+  const { description, when, result } = row;
+  const matchesKind = (outcome: Outcome): outcome is OutcomeOf<K> =>
+    (kinds as readonly OutcomeKind[]).includes(outcome.kind);
+  return {
+    description,
+    when: (facts) => matchesKind(facts.outcome) && (when?.(facts.outcome, facts) ?? true),
+    result: (facts) => result(facts.outcome as OutcomeOf<K>, facts),
+  };
+}
+/** Health events normally trigger a reconcile. This delay is the fallback for a missed event. */
+const HEALTH_RECHECK_MS = 5_000;
+
+const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
+
+export const SETTLE_RULES: readonly StatusRule[] = [
+  ruleFor(['failed'], {
+    description: 'a stack stalls, and is not retried, when a hook could not restore its replica counts',
+    when: ({ fault }) => fault.code === 'RESTORE_FAILED',
+    result: ({ fault }) => stall('RestoreFailed', fault.message, 'never'),
+  }),
+  ruleFor(['unknown'], {
+    description: 'a stack that cannot be observed is Unknown, not failed or missing',
+    result: ({ fault }) => progress({ status: 'Unknown', ...describeFault(fault) }, getReason(fault), 'backoff'),
+  }),
+  {
+    description: 'a stack stalls while no revision has passed verification',
+    when: ({ revision, verified }) => revision === '' && verified.kind === 'refused',
+    result: (facts) => stall(computeVerified(facts).reason, computeVerified(facts).message, 'never'),
+  },
+  ruleFor(['suspended'], {
+    description: 'a suspended stack is not checked, so its readiness is Unknown',
+    result: (hold, { nowMs }) =>
+      applyHold(hold, nowMs, { status: 'Unknown', reason: 'Suspended', message: 'suspended' }),
+  }),
+  ruleFor(['stopped'], {
+    description: 'a manually stopped stack stays stopped',
+    result: (hold, { nowMs }) =>
+      applyHold(hold, nowMs, { status: 'False', reason: 'Stopped', message: 'stopped manually' }),
+  }),
+  ruleFor(['held'], {
+    description: 'a held stack is not ready: it runs a restored version, or waits for its data',
+    result: (hold, { nowMs }) => applyHold(hold, nowMs, { status: 'False', reason: 'Held', message: 'held' }),
+  }),
+  ruleFor(['invalid'], {
+    description: 'an invalid declaration stalls the stack until a new revision arrives',
+    result: ({ diagnostics }) => stall(classifyDiagnostics(diagnostics), summarizeDiagnostics(diagnostics), 'never'),
+  }),
+  ruleFor(['prune-guarded'], {
+    description: 'a guarded prune stalls until the operator confirms it',
+    result: ({ message }) => stall('PruneGuarded', message, 'interval'),
+  }),
+  ruleFor(['waiting'], {
+    description: 'a stack waits for its dependency, which requeues it when ready',
+    result: ({ provider }) => wait('DependencyNotReady', `waiting for stack ${provider}`, 'interval'),
+  }),
+  ruleFor(['failed'], {
+    description: 'an error of the class `wait` is checked again at the next resync, without backoff',
+    when: ({ fault }) => FAULTS[fault.code].retry === 'wait',
+    result: ({ fault }) => wait(getReason(fault), fault.message, 'interval'),
+  }),
+  ruleFor(['outside-window'], {
+    description: 'a change waits until its window opens',
+    when: ({ nextOpenMs }) => nextOpenMs > 0,
+    result: ({ nextOpenMs }, { nowMs }) =>
+      wait('OutsideWindow', `waiting for the deploy window that opens at ${new Date(nextOpenMs).toISOString()}`, {
+        afterMs: Math.max(0, nextOpenMs - nowMs),
+      }),
+  }),
+  ruleFor(['outside-window'], {
+    description: 'a change whose window never opens waits for a new revision',
+    result: () => wait('OutsideWindow', 'no deploy window will open again', 'never'),
+  }),
+  ruleFor(['superseded'], {
+    description: 'a superseded deploy is requeued immediately',
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Superseded', 'superseded by a newer revision'), 'Superseded', {
+        afterMs: 0,
+      }),
+  }),
+  ruleFor(['failed'], {
+    description: 'a cancelled deploy or stale plan is retried from the current state',
+    when: ({ fault }) => fault.code === 'CANCELLED' || fault.code === 'PLAN_STALE',
+    result: ({ fault }, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Superseded', fault.message), 'Superseded', 'backoff'),
+  }),
+  ruleFor(['failed'], {
+    description: 'a stack that another run has locked is progressing, not failed',
+    when: ({ fault }) => fault.code === 'LOCK_HELD',
+    result: ({ fault }, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Progressing', fault.message), 'Progressing', 'backoff'),
+  }),
+  ruleFor(['progressing'], {
+    description: 'a running deploy is Unknown, but an earlier failure stays visible until the retry ends',
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Progressing', 'reconciliation in progress'), 'Progressing', 'interval'),
+  }),
+  ruleFor(['failed'], {
+    description: 'an error that needs the operator stalls the stack, and is checked again at the next resync',
+    when: ({ fault }) => FAULTS[fault.code].retry === 'person',
+    result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
+  }),
+  ruleFor(['failed'], {
+    description: 'any other error is retried with backoff',
+    result: ({ fault }) => progress({ status: 'False', ...describeFault(fault) }, 'Retrying', 'backoff'),
+  }),
+  ruleFor(CONVERGED, {
+    description: 'a rolled back stack stalls, because it does not run the declared revision',
+    when: (_, { rolledBack }) => rolledBack !== null,
+    result: (_, { appliedRevision, rolledBack }) =>
+      stall('RolledBack', `rolled back to ${shortenRevision(appliedRevision)}: ${rolledBack}`, 'interval'),
+  }),
+  ruleFor(['drift-found'], {
+    description: 'recurring drift is healed after a backoff',
+    when: ({ policy }) => policy === 'heal',
+    result: ({ healAtMs }, { nowMs }) =>
+      wait('DriftDetected', 'drift recurred; the next heal is delayed', {
+        afterMs: Math.max(0, (healAtMs ?? nowMs) - nowMs),
+      }),
+  }),
+  ruleFor(CONVERGED, {
+    description: 'a converged stack whose services fail is not ready',
+    when: (_, { health }) => health?.state === 'failed',
+    result: (_, { health }) => ({
+      ready: { status: 'False', reason: 'Unhealthy', message: health?.detail ?? '' },
+      reconciling: null,
+      stalled: false,
+      comeBack: 'interval',
+    }),
+  }),
+  ruleFor(CONVERGED, {
+    description: 'a converged stack whose services are still starting is not ready yet',
+    when: (_, { health }) => health?.state === 'waiting',
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'Progressing', facts.health?.detail ?? ''), 'Progressing', {
+        afterMs: HEALTH_RECHECK_MS,
+      }),
+  }),
+  ruleFor(['in-sync', 'drift-found'], {
+    description: 'an unchanged stack whose health was not checked is Unknown',
+    when: (_, { health }) => health === null,
+    result: () => ({
+      ready: { status: 'Unknown', reason: 'Unknown', message: 'health was not checked' },
+      reconciling: null,
+      stalled: false,
+      comeBack: 'interval',
+    }),
+  }),
+  ruleFor(CONVERGED, {
+    description:
+      'a stack that converged and settled at the newest verified revision is ready, even with tolerated drift',
+    result: (_, { revision }) => ({
+      ready: { status: 'True', reason: 'Succeeded', message: `up to date with revision ${shortenRevision(revision)}` },
+      reconciling: null,
+      stalled: false,
+      comeBack: 'interval',
+    }),
+  }),
+];
+
+function stall(reason: Reason, message: string, requeue: ComeBack): RuleResult {
+  return { ready: { status: 'False', reason, message }, reconciling: null, stalled: true, comeBack: requeue };
+}
+
+function progress(ready: ConditionValue, reconciling: Reason, requeue: ComeBack): RuleResult {
+  return { ready, reconciling, stalled: false, comeBack: requeue };
+}
+
+function wait(reason: Reason, message: string, requeue: ComeBack): RuleResult {
+  return progress({ status: 'False', reason, message }, reason, requeue);
+}
+
+function applyHold(hold: HoldOutcome<OutcomeKind>, nowMs: number, ready: ConditionValue): RuleResult {
+  const untilMs = hold.untilMs ?? 0;
+  const message = hold.reason === '' ? ready.message : `${ready.message}: ${hold.reason}`;
+  const requeue = untilMs > nowMs ? { afterMs: untilMs - nowMs } : 'never';
+  return { ready: { ...ready, message }, reconciling: null, stalled: false, comeBack: requeue };
+}
+
+/** Keeps a failure at the same revision until there is a new result. Otherwise Ready is Unknown. */
+function keepFailureOrUnknown(
+  { ready, isFailing, revision }: StatusFacts,
+  reason: Reason,
+  message: string,
+): ConditionValue {
+  if (isFailing && ready !== undefined && ready.revision === revision && ready.status !== 'True') return ready;
+  return { status: 'Unknown', reason, message };
+}
+
+function getReason(fault: FaultFacts): Reason {
+  return FAULT_REASONS[fault.code];
+}
+
+function describeFault(fault: FaultFacts): { readonly reason: Reason; readonly message: string } {
+  return { reason: getReason(fault), message: fault.message };
+}
+
+function classifyDiagnostics(diagnostics: readonly Diagnostic[]): Reason {
+  if (diagnostics.some((diagnostic) => /CYCLE/.test(diagnostic.code))) return 'DependencyCycle';
+  if (diagnostics.some((diagnostic) => /^(RENDER|TEMPLATE)/.test(diagnostic.code))) return 'RenderFailed';
+  return 'InvalidSpec';
+}
+
+/** Formats the first error with its position, followed by the number of further errors. */
+function summarizeDiagnostics(diagnostics: readonly Diagnostic[]): string {
+  const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
+  const [first, ...others] = errors.length > 0 ? errors : diagnostics;
+  if (first === undefined) return 'the declaration is not valid';
+  const { place } = first;
+  const position =
+    place === undefined ? '' : `${place.file}${place.line > 0 ? `:${place.line}:${place.column}` : ''}: `;
+  return `${position}${first.summary}${others.length > 0 ? ` (and ${others.length} more)` : ''}`;
+}

@@ -1,0 +1,56 @@
+// Turns a configured source address and ref into the repository and branch to read.
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { UsageError } from './cli/command.ts';
+import type { HouseOptions } from './wire.ts';
+
+/** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */
+export function resolveSource(
+  name: string,
+  url: string,
+  ref: string | undefined,
+  detached: boolean,
+): HouseOptions['source'] {
+  if (ref === '') throw new UsageError('--ref is empty: name a branch or tag');
+  if (ref !== 'HEAD') return { name, url, ref: ref ?? '' };
+  const repository = url.startsWith('/') ? findGitDir(url) : null;
+  if (!repository) return { name, url, ref: '' };
+  const head = readCurrentBranch(repository);
+  if (head === null && detached) return { name, url, ref: 'HEAD' };
+  if (head === null)
+    throw new UsageError(
+      `${url} has no branch checked out\n  help     choose one with --ref, or create one: git switch -c here`,
+    );
+  return { name, url, ref: head };
+}
+
+/** Returns the root of the clone that contains a folder, or the folder itself if it is not in a clone. */
+export function cloneAround(folder: string): string {
+  for (let directory = resolve(folder); ; directory = dirname(directory)) {
+    if (existsSync(join(directory, '.git'))) return directory;
+    if (dirname(directory) === directory) return resolve(folder);
+  }
+}
+
+/** Returns null if `path` is not a repository. */
+function findGitDir(path: string): string | null {
+  const dotGit = join(path, '.git');
+  const gitDir = !existsSync(dotGit)
+    ? path
+    : statSync(dotGit).isDirectory()
+      ? dotGit
+      : resolve(path, readFirstLine(dotGit).replace(/^gitdir: /, ''));
+  return existsSync(join(gitDir, 'HEAD')) ? gitDir : null;
+}
+
+function readCurrentBranch(gitDir: string): string | null {
+  return /^ref: refs\/heads\/(\S+)/.exec(readFirstLine(join(gitDir, 'HEAD')))?.[1] ?? null;
+}
+
+const readFirstLine = (file: string): string => readFileSync(file, 'utf8').split('\n')[0] ?? '';
+
+/** Makes the path of a local repository absolute. The source adapter validates all other addresses. */
+export function resolveAddress(url: string): string {
+  const remote = /^[a-z][a-z0-9+.-]*:\/\//i.test(url) || (/^[^/\s]+@?[^/\s]*:/.test(url) && !existsSync(url));
+  return remote || isAbsolute(url) ? url : resolve(url);
+}
