@@ -7,7 +7,6 @@ import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
 import { openHouse } from '../../src/wire.ts';
 import { PROGRAM } from '../program.ts';
-import type { SimHouse } from '../sim/sim-house.ts';
 import { type Ran, windlass } from './fake-terminal.ts';
 import { People } from './trust-people.ts';
 
@@ -22,8 +21,9 @@ async function check(folder = people.fleet): Promise<Ran> {
     host: 'unix:///nowhere.sock',
   });
   try {
-    const sim = { house, run: (work: Promise<number>) => work } as unknown as SimHouse;
-    return await windlass(sim, ['check'], { clone: () => openClone({ folder, run, env: people.env }) });
+    return await windlass({ house, run: (work) => work }, ['check'], {
+      clone: () => openClone({ folder, run, env: people.env }),
+    });
   } finally {
     await house.close();
   }

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { AnchorHint } from '../../src/core/state/trust/anchor-hint.ts';
 import { openHouse } from '../../src/wire.ts';
-import type { SimHouse } from '../sim/sim-house.ts';
 import { type Ran, windlass } from './fake-terminal.ts';
 import { People } from './trust-people.ts';
 
@@ -40,7 +39,7 @@ async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly str
     },
   });
   try {
-    return await windlass({ house, run: (work: Promise<number>) => work } as unknown as SimHouse, argv);
+    return await windlass({ house, run: (work) => work }, argv);
   } finally {
     await house.close();
   }

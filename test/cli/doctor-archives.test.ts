@@ -2,15 +2,13 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import type { CommandContext } from '../../src/cli/command.ts';
-import { command } from '../../src/cli/commands/doctor.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import type { ArchiveStore } from '../../src/ports/archive.ts';
 import type { BlobRepository } from '../../src/ports/blob-repository.ts';
-import { Surface } from '../../src/surface.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimHouse } from '../sim/sim-house.ts';
+import { windlass } from './fake-terminal.ts';
 
 const signal = new AbortController().signal;
 const opened: SimHouse[] = [];
@@ -38,15 +36,12 @@ async function runDoctor(
     replicas: [{ name: 'offsite', store: replica }],
     repository: { look } as BlobRepository,
   };
-  const results: { check: string; ok: boolean; says: string; help: string }[] = [];
-  const io = { json: (value: typeof results) => void results.push(...value) };
-  const context = {
-    io,
-    json: true,
-    surface: async () => new Surface({ ...sim.house, archives }),
-    now: new AbortController().signal,
-  };
-  const code = await command.run(context as unknown as CommandContext);
+  const { code, out } = await windlass({ house: { ...sim.house, archives }, run: (work) => work }, [
+    'doctor',
+    '-o',
+    'json',
+  ]);
+  const results: { check: string; ok: boolean; says: string; help: string }[] = JSON.parse(out);
   return { code, findCheck: (name: string) => results.find((result) => result.check === name) };
 }
 

@@ -41,7 +41,7 @@ class Sink extends PassThrough {
 
 /** If `sim` is null, the command fails when it tries to open the state directory. */
 export async function windlass(
-  sim: SimHouse | null,
+  sim: Pick<SimHouse, 'house' | 'run'> | null,
   argv: readonly string[],
   options: TerminalOptions = {},
 ): Promise<Ran> {

@@ -1,8 +1,8 @@
 // Tests that untrusted text cannot move the cursor, change colours or reverse the text direction.
 import { describe, expect, it } from 'vitest';
-import { command } from '../../src/cli/commands/requests.ts';
 import { indented } from '../../src/cli/views/approval.ts';
 import { formatDiagnostic } from '../../src/cli/views/diagnostic.ts';
+import { formatRequest, formatRequestTable } from '../../src/cli/views/request.ts';
 import { oneLine } from '../../src/cli/views/table.ts';
 import { inOneLine, writtenOut } from '../../src/core/state/trust/unseen.ts';
 
@@ -30,37 +30,25 @@ describe('untrusted text', () => {
     expect(output).toMatch(/^ {11} {2}second a\\u\{1b\}/m);
   });
 
-  it('is escaped in the request list and detail view', async () => {
+  it('is escaped in the request list and detail view', () => {
     const request = { kind: 'Purge', stack: 'shop', reason: `tidy ${UNSAFE} up`, expires: '2026-12-01T00:00:00Z' };
     const evaluation = {
       ...{ state: 'refused', reason: 'request-invalid', detail: UNSAFE, request, subject: 's', requester: null },
       ...{ approvals: [], ignored: [], missing: 0, mayStillSign: [] },
     };
     const view = { id: `requests/${UNSAFE}.yaml`, snapshot: null, evaluation, claimed: null, items: [], said: [] };
-    const lines: string[] = [];
-    const painter = { ...io, width: 500, data: (text: string) => void lines.push(text) };
-    for (const args of [[], [view.id]])
-      await command.run({
-        ...{ io: painter, json: false, flags: {}, args },
-        surface: async () => ({ deniedTip: async () => null, requests: async () => [view] }),
-      } as never);
-    expect(lines).toHaveLength(2);
+    const lines = [formatRequestTable([view as never], 500), formatRequest(io, view as never)];
     for (const output of lines) expect(output).not.toMatch(HIDDEN);
     expect(lines[1]).toContain('reason     tidy a\\u{1b}[31mred');
   });
 
-  it('with a long name shifts only its own row in the request list', async () => {
+  it('with a long name shifts only its own row in the request list', () => {
     const view = (id: string) => ({
       ...{ id, snapshot: { id, state: 'succeeded', reason: 'done', detail: '' }, evaluation: null, claimed: null },
       ...{ items: [], said: [] },
     });
-    const lines: string[] = [];
-    const painter = { ...io, width: 300, data: (text: string) => void lines.push(...text.split('\n')) };
     const names = ['one', `requests/${'x'.repeat(190)}.yaml`, 'three'];
-    await command.run({
-      ...{ io: painter, json: false, flags: {}, args: [] },
-      surface: async () => ({ deniedTip: async () => null, requests: async () => names.map(view) }),
-    } as never);
+    const lines = formatRequestTable(names.map(view) as never, 300).split('\n');
     expect(lines.map((line) => line.indexOf('succeeded'))).toEqual([-1, 48, 212, 48]);
     expect(lines[2]).toContain(names[1]);
   });

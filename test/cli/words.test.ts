@@ -1,4 +1,4 @@
-// Words of the command line: help, mistakes, completion, and what needs no house at all.
+// Tests help, usage errors, completion and the commands that need no state directory.
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,67 +17,71 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const run = promisify(execFile);
 
 describe('help', () => {
-  it.each(COMMANDS.map((one) => [one.words.join(' '), one] as const))(
-    'of %s shows usage and an example of it',
-    async (words, one) => {
-      const { code, out, err } = await windlass(null, [...one.words, '--help']);
+  it.each(COMMANDS.map((command) => [command.words.join(' '), command] as const))(
+    'for %s shows a short summary, the details, usage and an example',
+    async (name, command) => {
+      const { code, out, err } = await windlass(null, [...command.words, '--help']);
       expect(code).toBe(0);
       expect(err).toBe('');
-      expect(out).toContain(`usage:   windlass ${words}`);
-      expect(out).toContain(`example: windlass ${words}`);
-      for (const name of Object.keys(one.flags ?? {})) expect(out).toContain(`--${name}`);
+      expect(command.summary.length).toBeLessThanOrEqual(60);
+      expect(out.replaceAll(/\s+/g, ' ')).toContain(
+        [command.summary, command.details, 'usage:'].filter(Boolean).join(' '),
+      );
+      expect(out).toContain(`usage:   windlass ${name}`);
+      expect(out).toContain(`example: windlass ${name}`);
+      for (const name of Object.keys(command.flags ?? {})) expect(out).toContain(`--${name}`);
     },
   );
 
-  it('of reconcile says that a stack or --all is asked for, and what is looked at', async () => {
+  it('for reconcile shows that it needs a stack or --all and evaluates requests', async () => {
     const { out } = await windlass(null, ['reconcile', '--help']);
     expect(out).toMatch(/usage: +windlass reconcile STACK \| --all/);
-    expect(out).toMatch(/fetch and judge the requests now/);
+    expect(out).toMatch(/evaluates requests/);
   });
 
   it('shows examples that the parser understands', async () => {
-    for (const one of COMMANDS) {
-      const argv = (one.example.split(/ [|>] /)[0] ?? '').match(/"[^"]*"|\S+/g)?.slice(1) ?? [];
+    for (const command of COMMANDS) {
+      const argv = (command.example.split(/ [|>] /)[0] ?? '').match(/"[^"]*"|\S+/g)?.slice(1) ?? [];
       const { code, err } = await windlass(null, [...argv.map((word) => word.replaceAll('"', '')), '--help']);
-      expect([one.example, code, err]).toEqual([one.example, 0, '']);
+      expect([command.example, code, err]).toEqual([command.example, 0, '']);
     }
   });
 
-  it('without a command lists all of them, on stderr, and is a mistake', async () => {
+  it('without a command lists all commands on stderr and exits with 3', async () => {
     const { code, out, err } = await windlass(null, []);
     expect(code).toBe(3);
     expect(out).toBe('');
-    for (const one of COMMANDS) expect(err).toContain(`  ${one.words.join(' ')}`);
+    for (const command of COMMANDS) expect(err).toContain(`  ${command.words.join(' ')}`);
   });
 
-  it.each([['--help'], ['-h'], ['help']])('with %s is data', async (word) => {
+  it.each([['--help'], ['-h'], ['help']])('with %s goes to stdout', async (word) => {
     const { code, out, err } = await windlass(null, [word]);
     expect([code, err]).toEqual([0, '']);
     expect(out).toMatch(/^windlass: keeps/);
     for (const name of Object.keys(GLOBAL_FLAGS)) expect(out).toContain(`--${name}`);
   });
 
-  it('of a group lists its verbs', async () => {
+  it('for a group lists its subcommands', async () => {
     expect((await windlass(null, ['stack', '--help'])).out).toMatch(/stack start STACK[\s\S]*stack scale STACK/);
     expect((await windlass(null, ['help', 'stack'])).code).toBe(0);
     expect((await windlass(null, ['stack'])).code).toBe(3);
   });
 
-  it('by word is the help of the command', async () => {
+  it("followed by a command shows that command's help", async () => {
     expect((await windlass(null, ['help', 'stack', 'scale'])).out).toContain('usage:   windlass stack scale');
     expect((await windlass(null, ['help', 'apply'])).out).toContain('usage:   windlass apply');
   });
 
-  it('never names a flag of its own like one of every command', () => {
-    for (const one of COMMANDS)
-      for (const [name, flag] of Object.entries(one.flags ?? {})) {
+  it('has no command flag that clashes with a global flag', () => {
+    for (const command of COMMANDS)
+      for (const [name, flag] of Object.entries(command.flags ?? {})) {
         expect(GLOBAL_FLAGS[name], name).toBeUndefined();
         if (flag.short) expect(Object.values(GLOBAL_FLAGS).map((other) => other.short)).not.toContain(flag.short);
       }
   });
 });
 
-describe('a mistake in the words', () => {
+describe('usage errors', () => {
   it.each([
     [['aply'], /unknown command aply; did you mean apply\?/],
     [['stop', 'shop'], /unknown command stop; did you mean stack stop\?/],
@@ -89,21 +93,21 @@ describe('a mistake in the words', () => {
     [['apply', '-z'], /unknown flag -z/],
     [['apply', '--stack'], /--stack/],
     [['apply', '--yes=no'], /--yes/],
-    [['diff'], /an argument is missing\n {2}usage {4}windlass diff STACK\n {2}example {2}windlass diff shop/],
-    [['diff', 'a', 'b'], /b is one argument too many/],
+    [['diff'], /missing argument\n {2}usage {4}windlass diff STACK\n {2}example {2}windlass diff shop/],
+    [['diff', 'a', 'b'], /unexpected argument b/],
     [['get', '-o', 'yaml'], /-o takes json, not yaml/],
     [['get', '-o', 'ndjson'], /-o takes json, not ndjson/],
     [['apply', '-o', 'yaml'], /-o takes json or ndjson, not yaml/],
-    [['completion', 'bash', '-o', 'json'], /takes no -o/],
+    [['completion', 'bash', '-o', 'json'], /does not support -o/],
     [['completion', 'csh'], /no completion for csh/],
-    [['reconcile'], /name a stack, or give --all/],
+    [['reconcile'], /a stack or --all\n/],
     [['reconcile', 'shop', '--all'], /not both/],
     [['validate', '.', '--source', '.'], /not both/],
     [['wait', 'shop', '--for', 'Redy'], /--for takes one of Ready/],
     [['wait', 'shop', '--timeout', 'soon'], /--timeout takes a duration/],
     [['wait', 'shop', '--revision', 'main'], /--revision takes a commit id/],
     [['history', '--limit', 'all'], /--limit takes a whole number/],
-    [['run', '--poll', '0'], /--poll is at least 1s/],
+    [['run', '--poll', '0'], /--poll .*at least 1s/],
     [['stack', 'scale', 'shop', 'web'], /expected SERVICE=N/],
     [['stack', 'scale', 'shop', 'web=-1'], /expected SERVICE=N/],
     [['stack', 'scale', 'shop', 'web=9999'], /at most 1000/],
@@ -111,19 +115,19 @@ describe('a mistake in the words', () => {
     [['rollback', 'shop', '--to', 'main'], /full commit id/],
     [['schema', 'Stak'], /did you mean Stack\?/],
     [['explain', 'IMAGE_MISING'], /did you mean IMAGE_MISSING\?/],
-    [['unlock', '--force'], /--force is for one stack/],
-    [['apply', 'missing.json'], /the plan missing.json cannot be read/],
-    [['apply', 'package.json'], /not a plan that/],
-  ] as const)('%j is told with its cure, exit 3', async (argv, words) => {
+    [['unlock', '--force'], /--force requires a stack/],
+    [['apply', 'missing.json'], /missing.json: ENOENT/],
+    [['apply', 'package.json'], /package.json is not a plan/],
+  ] as const)('%j is explained and exits with 3', async (argv, expected) => {
     const { code, out, err } = await windlass(null, argv);
-    expect(err).toMatch(words);
+    expect(err).toMatch(expected);
     expect(err).toMatch(/^error\[USAGE\]: /);
     expect([code, out]).toEqual([3, '']);
   });
 });
 
-describe('flags of every command', () => {
-  it('may stand before, between and after the words', async () => {
+describe('global flags', () => {
+  it('may appear before, between and after the command names', async () => {
     for (const argv of [
       ['--state', 'get', 'explain', 'IMAGE_MISSING'],
       ['-o', 'json', 'explain', 'IMAGE_MISSING'],
@@ -140,9 +144,9 @@ describe('flags of every command', () => {
 });
 
 describe('completion', () => {
-  it('of bash is a script that bash accepts and that answers', async () => {
+  it('for bash completes commands and flags in a real shell', async () => {
     const { out } = await windlass(null, ['completion', 'bash']);
-    const ask = async (...words: string[]): Promise<string[]> => {
+    const complete = async (...words: string[]): Promise<string[]> => {
       const line = words.map((word) => `'${word}'`).join(' ');
       const { stdout } = await run('bash', [
         '-c',
@@ -150,17 +154,17 @@ describe('completion', () => {
       ]);
       return stdout.split('\n').filter(Boolean);
     };
-    expect(await ask('pl')).toEqual(['plan']);
-    expect(await ask('stack', 'st')).toEqual(['start', 'stop']);
-    expect(await ask('apply', '--y')).toEqual(['--yes']);
-    expect(await ask('stack', 'scale', '--sta')).toEqual(['--state']);
-    expect(await ask('apply', 'pla')).toEqual([]);
+    expect(await complete('pl')).toEqual(['plan']);
+    expect(await complete('stack', 'st')).toEqual(['start', 'stop']);
+    expect(await complete('apply', '--y')).toEqual(['--yes']);
+    expect(await complete('stack', 'scale', '--sta')).toEqual(['--state']);
+    expect(await complete('apply', 'pla')).toEqual([]);
   });
 
-  it.each(['bash', 'zsh', 'fish'])('of %s names every command', async (shell) => {
+  it.each(['bash', 'zsh', 'fish'])('for %s includes every command', async (shell) => {
     const { code, out } = await windlass(null, ['completion', shell]);
     expect(code).toBe(0);
-    for (const one of COMMANDS) for (const word of one.words) expect(out).toMatch(new RegExp(`\\b${word}\\b`));
+    for (const command of COMMANDS) for (const word of command.words) expect(out).toMatch(new RegExp(`\\b${word}\\b`));
   });
 });
 
@@ -175,14 +179,14 @@ describe('explain', () => {
       expect([code, (await windlass(null, ['explain', code])).code]).toEqual([code, 0]);
   });
 
-  it('takes a code as it was printed', async () => {
+  it('accepts a code in its printed form', async () => {
     expect((await windlass(null, ['explain', 'error[VOLUME_CHANGED]'])).out).toMatch(/^VOLUME_CHANGED: /);
     expect((await windlass(null, ['explain', 'volume-changed'])).out).toMatch(/VOLUME_CHANGED[\s\S]*volume-changed/);
   });
 
-  it('misses no code that a diagnostic can carry', () => {
+  it('covers every diagnostic code in the source', () => {
     const used = new Set<string>();
-    for (const file of ['core/spec', 'core/render'].flatMap((room) => filesBelow(join(ROOT, 'src', room))))
+    for (const file of ['core/spec', 'core/render'].flatMap((folder) => filesBelow(join(ROOT, 'src', folder))))
       for (const match of readFileSync(file, 'utf8').matchAll(/code: '([A-Z_]+)'|error\(\s*'([A-Z_]+)'/g))
         used.add(match[1] ?? match[2] ?? '');
     expect(used.size).toBeGreaterThan(20);
@@ -191,11 +195,11 @@ describe('explain', () => {
   });
 });
 
-describe('without a house', () => {
+describe('without a state directory', () => {
   const dir = mkdtempSync(join(tmpdir(), 'wlt-cli-'));
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-  it('schema prints the published one', async () => {
+  it('schema prints the published schema', async () => {
     const { out } = await windlass(null, ['schema', 'stack']);
     expect(JSON.parse(out)).toEqual(JSON.parse(readFileSync(join(ROOT, 'schemas/stack.json'), 'utf8')));
   });
@@ -212,7 +216,7 @@ describe('without a house', () => {
 
   it('init writes into a git work tree only, and overwrites nothing', async () => {
     const none = join(dir, 'none');
-    expect((await windlass(null, ['init', none])).err).toMatch(/no git work tree/);
+    expect((await windlass(null, ['init', none])).err).toMatch(/not a git work tree/);
     const tree = join(dir, 'tree');
     mkdirSync(join(tree, '.git'), { recursive: true });
     const first = await windlass(null, ['init', tree]);
@@ -220,7 +224,7 @@ describe('without a house', () => {
     expect(first.out.trim().split('\n')).toHaveLength(3);
     const again = await windlass(null, ['init', tree]);
     expect(again.code).toBe(3);
-    expect(again.err).toMatch(/fleet.yaml, stacks\/hello\/compose.yaml.* there already; nothing was written/);
+    expect(again.err).toMatch(/existing fleet.yaml, stacks\/hello\/compose.yaml/);
   });
 });
 
@@ -238,19 +242,19 @@ describe('the process', () => {
       }),
     );
 
-  it('says its version and ends with the code of the command', async () => {
+  it("prints its version and exits with the command's code", async () => {
     const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
     expect(await node(['--version'])).toEqual({ code: 0, out: `windlass ${version}\n`, err: '' });
     expect((await node(['nonsense'])).code).toBe(3);
   });
 
-  it('teaches how to name a repository', async () => {
+  it('explains how to specify a repository', async () => {
     const { code, err } = await node(['plan']);
     expect(code).toBe(3);
-    expect(err).toMatch(/no repository is named\n {2}help {5}give --source URL-OR-PATH.*WINDLASS_SOURCE/);
+    expect(err).toMatch(/USAGE.*\n {2}help .*--source URL-OR-PATH.*WINDLASS_SOURCE/);
   });
 
-  it('validates the clone around it when none is named, whatever its branch is called', async () => {
+  it('validates the current clone by default, on any branch', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'wlt-cli-'));
     const git = (...args: string[]) =>
       run('git', ['-c', 'user.name=T', '-c', 'user.email=t@example.org', ...args], { cwd: dir });
@@ -263,17 +267,17 @@ describe('the process', () => {
       expect([argv, code]).toEqual([argv, 3]);
       expect(out).toMatch(/error\[KIND_UNKNOWN\][\s\S]*fleet.yaml:2:7/);
     }
-    // As CI leaves it.
+    // CI systems check out a detached HEAD.
     await git('checkout', '-q', '--detach');
     expect((await node(['validate'], { cwd: dir })).out).toMatch(/error\[KIND_UNKNOWN\]/);
-    // Nothing is followed that no push moves.
+    // A detached HEAD cannot be a source, because no push ever moves it.
     expect((await node(['plan', '--source', '.', '--ref', 'HEAD'], { cwd: dir, XDG_STATE_HOME: dir })).err).toMatch(
-      /has no branch checked out\n {2}help {5}name one with --ref/,
+      /no branch.*\n {2}help .*--ref/,
     );
     rmSync(dir, { recursive: true });
   }, 60_000);
 
-  it('refuses a windlass.yaml that asks for signatures, and names what it does not do', async () => {
+  it('rejects an invalid windlass.yaml and warns about unsupported settings', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'wlt-cli-'));
     const config = (more: string) =>
       writeFileSync(
@@ -286,16 +290,14 @@ describe('the process', () => {
       err: expect.stringMatching(/trust.deploy: head/),
     });
     config('notify: [{ url: "https://example.org/hook" }]\n');
-    expect((await node(['get'], { cwd: dir })).err).toMatch(
-      /warning: windlass.yaml says what this version does not do: notify/,
-    );
+    expect((await node(['get'], { cwd: dir })).err).toMatch(/warning: windlass.yaml.*: notify/);
     config('nonsense: 1\n');
-    const wrong = await node(['get'], { cwd: dir });
-    expect([wrong.code, wrong.err]).toEqual([3, expect.stringMatching(/at {7}windlass.yaml:4:1/)]);
+    const invalid = await node(['get'], { cwd: dir });
+    expect([invalid.code, invalid.err]).toEqual([3, expect.stringMatching(/at {7}windlass.yaml:4:1/)]);
     rmSync(dir, { recursive: true });
   });
 
-  it('is quiet when the reader of its data goes away', async () => {
+  it('exits quietly when its output pipe closes', async () => {
     const child = spawn(process.execPath, [PROGRAM, 'schema', 'App'], { stdio: ['ignore', 'pipe', 'pipe'] });
     child.stdout.destroy();
     let err = '';

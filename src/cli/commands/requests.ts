@@ -2,8 +2,7 @@
 import { type Command, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { deniedInWords } from '../views/denied-tip.ts';
-import { formatRequest, formatRequestRow } from '../views/request.ts';
-import { formatTable } from '../views/table.ts';
+import { formatRequest, formatRequestTable } from '../views/request.ts';
 
 export const command: Command = {
   words: ['requests'],
@@ -38,14 +37,8 @@ export const command: Command = {
     }
     if (json) io.json(id === undefined ? requests : requests[0]);
     else if (requests.length === 0) io.words('no requests found');
-    else if (id === undefined)
-      io.data(
-        formatTable(['ID', 'KIND', 'STATE', 'WHY'], requests.map(formatRequestRow), io.width, undefined, MAX_PADDING),
-      );
+    else if (id === undefined) io.data(formatRequestTable(requests, io.width));
     else for (const view of requests) io.data(formatRequest(io, view));
     return EXIT.done;
   },
 };
-
-/** Limits column padding, because anyone with push access can add a request file with a very long name. */
-const MAX_PADDING = 40;

@@ -4,7 +4,7 @@ import { helpOf, type IgnoredCode } from '../../core/state/trust/authority.ts';
 import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
 import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
-import { oneLine } from './table.ts';
+import { formatTable, oneLine } from './table.ts';
 
 const PENDING_STATES = new Set<string>(['observed', 'verifying', 'awaitingApprovals', 'scheduled']);
 /** In these states, the request may have been executed partly or completely. */
@@ -26,7 +26,13 @@ const resolveStatus = ({ snapshot, evaluation }: RequestView): { state: string; 
 /** Returns the request as it was when claimed, or else as it is in the latest commit. */
 const getRequest = ({ evaluation, claimed }: RequestView) => claimed?.request ?? evaluation?.request ?? null;
 
-export const formatRequestRow = (view: RequestView): string[] => {
+/** Limits column padding, because anyone with push access can add a request file with a very long name. */
+const MAX_PADDING = 40;
+
+export const formatRequestTable = (views: readonly RequestView[], width: number): string =>
+  formatTable(['ID', 'KIND', 'STATE', 'WHY'], views.map(formatRequestRow), width, undefined, MAX_PADDING);
+
+const formatRequestRow = (view: RequestView): string[] => {
   const { state, reason, detail } = resolveStatus(view);
   return [
     oneLine(view.id),
