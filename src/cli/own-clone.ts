@@ -35,9 +35,9 @@ export async function signerOf(service: CloneDesk, authority: Pick<CloneAuthorit
 }
 
 /** Formats the signer as `anna (ssh SHA256:…)`. Some keys cannot be identified until git signs with them. */
-export function signerInWords({ setUp, principal }: Signer): string {
-  if (setUp.fingerprint === null) return `the owner of git's ${setUp.format} signing key`;
-  return `${principal ?? 'not in the policy'} (${setUp.format} ${setUp.fingerprint})`;
+export function signerInWords({ setUp: signing, principal }: Signer): string {
+  if (signing.fingerprint === null) return `the owner of git's ${signing.format} signing key`;
+  return `${principal ?? 'not in the policy'} (${signing.format} ${signing.fingerprint})`;
 }
 
 /** Returns the checked-out branch. If HEAD is detached, throws a UsageError that suggests `alternative`. */

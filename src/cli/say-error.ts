@@ -10,9 +10,9 @@ import { formatFault } from './views/fault.ts';
 
 /** Prints the error to stderr and returns the exit code. */
 export function sayError(io: Io, error: unknown): number {
-  const { inWords } = io;
+  const { inWords: stderrPainter } = io;
   if (error instanceof UsageError) {
-    io.words(`${inWords.paint('red', 'error[USAGE]')}: ${error.message}`);
+    io.words(`${stderrPainter.paint('red', 'error[USAGE]')}: ${error.message}`);
     return EXIT.usage;
   }
   if (error instanceof DeclinedError) {
@@ -22,16 +22,16 @@ export function sayError(io: Io, error: unknown): number {
   if (error instanceof CancelledError)
     return sayError(io, new Fault('CANCELLED', 'the command was cancelled before it finished'));
   if (error instanceof Fault) {
-    io.words(formatFault(inWords, error));
+    io.words(formatFault(stderrPainter, error));
     return exitOf(error);
   }
   if (error instanceof Error && 'diagnostics' in error) {
     for (const diagnostic of error.diagnostics as readonly Diagnostic[])
-      io.words(formatDiagnostic(inWords, diagnostic));
+      io.words(formatDiagnostic(stderrPainter, diagnostic));
     return EXIT.usage;
   }
   io.words(
-    `${inWords.paint('red', 'error[BUG]')}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+    `${stderrPainter.paint('red', 'error[BUG]')}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
   );
   io.words('  help     this is a bug in Windlass; please report it with the lines above');
   return EXIT.failed;

@@ -122,10 +122,10 @@ export class CloneDesk {
   }
 
   async signer({ signers }: Pick<CloneAuthority, 'signers'>): Promise<Signer> {
-    const setUp = await this.clone.signing();
+    const signing = await this.clone.signing();
     return {
-      setUp,
-      principal: setUp.fingerprint === null ? null : (signers.principals.get(setUp.fingerprint) ?? null),
+      setUp: signing,
+      principal: signing.fingerprint === null ? null : (signers.principals.get(signing.fingerprint) ?? null),
     };
   }
 
@@ -270,9 +270,13 @@ export class CloneDesk {
       // The evaluation skips the other checks of an approval until the requester has signed. Run them here, so that an
       // approval that can never count is not reported as pending.
       const { datedMs, expiresMs } = reading.statement;
-      const { approvers, mostMs } = rulesFor(evaluation.request, authority.policy, authority.anchor.maxLifetimeMs);
+      const { approvers, mostMs: maxLifetimeMs } = rulesFor(
+        evaluation.request,
+        authority.policy,
+        authority.anchor.maxLifetimeMs,
+      );
       if (!approvers.includes(reading.statement.principal)) return refuse('not-an-approver', '');
-      if (expiresMs - datedMs > mostMs) return refuse('statement-lifetime', '');
+      if (expiresMs - datedMs > maxLifetimeMs) return refuse('statement-lifetime', '');
       const result = refuse('nobody-asks', '');
       return { ...result, lacks: result.lacks && { ...result.lacks, untilMs: datedMs + authority.anchor.clockSkewMs } };
     }

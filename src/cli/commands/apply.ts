@@ -30,9 +30,9 @@ export const command: Command = {
     },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
   },
-  async run({ io, json, flags, args, surface, stop, now }) {
+  async run({ io, json, flags, args, surface: openApp, stop, now: forceStop }) {
     const { saved, stacks } = await parseTargets(args, listFlag(flags, 'stack'));
-    const app = await surface();
+    const app = await openApp();
     const ndjson = textFlag(flags, 'output') === 'ndjson';
     const withoutData = flags['without-data'] === true;
     const planOptions = { withoutData, prune: !flags['no-prune'] };
@@ -63,7 +63,7 @@ export const command: Command = {
     const prune = !flags['no-prune'];
     const log = (line: string): void => io.words(oneLine(line));
     const result = await app.apply(view, {
-      signal: now,
+      signal: forceStop,
       stop,
       progress,
       trigger: 'cli',
@@ -85,13 +85,17 @@ export const command: Command = {
       ({ stack }) =>
         !result.failures.has(stack) &&
         !result.removed.some((run) => run.stack === stack) &&
-        !result.kept.some(({ leaver }) => leaver.stack === stack),
+        !result.kept.some(({ leaver: outgoing }) => outgoing.stack === stack),
     ).length;
     if (json)
       io.json({
         runs,
         removed: result.removed,
-        kept: result.kept.map(({ leaver, by, what }) => ({ stack: leaver.stack, until: by, takes: what })),
+        kept: result.kept.map(({ leaver: outgoing, by: successor, what: resource }) => ({
+          stack: outgoing.stack,
+          until: successor,
+          takes: resource,
+        })),
         failures: Object.fromEntries(
           [...result.failures].map(([name, { code, message, data }]) => [name, { code, message, data }]),
         ),

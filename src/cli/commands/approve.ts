@@ -245,11 +245,11 @@ async function listWarnings(
 
 function listSignerWarnings(
   action: RequestAction,
-  { setUp, principal }: Signer,
-  { holding, requesters, approvers }: RequestRules,
+  { setUp: signing, principal }: Signer,
+  { holding: matchingRules, requesters, approvers }: RequestRules,
   before: RequestEvaluation,
 ): readonly string[] {
-  if (setUp.fingerprint === null) return [];
+  if (signing.fingerprint === null) return [];
   if (principal === null) return ['your key is not in the policy; this signature will not count'];
   const requester = before.requester?.principal;
   if (action === 'withdraw') {
@@ -265,7 +265,7 @@ function listSignerWarnings(
   }
   if (!approvers.includes(principal))
     return [`${principal} is not an approver under this rule; this signature will not count`];
-  const maySelfApprove = holding.some(
+  const maySelfApprove = matchingRules.some(
     ({ rule }) => (rule.approvers ?? []).includes(principal) && rule.requesterMayApprove === true,
   );
   if (action === 'approve' && principal === requester && !maySelfApprove)

@@ -12,8 +12,8 @@ export const prune: Command = {
   example: 'windlass backups prune shop --yes',
   arity: [0, 1],
   flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
-  async run({ io, json, flags, args, surface }) {
-    const app = await surface();
+  async run({ io, json, flags, args, surface: openApp }) {
+    const app = await openApp();
     const isConfirmed = flags['yes'] === true;
     const store = textFlag(flags, 'store');
     const archives = app.archivesOf(store);
@@ -41,8 +41,8 @@ export const remove: Command = {
   example: 'windlass backups remove 4be1c2d0c7f1 --yes',
   arity: [1, 100],
   flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
-  async run({ io, json, flags, args, surface }) {
-    const app = await surface();
+  async run({ io, json, flags, args, surface: openApp }) {
+    const app = await openApp();
     const archives = app.archivesOf(textFlag(flags, 'store'));
     const snapshot = await app.fleet();
     const isConfirmed = flags['yes'] === true;

@@ -11,11 +11,11 @@ export const exportOne: Command = {
   usage: 'ID FILE',
   example: 'windlass backups export 4be1c2d0c7f1 shop.bak',
   arity: [2, 2],
-  async run({ io, json, args, surface, now }) {
-    const { archives } = await surface('state');
+  async run({ io, json, args, surface: openApp, now: forceStop }) {
+    const { archives } = await openApp('state');
     const [idPrefix = '', path = ''] = args;
     const id = await archives.find(idPrefix);
-    const { sizeBytes } = await archives.exportTo(id, path, now);
+    const { sizeBytes } = await archives.exportTo(id, path, forceStop);
     const { signedBy } = await archives.show(id);
     if (json) io.json({ id, path, sizeBytes, signedBy });
     else io.data(`${path}: ${formatSize(sizeBytes)}`);
@@ -38,9 +38,9 @@ export const importOne: Command = {
       help: 'the signing key of the controller that created the archive; see `backups show`',
     },
   },
-  async run({ io, json, flags, args, surface, now }) {
-    const { archives } = await surface('state');
-    const result = await archives.importFrom(args[0] ?? '', textFlag(flags, 'trust-key'), now);
+  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
+    const { archives } = await openApp('state');
+    const result = await archives.importFrom(args[0] ?? '', textFlag(flags, 'trust-key'), forceStop);
     if (json) io.json(result);
     else io.data(result.id);
     return EXIT.done;

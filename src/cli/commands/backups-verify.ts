@@ -16,8 +16,8 @@ export const verify: Command = {
   example: 'windlass backups verify 4be1c2d0c7f1',
   arity: [1, 100],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, surface, now }) {
-    const archives = (await surface('state')).archivesOf(textFlag(flags, 'store'));
+  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
+    const archives = (await openApp('state')).archivesOf(textFlag(flags, 'store'));
     const resolved: { readonly id: string; readonly fault: UnreadableArchive['fault'] | null }[] = [];
     // Resolve all IDs first, so that a typo is reported before the slow verification starts.
     for (const idPrefix of args)
@@ -25,7 +25,7 @@ export const verify: Command = {
         await archives.find(idPrefix).then(
           (id) => ({ id, fault: null }),
           (error: unknown) => {
-            const unreadable = toUnreadableArchive(error, idPrefix, now);
+            const unreadable = toUnreadableArchive(error, idPrefix, forceStop);
             if (unreadable.fault.code === 'USAGE') throw error;
             return unreadable;
           },
@@ -41,7 +41,7 @@ export const verify: Command = {
         report(
           fault !== null
             ? { id, fault }
-            : await archives.verify(id, now).catch((error: unknown) => toUnreadableArchive(error, id, now)),
+            : await archives.verify(id, forceStop).catch((error: unknown) => toUnreadableArchive(error, id, forceStop)),
         );
     } finally {
       if (json) io.json(results);

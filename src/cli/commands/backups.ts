@@ -24,19 +24,19 @@ export const backup: Command = {
     },
   },
   drains: true,
-  async run({ io, json, flags, args, surface, now }) {
+  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
     const [stack] = args;
     const group = textFlag(flags, 'group');
     if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
-    const app = await surface();
+    const app = await openApp();
     const log = (line: string): void => io.words(oneLine(line));
     if (group !== undefined) {
-      const result = await app.backupGroup(group, now, log);
+      const result = await app.backupGroup(group, forceStop, log);
       if (json) io.json(result);
       else io.data(result.archive);
       return EXIT.done;
     }
-    const result = await app.backup(stack ?? '', now, log);
+    const result = await app.backup(stack ?? '', forceStop, log);
     if (json) io.json(result);
     else io.data(result.archive);
     return EXIT.done;
@@ -56,8 +56,8 @@ export const list: Command = {
   example: 'windlass backups list shop',
   arity: [0, 1],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, surface }) {
-    const app = await surface('state');
+  async run({ io, json, flags, args, surface: openApp }) {
+    const app = await openApp('state');
     const [stack] = args;
     const archives = await app.archivesOf(textFlag(flags, 'store')).list(stack);
     const replicas = flags['store'] === undefined ? app.replicas() : [];
@@ -130,8 +130,8 @@ export const show: Command = {
   example: 'windlass backups show 4be1c2d0c7f1',
   arity: [1, 1],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, surface }) {
-    const archives = (await surface('state')).archivesOf(textFlag(flags, 'store'));
+  async run({ io, json, flags, args, surface: openApp }) {
+    const archives = (await openApp('state')).archivesOf(textFlag(flags, 'store'));
     const { read, signedBy } = await archives.show(await archives.find(args[0] ?? ''));
     if (json) {
       io.json({ id: read.id, signedBy, manifest: read.manifest });
@@ -184,9 +184,9 @@ export const drill: Command = {
   example: 'windlass backups drill shop',
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, surface, now }) {
-    const app = await surface();
-    const result = await app.drill(args[0] ?? '', now, (line) => io.words(oneLine(line)));
+  async run({ io, json, args, surface: openApp, now: forceStop }) {
+    const app = await openApp();
+    const result = await app.drill(args[0] ?? '', forceStop, (line) => io.words(oneLine(line)));
     if (json) io.json(result);
     else io.data(`${result.archive}: verified in ${formatTook(result.durationMs)}: ${result.message}`);
     return EXIT.done;

@@ -57,17 +57,17 @@ export const command: Command = {
     },
   },
   async run(context) {
-    const { io, json, surface, flags } = context;
+    const { io, json, surface: openApp, flags } = context;
     const localClone = flags['source'] === undefined ? await deskIfThere(context) : null;
     if (localClone?.clone.isShallow)
       throw new UsageError(
         'cannot check signatures and ancestry: this clone is shallow\n  help     git fetch --unshallow',
       );
-    const app = await surface('scratch');
-    const { at, diagnostics } = await app.declared();
+    const app = await openApp('scratch');
+    const { at: snapshot, diagnostics } = await app.declared();
     const view = context.flags['plan'] === true ? await app.plan() : null;
     const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
-    const ids = at.listing.entries.flatMap(({ path }) => idOfPath(path) ?? []);
+    const ids = snapshot.listing.entries.flatMap(({ path }) => idOfPath(path) ?? []);
     const rows: RequestRow[] = [];
     const trust = (await localClone?.trustChanges()) ?? [];
     const isTrustRefused = trust.some(({ changes }) => changes.some((change) => change.isRefused));
@@ -83,8 +83,8 @@ export const command: Command = {
     }
     if (json)
       io.json({
-        commit: at.revision.commit,
-        stacks: at.fleet.stacks.size,
+        commit: snapshot.revision.commit,
+        stacks: snapshot.fleet.stacks.size,
         diagnostics,
         requests: rows,
         trust,
@@ -94,12 +94,12 @@ export const command: Command = {
       for (const diagnostic of inReadingOrder(diagnostics)) io.words(`${formatDiagnostic(io.inWords, diagnostic)}\n`);
       if (view) io.data(`\`\`\`\n${formatPlan(io, view)}\n\`\`\`\n`);
       io.data(
-        `${plural(at.fleet.stacks.size, 'stack')}, ${plural(errors.length, 'error')}; ${plural(rows.length, 'request')}`,
+        `${plural(snapshot.fleet.stacks.size, 'stack')}, ${plural(errors.length, 'error')}; ${plural(rows.length, 'request')}`,
       );
       for (const { name, commit, changes } of trust) {
         if (changes.length > 0) io.data(`trust/ against ${name} (${commit.slice(0, 12)}):`);
-        for (const { path, says, help, isRefused } of changes) {
-          io.data(`- **${oneLine(path)}** ${says}${help === '' || isRefused ? '' : `: \`${help}\``}`);
+        for (const { path, says: description, help, isRefused } of changes) {
+          io.data(`- **${oneLine(path)}** ${description}${help === '' || isRefused ? '' : `: \`${help}\``}`);
           if (isRefused) io.data(`  refused: ${help}`);
         }
       }

@@ -197,14 +197,18 @@ async function generateRequestId(document: Readonly<Record<string, unknown>>, no
     .slice(0, 62 - kind.length - suffix.length - 1)}-${suffix}`;
 }
 
-function listWarnings(rules: RequestRules, { setUp, principal }: Signer, lifetimeMs: number): readonly string[] {
+function listWarnings(
+  rules: RequestRules,
+  { setUp: signing, principal }: Signer,
+  lifetimeMs: number,
+): readonly string[] {
   const tooSlow = rules.holding.filter(({ rule }) => delayMs(rule) >= lifetimeMs);
   return [
     ...tooSlow.map(
       ({ index, rule }) =>
         `rule ${index + 1} waits ${rule.minDelay} after the last approval, but this request expires before then`,
     ),
-    ...(setUp.fingerprint === null ? [] : listSignerWarnings(rules, principal)),
+    ...(signing.fingerprint === null ? [] : listSignerWarnings(rules, principal)),
   ];
 }
 

@@ -13,8 +13,8 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass diff shop',
   arity: [1, 1],
-  async run({ io, json, args, surface }) {
-    const app = await surface('state');
+  async run({ io, json, args, surface: openApp }) {
+    const app = await openApp('state');
     const result = await app.diff(args[0] ?? '');
     if (result.kind === 'invalid') {
       if (json) io.json({ stack: result.name, diagnostics: result.diagnostics });

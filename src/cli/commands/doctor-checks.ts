@@ -95,8 +95,8 @@ export const doctorChecks = {
       : `repository ${id.slice(0, 12)} is accessible`;
   },
 
-  async state({ house }: Surface): Promise<string> {
-    const { stateDir } = house.settings;
+  async state({ house: deps }: Surface): Promise<string> {
+    const { stateDir } = deps.settings;
     await access(stateDir, constants.R_OK | constants.W_OK);
     const stats = await statfs(stateDir);
     const free = stats.bavail * stats.bsize;
@@ -104,13 +104,13 @@ export const doctorChecks = {
     return `${stateDir}, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
-  async engine({ house }: Surface): Promise<string> {
-    const info = await house.runtime.info();
+  async engine({ house: deps }: Surface): Promise<string> {
+    const info = await deps.runtime.info();
     return `${info.version} (API ${info.apiVersion}) ${info.name}`;
   },
 
-  async compose({ house }: Surface): Promise<string> {
-    const { composeVersion } = await house.runtime.info();
+  async compose({ house: deps }: Surface): Promise<string> {
+    const { composeVersion } = await deps.runtime.info();
     const [major = 0, minor = 0] = composeVersion.replace(/^v/, '').split('.').map(Number);
     const [minMajor, minMinor] = MIN_COMPOSE_VERSION;
     if (major < minMajor || (major === minMajor && minor < minMinor))
@@ -118,11 +118,11 @@ export const doctorChecks = {
     return composeVersion;
   },
 
-  async clock({ house }: Surface, tip: string): Promise<string> {
-    const now = house.clock.nowMs();
+  async clock({ house: deps }: Surface, tip: string): Promise<string> {
+    const now = deps.clock.nowMs();
     const iso = new Date(now).toISOString();
     if (now < EARLIEST_VALID_TIME_MS) throw new CheckFailure(`the system time ${iso} is too far in the past`);
-    const { committedAtMs } = tip === '' ? { committedAtMs: 0 } : await house.source.commit(tip);
+    const { committedAtMs } = tip === '' ? { committedAtMs: 0 } : await deps.source.commit(tip);
     if (committedAtMs > now + MAX_CLOCK_SKEW_MS)
       throw new CheckFailure(
         `the system time ${iso} is behind the latest commit, dated ${new Date(committedAtMs).toISOString()}`,
@@ -210,11 +210,11 @@ export const doctorChecks = {
     return `deploy: ${deploy}, policy version ${effective.version}, ${ledgerStatus}`;
   },
 
-  locks({ house }: Surface): string {
-    const held = house.store.leases().filter((lease) => lease.expiresAtMs > house.clock.nowMs());
+  locks({ house: deps }: Surface): string {
+    const held = deps.store.leases().filter((lease) => lease.expiresAtMs > deps.clock.nowMs());
     if (held.length === 0) return 'nothing is locked';
     const names = held.map(
-      (lease) => `${lease.name}${house.settings.hasEnded(lease.owner) ? ' (its process has exited)' : ''}`,
+      (lease) => `${lease.name}${deps.settings.hasEnded(lease.owner) ? ' (its process has exited)' : ''}`,
     );
     return `locked: ${names.join(', ')}`;
   },

@@ -20,7 +20,7 @@ export const command: Command = {
   usage: '',
   example: 'windlass doctor',
   arity: [0, 0],
-  async run({ io, json, surface, now }) {
+  async run({ io, json, surface: openApp, now: forceStop }) {
     const checks: CheckResult[] = [];
     const check = async (name: string, help: string, runCheck: () => Promise<string>): Promise<void> => {
       try {
@@ -34,7 +34,7 @@ export const command: Command = {
     };
     let opened: Surface | null = null;
     await check('state', 'free up disk space, or choose another directory with --state', async () => {
-      opened = await surface('state');
+      opened = await openApp('state');
       return doctorChecks.state(opened);
     });
     if (opened !== null) {
@@ -58,7 +58,7 @@ export const command: Command = {
       for (const target of listStores(app))
         await check(target.name, '', () => doctorChecks.store(target, () => app.archivesOf(target.replica).list()));
       const { repository } = app.house.archives ?? {};
-      if (repository) await check('restic', '', () => doctorChecks.repository(repository, now));
+      if (repository) await check('restic', '', () => doctorChecks.repository(repository, forceStop));
       await check('locks', 'run `windlass unlock STACK`', async () => doctorChecks.locks(app));
       await check('controller', '', async () => doctorChecks.controller(app));
     }

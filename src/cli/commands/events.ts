@@ -17,9 +17,9 @@ export const command: Command = {
     follow: { type: 'boolean', short: 'f', help: 'keep printing new events' },
     limit: { type: 'string', value: '50', help: 'number of recent events to show' },
   },
-  async run({ io, json, flags, args, surface, stop }) {
+  async run({ io, json, flags, args, surface: openApp, stop }) {
     const limit = countFlag(flags, 'limit', 50);
-    const app = await surface('state');
+    const app = await openApp('state');
     const filter = args[0] === undefined ? {} : { stack: args[0] };
     const follow = flags['follow'] === true;
     const printEvent = (event: StackEvent): void => {

@@ -8,8 +8,8 @@ export const command: Command = {
   usage: '[STACK]',
   example: 'windlass get shop',
   arity: [0, 1],
-  async run({ io, json, args, surface }) {
-    const app = await surface('state');
+  async run({ io, json, args, surface: openApp }) {
+    const app = await openApp('state');
     const now = app.house.clock.nowMs();
     if (args[0] === undefined) {
       const statuses = app.status();

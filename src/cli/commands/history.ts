@@ -13,9 +13,9 @@ export const command: Command = {
   example: 'windlass history shop --limit 5',
   arity: [0, 1],
   flags: { limit: { type: 'string', value: '20', help: 'maximum number of runs to show' } },
-  async run({ io, json, flags, args, surface }) {
+  async run({ io, json, flags, args, surface: openApp }) {
     const limit = countFlag(flags, 'limit', 20);
-    const app = await surface('state');
+    const app = await openApp('state');
     const runs = app.history(args[0], limit);
     // An unknown stack name must be an error, not an empty history.
     if (runs.length === 0 && args[0] !== undefined) await app.statusOf(args[0]);

@@ -13,10 +13,10 @@ export const log: Command = {
   usage: 'STACK PHASE [ACTION]',
   example: 'windlass hooks log sso post_update 1',
   arity: [2, 3],
-  async run({ io, json, args, surface }) {
+  async run({ io, json, args, surface: openApp }) {
     const [stack = '', phaseName = '', action] = args;
     const phase = phaseNamed(phaseName);
-    const app = await surface('state');
+    const app = await openApp('state');
     const logs = app.hookLogs(stack, phase);
     // An unknown stack name must be an error, not an empty log.
     if (logs.length === 0) await app.statusOf(stack);

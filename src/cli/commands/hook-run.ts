@@ -6,9 +6,13 @@ import { EXIT } from '../exit.ts';
 import { phaseNamed } from '../phase-named.ts';
 import { oneLine } from '../views/table.ts';
 
-async function runPhase({ io, json, surface, now }: CommandContext, stack: string, phase: HookPhase): Promise<number> {
-  const app = await surface();
-  const record = await app.runHooks(stack, phase, now, (line) => io.words(oneLine(line)));
+async function runPhase(
+  { io, json, surface: openApp, now: forceStop }: CommandContext,
+  stack: string,
+  phase: HookPhase,
+): Promise<number> {
+  const app = await openApp();
+  const record = await app.runHooks(stack, phase, forceStop, (line) => io.words(oneLine(line)));
   if (json) io.json(record);
   else if (record === null) io.words(`${stack} has no ${phase} hooks`);
   else {

@@ -58,11 +58,11 @@ export const graph: Command = {
 };
 
 async function loadSequences(
-  { surface }: CommandContext,
+  { surface: openApp }: CommandContext,
   name: string,
   phases: readonly HookPhase[],
 ): Promise<readonly Sequence[] | { readonly diagnostics: readonly Diagnostic[] }> {
-  const { fleet, revision } = await (await surface('state')).fleet();
+  const { fleet, revision } = await (await openApp('state')).fleet();
   const stack = fleet.stacks.get(name);
   if (!stack) {
     const diagnostics = fleet.broken.get(name);

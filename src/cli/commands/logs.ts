@@ -12,9 +12,9 @@ export const command: Command = {
     tail: { type: 'string', value: '50', help: 'number of lines to show per container' },
     follow: { type: 'boolean', short: 'f', help: 'keep printing new lines' },
   },
-  async run({ io, json, flags, args, surface, stop }) {
+  async run({ io, json, flags, args, surface: openApp, stop }) {
     const options = { tail: countFlag(flags, 'tail', 50), follow: flags['follow'] === true, signal: stop };
-    const app = await surface('state');
+    const app = await openApp('state');
     await app.logs(args[0] ?? '', args[1], options, (container, line) =>
       json ? io.jsonLine({ container, line }) : io.data(`${io.paint('cyan', container)} | ${line}`),
     );

@@ -19,8 +19,8 @@ export const command: Command = {
     },
     steps: { type: 'boolean', help: 'also show every step of every stack' },
   },
-  async run({ io, json, flags, args, surface }) {
-    const app = await surface();
+  async run({ io, json, flags, args, surface: openApp }) {
+    const app = await openApp();
     const view = await app.plan(args);
     if (json) io.json(planJson(view));
     else io.data(formatPlan(io, view));

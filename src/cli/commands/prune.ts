@@ -14,11 +14,11 @@ export const command: Command = {
   arity: [0, 100],
   drains: true,
   flags: { confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' } },
-  async run({ io, json, flags, args, surface, stop, now }) {
-    const app = await surface('state');
+  async run({ io, json, flags, args, surface: openApp, stop, now: forceStop }) {
+    const app = await openApp('state');
     const confirm = textFlag(flags, 'confirm');
     if (confirm !== undefined) {
-      const { removed, failures } = await app.prune(confirm, stop, now, args);
+      const { removed, failures } = await app.prune(confirm, stop, forceStop, args);
       if (json)
         io.json({
           removed,
@@ -30,35 +30,36 @@ export const command: Command = {
       const [first] = failures.values();
       return first ? exitOf(first) : EXIT.done;
     }
-    const { gone, byRequest, lostHooks, orphans, never } = await app.prunable(args);
+    const { gone: prunePlan, byRequest, lostHooks, orphans, never: blocker } = await app.prunable(args);
     if (json) {
       io.json({
-        removable: gone.removable.map((candidate) => candidate.stack),
-        kept: gone.kept.map((candidate) => candidate.stack),
+        removable: prunePlan.removable.map((candidate) => candidate.stack),
+        kept: prunePlan.kept.map((candidate) => candidate.stack),
         byRequest,
-        guard: never?.message ?? gone.guard,
-        digest: gone.digest,
+        guard: blocker?.message ?? prunePlan.guard,
+        digest: prunePlan.digest,
         lostHooks: Object.fromEntries(lostHooks),
         orphans,
       });
       return EXIT.done;
     }
-    for (const candidate of gone.removable)
+    for (const candidate of prunePlan.removable)
       io.data(
         [
           `- ${candidate.stack}: containers and networks; volumes are kept`,
           ...formatLost(io, lostHooks.get(candidate.stack)),
         ].join('\n'),
       );
-    for (const candidate of gone.kept) io.data(`  ${formatStays(candidate.stack, byRequest)}`);
+    for (const candidate of prunePlan.kept) io.data(`  ${formatStays(candidate.stack, byRequest)}`);
     for (const orphan of orphans)
       io.data(
         `  volume ${orphan.volume} of ${orphan.stack} has been orphaned since ${new Date(orphan.sinceMs).toISOString()}`,
       );
-    if (never) io.words(formatFault(io.inWords, never));
-    else if (gone.guard) io.words(`prune is blocked: ${gone.guard}`);
-    if (gone.removable.length === 0) io.words('nothing to prune');
-    else if (!never) io.words(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${gone.digest}\``);
+    if (blocker) io.words(formatFault(io.inWords, blocker));
+    else if (prunePlan.guard) io.words(`prune is blocked: ${prunePlan.guard}`);
+    if (prunePlan.removable.length === 0) io.words('nothing to prune');
+    else if (!blocker)
+      io.words(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${prunePlan.digest}\``);
     return EXIT.done;
   },
 };

@@ -24,12 +24,12 @@ export const command: Command = {
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
   },
   async run(context) {
-    const { io, json, flags, args, surface } = context;
+    const { io, json, flags, args, surface: openApp } = context;
     const stack = args[0] ?? '';
     if (stack === '' && !flags['all']) throw new UsageError('specify a stack or --all');
     if (stack !== '' && flags['all']) throw new UsageError('specify either a stack or --all, not both');
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
-    const app = await surface('state');
+    const app = await openApp('state');
     if (stack !== '') await app.statusOf(stack);
     if (!(await app.nudge(stack, true, Math.min(timeoutMs, 30_000)))) return reconcileLocally(context, app, stack);
     io.words('reconcile triggered on the controller');
@@ -79,7 +79,11 @@ async function reportReadyRequests(io: Io, app: Surface): Promise<void> {
   }
 }
 
-async function reconcileLocally({ io, json, stop, now }: CommandContext, app: Surface, stack: string): Promise<number> {
+async function reconcileLocally(
+  { io, json, stop, now: forceStop }: CommandContext,
+  app: Surface,
+  stack: string,
+): Promise<number> {
   io.words('no controller is running on this state directory; reconciling once in this process');
   const view = await app.plan(stack === '' ? [] : [stack], { prune: false });
   // Uninstalling is left to `apply`, which asks for confirmation.
@@ -88,7 +92,7 @@ async function reconcileLocally({ io, json, stop, now }: CommandContext, app: Su
   if (!view.denied) app.settleLeftOut(plan);
   const progress = await progressOf(io, 'text');
   const log = (line: string): void => io.words(oneLine(line));
-  const result = await app.apply(plan, { signal: now, stop, progress, trigger: 'cli', prune: false, note: log });
+  const result = await app.apply(plan, { signal: forceStop, stop, progress, trigger: 'cli', prune: false, note: log });
   for (const [name, fault] of result.failures) io.words(formatFault(io.inWords, fault, { stack: name }));
   await reportReadyRequests(io, app);
   if (json) io.json({ by: 'this process', revision: view.at.revision.commit, runs: result.outcome?.runs ?? [] });

@@ -10,8 +10,8 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass render shop -o json',
   arity: [1, 1],
-  async run({ io, json, args, surface }) {
-    const model = await (await surface('state')).render(args[0] ?? '', (diagnostic) =>
+  async run({ io, json, args, surface: openApp }) {
+    const model = await (await openApp('state')).render(args[0] ?? '', (diagnostic) =>
       io.words(formatDiagnostic(io.inWords, diagnostic)),
     );
     if (json) io.json(model);

@@ -14,12 +14,12 @@ export const replicate: Command = {
   example: 'windlass backups replicate --to offsite',
   arity: [0, 100],
   flags: { to: { type: 'string', value: 'NAME', help: 'copy only to this replica' } },
-  async run({ io, json, flags, args, surface, now }) {
-    const app = await surface('state');
+  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
+    const app = await openApp('state');
     const ids = [];
     for (const idPrefix of args) ids.push(await app.archives.find(idPrefix));
     const results = await app.replicate({
-      signal: now,
+      signal: forceStop,
       note: (line) => io.words(oneLine(line)),
       ...(ids.length > 0 ? { ids } : {}),
       ...(textFlag(flags, 'to') === undefined ? {} : { to: textFlag(flags, 'to') as string }),
@@ -66,12 +66,12 @@ export const fetchOne: Command = {
       help: 'the signing key, if another controller created the archive',
     },
   },
-  async run({ io, json, flags, args, surface, now }) {
+  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
     const from = textFlag(flags, 'from');
     if (from === undefined) throw new UsageError('specify the replica with --from NAME');
-    const app = await surface('state');
+    const app = await openApp('state');
     const id = await app.archivesOf(from).find(args[0] ?? '');
-    const result = await app.bringBack(from, id, textFlag(flags, 'trust-key'), now);
+    const result = await app.bringBack(from, id, textFlag(flags, 'trust-key'), forceStop);
     if (json) io.json({ id, ...result });
     else io.data(`${id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
     return EXIT.done;

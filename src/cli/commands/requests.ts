@@ -17,14 +17,14 @@ export const command: Command = {
       help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
     },
   },
-  async run({ io, json, flags, args, surface }) {
+  async run({ io, json, flags, args, surface: openApp }) {
     const [id] = args;
     if (flags['receipt'] === true) {
       if (id === undefined) throw new UsageError('--receipt requires a request ID');
-      io.json((await surface('state')).receipt(id));
+      io.json((await openApp('state')).receipt(id));
       return EXIT.done;
     }
-    const app = await surface();
+    const app = await openApp();
     const requests = await app.requests(id);
     if (id !== undefined && requests.length === 0) {
       io.words(`request ${id} not found`);

@@ -15,12 +15,12 @@ export const command: Command = {
       help: "the version to use; the service's version is saved either way",
     },
   },
-  async run({ io, json, flags, args, surface, stop }) {
+  async run({ io, json, flags, args, surface: openApp, stop }) {
     const [stack = '', ...paths] = args;
     const side = flags['keep'];
     if (side !== 'service' && side !== 'git')
       throw new UsageError('choose a version with --keep service or --keep git');
-    const app = await surface('state');
+    const app = await openApp('state');
     const files = await app.resolveFiles(stack, { side, paths, signal: stop });
     if (json) io.json({ stack, files });
     else

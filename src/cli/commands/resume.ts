@@ -8,8 +8,8 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass resume shop',
   arity: [1, 1],
-  async run({ io, json, args, surface }) {
-    const app = await surface('state');
+  async run({ io, json, args, surface: openApp }) {
+    const app = await openApp('state');
     const stack = args[0] ?? '';
     await app.statusOf(stack);
     const lifted = app.release(stack);

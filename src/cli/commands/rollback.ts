@@ -20,22 +20,24 @@ export const command: Command = {
     to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
   },
-  async run({ io, json, flags, args, surface, stop, now }) {
+  async run({ io, json, flags, args, surface: openApp, stop, now: forceStop }) {
     const stack = args[0] ?? '';
     const target = textFlag(flags, 'to');
     if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
       throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
-    const app = await surface('state');
-    const { from, isUndeployed, at, one, hooks } = await app.previewRollback(stack, target);
-    const { commit, subject } = at.revision;
+    const app = await openApp('state');
+    const { from, isUndeployed, at: snapshot, one: evaluation, hooks } = await app.previewRollback(stack, target);
+    const { commit, subject } = snapshot.revision;
     const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
     io.words(
       `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
     );
     io.words(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
-    if (one.kind === 'refused') throw one.fault;
-    if (one.kind === 'judged')
-      io.words([...paintMarks(io.inWords, formatStackDiff(one.diff)), ...formatPhases(io.inWords, hooks)].join('\n'));
+    if (evaluation.kind === 'refused') throw evaluation.fault;
+    if (evaluation.kind === 'judged')
+      io.words(
+        [...paintMarks(io.inWords, formatStackDiff(evaluation.diff)), ...formatPhases(io.inWords, hooks)].join('\n'),
+      );
     if (!flags['yes']) {
       if (!io.interactive)
         throw new UsageError(
@@ -56,7 +58,7 @@ export const command: Command = {
     const view = await app.plan([stack]);
     const progress = await progressOf(io, 'text');
     const { outcome, failures } = await app.apply(view, {
-      signal: now,
+      signal: forceStop,
       stop,
       progress,
       trigger: 'rollback',

@@ -21,7 +21,7 @@ export const command: Command = {
     poll: { type: 'string', value: '60s', help: 'how often to fetch the source' },
     interval: { type: 'string', value: '5m', help: 'how often to resync all stacks' },
   },
-  async run({ io, flags, open, stop, now }) {
+  async run({ io, flags, open, stop, now: forceStop }) {
     for (const name of ['poll', 'interval'])
       if (durationFlag(flags, name, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
         throw new UsageError(`--${name} must be at least 1s`);
@@ -47,8 +47,8 @@ export const command: Command = {
     log(`watching ${app.house.source.spec.url} ${app.house.source.spec.ref}`);
     log('ready');
     const abortWork = (): void => controller.hurry();
-    now.addEventListener('abort', abortWork, { once: true });
-    if (now.aborted) abortWork();
+    forceStop.addEventListener('abort', abortWork, { once: true });
+    if (forceStop.aborted) abortWork();
     if (!stop.aborted)
       await new Promise<void>((resolve) => stop.addEventListener('abort', () => resolve(), { once: true }));
     log('stopping after running work finishes; signal again to stop immediately');

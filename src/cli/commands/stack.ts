@@ -9,14 +9,24 @@ const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: s
   example: `windlass stack ${action} shop`,
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, surface, now }) {
+  async run({ io, json, args, surface: openApp, now: forceStop }) {
     const stack = args[0] ?? '';
-    const { containers, unhooked } = await (await surface('state')).byHand(stack, action, now);
-    if (json) io.json({ stack, act: action, containers, ...(unhooked === null ? {} : { unhooked }) });
+    const { containers, unhooked: skippedHooksReason } = await (await openApp('state')).byHand(
+      stack,
+      action,
+      forceStop,
+    );
+    if (json)
+      io.json({
+        stack,
+        act: action,
+        containers,
+        ...(skippedHooksReason === null ? {} : { unhooked: skippedHooksReason }),
+      });
     else for (const name of containers) io.data(name);
-    if (unhooked !== null)
+    if (skippedHooksReason !== null)
       io.words(
-        `${io.inWords.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${unhooked}`,
+        `${io.inWords.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
       );
     io.words(containers.length === 0 ? 'nothing to do' : plural(containers.length, 'container'));
     return 0;
@@ -37,7 +47,7 @@ export const scale: Command = {
   example: 'windlass stack scale shop web=3',
   arity: [2, 100],
   drains: true,
-  async run({ io, json, args, surface, now }) {
+  async run({ io, json, args, surface: openApp, now: forceStop }) {
     const [stack = '', ...pairs] = args;
     const replicas = new Map<string, number>();
     for (const pair of pairs) {
@@ -46,7 +56,7 @@ export const scale: Command = {
         throw new UsageError(`expected SERVICE=N with N at most ${MAX_REPLICAS}, such as web=3, not ${pair}`);
       replicas.set(service, Number(count));
     }
-    const scaled = await (await surface('state')).scale(stack, replicas, now);
+    const scaled = await (await openApp('state')).scale(stack, replicas, forceStop);
     if (json) io.json({ stack, scaled });
     else for (const change of scaled) io.data(`${change.service}: ${change.before} → ${change.after}`);
     return 0;

@@ -18,11 +18,11 @@ export const command: Command = {
       help: 'an ISO time or a duration from now; default: until `windlass resume`',
     },
   },
-  async run({ io, json, flags, args, surface }) {
+  async run({ io, json, flags, args, surface: openApp }) {
     const reason = textFlag(flags, 'reason') ?? '';
     if (reason.length > MAX_REASON_LENGTH)
       throw new UsageError(`--reason takes at most ${MAX_REASON_LENGTH} characters`);
-    const app = await surface('state');
+    const app = await openApp('state');
     const stack = args[0] ?? '';
     const untilMs = parseUntil(textFlag(flags, 'until'), app.house.clock.nowMs());
     await app.statusOf(stack);

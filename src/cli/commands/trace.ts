@@ -8,8 +8,8 @@ export const command: Command = {
   usage: 'STACK|CONTAINER',
   example: 'windlass trace shop-web-1',
   arity: [1, 1],
-  async run({ io, json, args, surface }) {
-    const traced = await (await surface('state')).trace(args[0] ?? '');
+  async run({ io, json, args, surface: openApp }) {
+    const traced = await (await openApp('state')).trace(args[0] ?? '');
     if (json) io.json(traced);
     else
       io.data(

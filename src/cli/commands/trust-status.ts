@@ -10,8 +10,8 @@ export const status: Command = {
   usage: '',
   example: 'windlass trust status',
   arity: [0, 0],
-  async run({ io, json, surface }) {
-    const app = await surface();
+  async run({ io, json, surface: openApp }) {
+    const app = await openApp();
     const { anchor, chain, ledger, tip, requests } = await app.trustStatus();
     const { revoked, ...anchorFields } = anchor;
     const { effective, drift } = chain;

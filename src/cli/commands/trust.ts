@@ -9,10 +9,10 @@ export const accept: Command = {
   usage: 'TIP',
   example: 'windlass trust accept 4be1c2d0c7f1',
   arity: [1, 1],
-  async run({ io, json, args, surface }) {
+  async run({ io, json, args, surface: openApp }) {
     const prefix = args[0] ?? '';
     if (!/^[0-9a-f]{12,40}$/.test(prefix)) throw new UsageError('TIP must be a commit ID of at least 12 hex digits');
-    const tip = await (await surface('state')).accept(prefix);
+    const tip = await (await openApp('state')).accept(prefix);
     if (json) io.json({ accepted: tip });
     io.words(`${tip.slice(0, 12)} is accepted`);
     return 0;

@@ -9,10 +9,10 @@ export const command: Command = {
   example: 'windlass unlock shop',
   arity: [0, 1],
   flags: { force: { type: 'boolean', help: 'release the lock even if its process may still be running' } },
-  async run({ io, json, flags, args, surface }) {
+  async run({ io, json, flags, args, surface: openApp }) {
     const [stack] = args;
     if (stack === undefined && flags['force']) throw new UsageError('--force requires a stack name');
-    const app = await surface('state');
+    const app = await openApp('state');
     if (stack !== undefined) {
       const unlocked = app.unlock(stack, flags['force'] === true);
       if (json) io.json({ stack, unlocked });

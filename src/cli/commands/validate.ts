@@ -29,12 +29,12 @@ export const command: Command = {
     const { surface: app } = await open('snapshot', overrides);
     // Before validating, so that the hint also appears in a repository that has no commit yet.
     const ignored = worktree ? [] : await warnAboutUncommitted(io, app);
-    const { at, diagnostics, faults } = await app.validate();
+    const { at: snapshot, diagnostics, faults } = await app.validate();
     const sorted = inReadingOrder(diagnostics);
     if (json)
       io.json({
-        revision: at.revision.commit,
-        stacks: at.fleet.stacks.size + at.fleet.broken.size,
+        revision: snapshot.revision.commit,
+        stacks: snapshot.fleet.stacks.size + snapshot.fleet.broken.size,
         ...(worktree ? { worktree } : {}),
         ...(ignored.length > 0 ? { ignoredUncommitted: ignored } : {}),
         diagnostics: sorted,
@@ -45,7 +45,7 @@ export const command: Command = {
     const uniqueFaults = new Map(faults.map((fault) => [`${fault.code} ${fault.message}`, fault]));
     for (const fault of uniqueFaults.values()) io.words(formatFault(io.inWords, fault));
     io.words(
-      `${plural(at.fleet.stacks.size + at.fleet.broken.size, 'stack')}: ${countDiagnostics(diagnostics)}${faults.length > 0 ? `, ${faults.length} could not be checked` : ''}`,
+      `${plural(snapshot.fleet.stacks.size + snapshot.fleet.broken.size, 'stack')}: ${countDiagnostics(diagnostics)}${faults.length > 0 ? `, ${faults.length} could not be checked` : ''}`,
     );
     if (diagnostics.some((diagnostic) => diagnostic.severity === 'error')) return EXIT.usage;
     const [first] = faults;

@@ -22,7 +22,7 @@ export const set: Command = {
       help: 'read the value from a file; one trailing newline is removed',
     },
   },
-  async run({ io, json, flags, args, surface, stop }) {
+  async run({ io, json, flags, args, surface: openApp, stop }) {
     if (args.length > 1)
       throw new UsageError(
         'cannot take a secret from the command line, where other users of this host can read it\n  help     rotate that secret, then pipe the value in, use --from-file, or omit it to be prompted',
@@ -38,7 +38,7 @@ export const set: Command = {
           })
         : await readBounded(file, MAX_VALUE_BYTES + 2, 'a secret');
     const value = decodeSecret(bytes);
-    const app = await surface('state');
+    const app = await openApp('state');
     const result = await app.vault.set(name, value);
     if (json) io.json({ ...name, result });
     io.words(

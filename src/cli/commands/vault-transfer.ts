@@ -24,7 +24,7 @@ export const exportAll: Command = {
     },
     out: { type: 'string', value: 'FILE', help: 'the file to create; default: stdout' },
   },
-  async run({ io, json, flags, surface }) {
+  async run({ io, json, flags, surface: openApp }) {
     const recipients = listFlag(flags, 'recipient');
     if (recipients.length === 0)
       throw new UsageError(
@@ -38,7 +38,7 @@ export const exportAll: Command = {
             : `--recipient takes an age recipient (age1…), not ${recipient.slice(0, 80)}`,
         );
     const file = textFlag(flags, 'out');
-    const { sealed, count } = await (await surface('state')).vault.export(recipients);
+    const { sealed, count } = await (await openApp('state')).vault.export(recipients);
     if (file !== undefined)
       try {
         await writeFile(file, sealed, { mode: 0o600, flag: 'wx' });
@@ -70,11 +70,11 @@ export const importAll: Command = {
     },
     overwrite: { type: 'boolean', help: 'replace existing secrets that have a different value' },
   },
-  async run({ io, json, flags, args, surface }) {
+  async run({ io, json, flags, args, surface: openApp }) {
     const sealed = (await readBounded(args[0] ?? '', MAX_EXPORT_BYTES, 'an export')).toString('latin1');
     const keyFile = textFlag(flags, 'identity');
     const identity = keyFile === undefined ? null : await readBounded(keyFile, MAX_IDENTITY_BYTES, 'an age key');
-    const app = await surface('state');
+    const app = await openApp('state');
     const {
       made: created,
       same: unchanged,

@@ -34,9 +34,9 @@ export const get: Command = {
     scope: { ...SCOPE_FLAG, help: `${SCOPE_FLAG.help}; default: fleet` },
     reveal: { type: 'boolean', help: "print only the secret's value to stdout" },
   },
-  async run({ io, json, flags, args, surface }) {
+  async run({ io, json, flags, args, surface: openApp }) {
     const name = { key: args[0] ?? '', scope: scopeOf(flags, 'fleet') };
-    const app = await surface('state');
+    const app = await openApp('state');
     if (flags['reveal']) {
       const value = await app.vault.reveal(name);
       io.reveal(json ? JSON.stringify({ ...name, value }, null, 2) : value);
@@ -59,9 +59,9 @@ export const list: Command = {
   example: 'windlass vault list',
   arity: [0, 0],
   flags: { scope: { ...SCOPE_FLAG, help: `list only this scope: ${SCOPE_FLAG.help}` } },
-  async run({ io, json, flags, surface }) {
+  async run({ io, json, flags, surface: openApp }) {
     const scope = flags['scope'] === undefined ? null : scopeOf(flags, null);
-    const app = await surface('state');
+    const app = await openApp('state');
     const secrets = (await app.vault.list()).filter((secret) => scope === null || secret.scope === scope);
     const now = app.house.clock.nowMs();
     if (json) io.json(secrets);
@@ -85,9 +85,9 @@ export const rm: Command = {
   example: 'windlass vault rm smtp-password --scope fleet --yes',
   arity: [1, 1],
   flags: { scope: SCOPE_FLAG, yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' } },
-  async run({ io, json, flags, args, surface, stop }) {
+  async run({ io, json, flags, args, surface: openApp, stop }) {
     const name = { key: args[0] ?? '', scope: scopeOf(flags, null) };
-    const app = await surface('state');
+    const app = await openApp('state');
     if (!flags['yes']) {
       await app.vault.about(name);
       if (!io.interactive)
@@ -114,8 +114,8 @@ export const key: Command = {
   usage: '',
   example: 'windlass vault key',
   arity: [0, 0],
-  async run({ io, json, surface }) {
-    const recipient = await (await surface('state')).vault.recipient();
+  async run({ io, json, surface: openApp }) {
+    const recipient = await (await openApp('state')).vault.recipient();
     if (json) io.json({ recipient });
     else io.data(recipient);
     return EXIT.done;

@@ -21,7 +21,7 @@ export const command: Command = {
       help: 'require the condition at this commit; `head` is the latest commit',
     },
   },
-  async run({ io, json, flags, args, surface, stop }) {
+  async run({ io, json, flags, args, surface: openApp, stop }) {
     const input = textFlag(flags, 'for') ?? 'Ready';
     const type = CONDITION_TYPES.find((candidate) => candidate.toLowerCase() === input.toLowerCase());
     if (!type) throw new UsageError(`--for takes one of ${CONDITION_TYPES.join(', ')}, not ${input}`);
@@ -30,7 +30,7 @@ export const command: Command = {
       throw new UsageError(`--revision takes a commit id or \`head\`, not ${revisionFlag}`);
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
     const stack = args[0] ?? '';
-    const app = await surface('state');
+    const app = await openApp('state');
     // Fail now on an unknown stack instead of waiting for the timeout.
     await app.statusOf(stack);
     if (!app.controller()) io.words('no controller is running on this state directory yet');

@@ -93,9 +93,9 @@ export function formatStanding(evaluation: RequestEvaluation): readonly string[]
 }
 
 /** Reports whether a newly signed statement counts and, if not, how to fix or undo it. */
-export function formatMade(io: Painter, { oid, tag, principal, lacks, again }: Made): readonly string[] {
+export function formatMade(io: Painter, { oid, tag, principal, lacks, again: note }: Made): readonly string[] {
   const label = tag === null ? `commit ${oid.slice(0, 12)}` : `tag ${tag}`;
-  if (lacks === null && again !== undefined) return [`${label} is signed by ${principal}: ${again}`];
+  if (lacks === null && note !== undefined) return [`${label} is signed by ${principal}: ${note}`];
   if (lacks === null) return [`${label} is signed by ${principal} and counts`];
   if (lacks.untilMs !== undefined) {
     const until = formatInstant(lacks.untilMs);

@@ -50,7 +50,10 @@ export function planJson(view: PlanView): unknown {
     interrupted: Object.fromEntries(view.left),
     uninstall: [...names],
     uninstallBefore: Object.fromEntries(
-      view.successions.map(({ leaver, by, what }) => [leaver.stack, { stack: by, takes: what }]),
+      view.successions.map(({ leaver: outgoing, by: successor, what: resource }) => [
+        outgoing.stack,
+        { stack: successor, takes: resource },
+      ]),
     ),
     uninstallHooks: Object.fromEntries([...names].map((stack) => [stack, view.hooks.get(stack) ?? []])),
     lostHooks: Object.fromEntries([...view.lostHooks].filter(([stack]) => names.has(stack))),

@@ -38,7 +38,7 @@ export function countChanges(view: PlanView): ReadonlyMap<string, number> {
     if (count > 0) counts.set(verb, (counts.get(verb) ?? 0) + count);
   };
   for (const stack of view.work) for (const change of stack.diff.changes) add(toChangeVerb(change), 1);
-  const postponed = view.successions.filter(({ by }) => !willDeploy(view, by)).length;
+  const postponed = view.successions.filter(({ by: successor }) => !willDeploy(view, successor)).length;
   add('uninstall', view.gone.guard === null ? view.gone.removable.length - postponed : 0);
   return new Map([...counts].sort(([a], [b]) => CHANGE_VERBS.indexOf(a) - CHANGE_VERBS.indexOf(b)));
 }
@@ -112,7 +112,7 @@ export function formatPlan(io: Painter, view: PlanView): string {
 
 /** States when a stack is uninstalled if another stack takes over from it. Other uninstalls run last. */
 function formatHandover(view: PlanView, stack: string): string {
-  const handover = view.successions.find(({ leaver }) => leaver.stack === stack);
+  const handover = view.successions.find(({ leaver: outgoing }) => outgoing.stack === stack);
   if (handover === undefined) return '';
   return willDeploy(view, handover.by)
     ? `; right before deploying ${handover.by}, which takes over its ${handover.what}`
@@ -124,8 +124,8 @@ export const formatStays = (stack: string, byRequest: readonly string[]): string
     ? `${stack}: created by a request and not declared in git; kept until you run \`windlass prune ${stack}\``
     : `${stack}: removed from git; kept because of prune: false until you run \`windlass prune ${stack}\``;
 
-export const formatKept = ({ leaver, by, what }: Succession): string =>
-  `left ${leaver.stack} running: ${by}, which takes over its ${what}, was not deployed`;
+export const formatKept = ({ leaver: outgoing, by: successor, what: resource }: Succession): string =>
+  `left ${outgoing.stack} running: ${successor}, which takes over its ${resource}, was not deployed`;
 
 /** Lists the hook phases before and after a change, in execution order. */
 export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanView['hooks']['get']>>): string[] =>
