@@ -20,11 +20,12 @@ import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
 import type { Outcome } from './core/status/outcome.ts';
 import { settle } from './core/status/settle.ts';
 import type { Observer } from './engine/observer.ts';
-import { madeCommit } from './operations/archive/archive-source.ts';
 import { Archives, INTENTS } from './operations/archive/archives.ts';
-import { archiveMaker, type BackedUp, backup } from './operations/archive/backup.ts';
+import { archiveMaker, backup } from './operations/archive/backup.ts';
 import { type BackupStatus, backupStatusOf } from './operations/archive/backup-due.ts';
 import { backupGroup, type GroupBackedUp } from './operations/archive/backup-group.ts';
+import type { BackedUp } from './operations/archive/backup-record.ts';
+import type { Copied } from './operations/archive/copy-archive.ts';
 import { globMistakes } from './operations/archive/data-holders.ts';
 import { type Discard, formatDiscard, formatDiscarded } from './operations/archive/discards.ts';
 import { drill } from './operations/archive/drill.ts';
@@ -33,7 +34,6 @@ import type { LastDrill } from './operations/archive/drill-record.ts';
 import { forgetMove, movedBy } from './operations/archive/quiesce.ts';
 import {
   bringBack,
-  type Copied,
   type ReplicaStatus,
   type Replicated,
   type ReplicateOptions,
@@ -41,7 +41,8 @@ import {
   replicaStatuses,
   replicateOnRecord,
 } from './operations/archive/replicate.ts';
-import { unfinishedRestores } from './operations/archive/restore.ts';
+import { unfinishedRestores } from './operations/archive/restore-record.ts';
+import { madeCommit } from './operations/archive/synthetic-commit.ts';
 import { type ByHand, byHand, type DoneByHand } from './operations/by-hand.ts';
 import { forgetByRequest, isOnItsWay, livesByRequest } from './operations/by-request.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployWhatCan } from './operations/deploy.ts';

@@ -9,7 +9,7 @@ import type { ObservedContainer } from '../core/state/observed.ts';
 import { inStartOrder } from '../core/state/start-order.ts';
 import type { UpInput } from '../ports/runtime.ts';
 import { throughRest, wake } from './archive/quiesce.ts';
-import { unfinishedRestores } from './archive/restore.ts';
+import { unfinishedRestores } from './archive/restore-record.ts';
 import { takeUpHooks } from './hooks/resume-interrupted.ts';
 import { isOnRecord } from './inventory.ts';
 import { holdLeases } from './leases.ts';

@@ -3,7 +3,7 @@
 import type { LoadedFleet } from '../core/spec/loaded.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Store } from '../ports/store.ts';
-import { forgetMade, madeCommit, releaseMadePins } from './archive/archive-source.ts';
+import { forgetMade, madeCommit, releaseMadePins } from './archive/synthetic-commit.ts';
 import { forgetVolumes } from './archive/generations.ts';
 import { forgetInstalling, leftOf } from './inventory.ts';
 

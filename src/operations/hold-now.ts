@@ -2,7 +2,7 @@
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
 import { holdOf, isInTime } from './active-holds.ts';
-import { type RestoreRecord, unfinishedRestores } from './archive/restore.ts';
+import { type RestoreRecord, unfinishedRestores } from './archive/restore-record.ts';
 import { wasMade } from './by-request.ts';
 import type { FleetAt } from './fleet-at.ts';
 import type { House } from './house.ts';

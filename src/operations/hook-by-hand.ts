@@ -5,7 +5,7 @@ import type { LoadedStack } from '../core/spec/loaded.ts';
 import { neverDeployed, unknownStack } from '../core/spec/unknown-stack.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
-import { unfinishedRestores } from './archive/restore.ts';
+import { unfinishedRestores } from './archive/restore-record.ts';
 import type { FleetAt } from './fleet-at.ts';
 import { deployedOrLost, type HookSubject } from './hook-subject.ts';
 import { hooksDigestOf } from './hooks/hooks-digest.ts';

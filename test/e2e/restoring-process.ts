@@ -1,8 +1,11 @@
 // Runs or resumes restore ID and prints its number of mutating calls. A TARGET other than STACK runs a recovery.
 // Arguments: STATE URL STACK TARGET ARCHIVE ID [KILL_AT]. The process sends itself SIGKILL before call KILL_AT.
+
+import { planRecover, type RecoverPlan } from '../../src/operations/archive/plan-recover.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { planRecover, type RecoverPlan, recover } from '../../src/operations/archive/recover.ts';
-import { restore, restoreRecord, resumeRestore } from '../../src/operations/archive/restore.ts';
+import { recover } from '../../src/operations/archive/recover.ts';
+import { restore, resumeRestore } from '../../src/operations/archive/restore.ts';
+import { restoreRecord } from '../../src/operations/archive/restore-record.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import { openHouse } from '../../src/wire.ts';
 

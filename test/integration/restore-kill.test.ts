@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { recoverRecord } from '../../src/operations/archive/recover.ts';
-import { restoreRecord } from '../../src/operations/archive/restore.ts';
+import { restoreRecord } from '../../src/operations/archive/restore-record.ts';
 import { openHouse } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';

@@ -4,18 +4,13 @@ import { Fault } from '../../src/core/fault.ts';
 import type { Move } from '../../src/core/spec/request.ts';
 import { holdOf } from '../../src/operations/active-holds.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
-import {
-  type CloneOptions,
-  type ClonePlan,
-  type CloneRequest,
-  clone,
-  cloneDigest,
-  cloneRecord,
-  planClone,
-} from '../../src/operations/archive/clone.ts';
+import { clone } from '../../src/operations/archive/clone.ts';
+import { type CloneOptions, cloneRecord } from '../../src/operations/archive/clone-record.ts';
+import { type ClonePlan, type CloneRequest, cloneDigest, planClone } from '../../src/operations/archive/plan-clone.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { stacksAtRest, wake } from '../../src/operations/archive/quiesce.ts';
-import { restore, unfinishedRestores } from '../../src/operations/archive/restore.ts';
+import { restore } from '../../src/operations/archive/restore.ts';
+import { unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
 import type { House } from '../../src/operations/house.ts';
 import { accept } from '../../src/operations/lineage.ts';
 import { changesOf, doWork, leasesOf, planWork, stackOf, workDigest } from '../../src/operations/trust/request-work.ts';

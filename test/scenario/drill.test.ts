@@ -4,11 +4,13 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DrillSchedule } from '../../src/controller/drill-schedule.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Archives, verifiedAtMs } from '../../src/operations/archive/archives.ts';
+import { Archives } from '../../src/operations/archive/archives.ts';
 import { disownDrills, drill, sweepDrills } from '../../src/operations/archive/drill.ts';
 import { drillStatusOf } from '../../src/operations/archive/drill-due.ts';
 import { drillingRecords, lastDrill } from '../../src/operations/archive/drill-record.ts';
-import { resumeRestore, unfinishedRestores } from '../../src/operations/archive/restore.ts';
+import { verifiedAtMs } from '../../src/operations/archive/proof.ts';
+import { resumeRestore } from '../../src/operations/archive/restore.ts';
+import { unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
 import { pluggedApp, uses } from './plugged-app.ts';
 import { faultOf, never, Process, RestoreWorld } from './restore-world.ts';
 

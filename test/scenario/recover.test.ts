@@ -12,11 +12,10 @@ import {
   planRecover,
   type RecoverPlan,
   type RecoverRequest,
-  recover,
   recoverDigest,
-  recoverRecord,
-} from '../../src/operations/archive/recover.ts';
-import { restoreRecord, unfinishedRestores } from '../../src/operations/archive/restore.ts';
+} from '../../src/operations/archive/plan-recover.ts';
+import { recover, recoverRecord } from '../../src/operations/archive/recover.ts';
+import { restoreRecord, unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
 import { deployedSubject } from '../../src/operations/hook-subject.ts';
 import { changesOf, doWork, leasesOf, planWork, stackOf, workDigest } from '../../src/operations/trust/request-work.ts';
 import { pluggedApp, uses } from './plugged-app.ts';

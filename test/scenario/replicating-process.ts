@@ -2,7 +2,7 @@
 import { DirStore } from '../../src/adapters/archive/dir-store.ts';
 import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
 import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
-import { copyArchive } from '../../src/operations/archive/replicate.ts';
+import { copyArchive } from '../../src/operations/archive/copy-archive.ts';
 
 const [directory = '', endpoint = '', bucket = '', region = '', accessKeyId = '', secretAccessKey = '', id = ''] =
   process.argv.slice(2);

@@ -8,7 +8,7 @@ import { CrashError } from '../../src/adapters/sim/world.ts';
 import { encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { blobOid } from '../../src/operations/archive/archive-source.ts';
+import { blobOid } from '../../src/operations/archive/synthetic-commit.ts';
 import type { House } from '../../src/operations/house.ts';
 import { Workbench } from '../../src/operations/workbench.ts';
 import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports/payloads.ts';

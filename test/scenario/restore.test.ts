@@ -10,14 +10,13 @@ import { holdOf } from '../../src/operations/active-holds.ts';
 import { Archives } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { backupStatusOf, isBackupDue } from '../../src/operations/archive/backup-due.ts';
-import { GRACE_MS, generationOf, keep, keptData, sweepKept } from '../../src/operations/archive/generations.ts';
-import {
-  planRestore,
-  type RestorePlan,
-  type RestoreRequest,
-  readArchive,
-} from '../../src/operations/archive/plan-restore.ts';
-import { restore, restoreRecord, resumeRestore, unfinishedRestores } from '../../src/operations/archive/restore.ts';
+import { generationOf, keep, keptData } from '../../src/operations/archive/generations.ts';
+import { planRestore } from '../../src/operations/archive/plan-restore.ts';
+import { readArchive } from '../../src/operations/archive/read-archive.ts';
+import { restore, resumeRestore } from '../../src/operations/archive/restore.ts';
+import type { RestorePlan, RestoreRequest } from '../../src/operations/archive/restore-plan.ts';
+import { restoreRecord, unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
+import { GRACE_MS, sweepKept } from '../../src/operations/archive/retained-data.ts';
 import { checkRoom } from '../../src/operations/archive/room.ts';
 import { deployedSubject } from '../../src/operations/hook-subject.ts';
 import { restoreOptions } from '../../src/operations/trust/request-work.ts';

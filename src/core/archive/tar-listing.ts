@@ -1,7 +1,19 @@
 // Lists and digests the entries of an uncompressed tar stream without buffering file contents.
-import { isUtf8 } from 'node:buffer';
 import { createHash, type Hash } from 'node:crypto';
-import { Fault } from '../fault.ts';
+import { ContentDigest } from './content-digest.ts';
+import {
+  BLOCK_BYTES,
+  checkSparse,
+  corruptTarFault,
+  decodeName,
+  hasValidChecksum,
+  hostileTarFault,
+  normalizeMtime,
+  parsePaxRecords,
+  readNumberField,
+  readTextField,
+  readUstarName,
+} from './tar-header.ts';
 
 export type TarEntryType = 'file' | 'directory' | 'symlink' | 'hardlink' | 'fifo' | 'character-device' | 'block-device';
 
@@ -43,8 +55,6 @@ export interface TarListingOptions {
   readonly onEntry?: (entry: TarEntry) => void;
   readonly fingerprint?: boolean;
 }
-
-const BLOCK_BYTES = 512;
 const MAX_EXTENDED_BYTES = 64 * 1024 * 1024;
 const ZERO_BLOCK = Buffer.alloc(BLOCK_BYTES);
 
@@ -288,204 +298,4 @@ export class TarListing {
     };
     this.#portable?.update(formatEntryLine(portable, name)).update(`${content}\n`);
   }
-}
-
-/** Hashes a file's non-zero blocks and their offsets, so that sparse and non-sparse copies have the same digest. */
-class ContentDigest {
-  static readonly #size = 4096;
-  static readonly #zeros = Buffer.alloc(ContentDigest.#size);
-  readonly #hash = createHash('sha256');
-  readonly #extents: readonly (readonly [number, number])[];
-  readonly #fileSize: number;
-  readonly #block = Buffer.alloc(ContentDigest.#size);
-  #filled = 0;
-  #offset = 0;
-  #hashedUntil = 0;
-  #extentIndex = 0;
-  #extentLeft: number;
-
-  constructor(size: number, sparse: readonly (readonly [number, number])[] | null) {
-    this.#fileSize = size;
-    this.#extents = sparse ?? [[0, size]];
-    this.#extentLeft = this.#extents[0]?.[1] ?? 0;
-    this.#skipHole(this.#extents[0]?.[0] ?? size);
-  }
-
-  data(bytes: Buffer): void {
-    let rest = bytes;
-    while (rest.length > 0) {
-      while (this.#extentLeft === 0) this.#nextExtent();
-      const count = Math.min(this.#extentLeft, rest.length);
-      this.#addBytes(rest.subarray(0, count));
-      this.#extentLeft -= count;
-      rest = rest.subarray(count);
-    }
-  }
-
-  end(): string {
-    while (this.#extentIndex < this.#extents.length) this.#nextExtent();
-    this.#skipHole(this.#fileSize - this.#offset);
-    if (this.#filled > 0) this.#hashBlock(this.#block.subarray(0, this.#filled), this.#offset - this.#filled);
-    return this.#hash.digest('hex');
-  }
-
-  #nextExtent(): void {
-    this.#extentIndex += 1;
-    const next = this.#extents[this.#extentIndex];
-    this.#skipHole((next?.[0] ?? this.#fileSize) - this.#offset);
-    this.#extentLeft = next?.[1] ?? 0;
-  }
-
-  #skipHole(length: number): void {
-    if (length <= 0) return;
-    const size = ContentDigest.#size;
-    if (this.#filled > 0) {
-      const count = Math.min(length, size - this.#filled);
-      this.#addBytes(ContentDigest.#zeros.subarray(0, count));
-      this.#skipHole(length - count);
-      return;
-    }
-    const tail = length % size;
-    this.#offset += length - tail;
-    if (tail > 0) this.#addBytes(ContentDigest.#zeros.subarray(0, tail));
-  }
-
-  #addBytes(bytes: Buffer): void {
-    const size = ContentDigest.#size;
-    let position = 0;
-    if (this.#filled > 0) {
-      position = Math.min(size - this.#filled, bytes.length);
-      bytes.copy(this.#block, this.#filled, 0, position);
-      this.#filled += position;
-      this.#offset += position;
-      if (this.#filled < size) return;
-      this.#filled = 0;
-      this.#hashBlock(this.#block, this.#offset - size);
-    }
-    // Hash consecutive non-zero blocks in one update.
-    let runFrom = position;
-    for (; position + size <= bytes.length; position += size) {
-      if (bytes[position] === 0 && bytes.subarray(position, position + size).equals(ContentDigest.#zeros)) {
-        this.#hashRun(bytes.subarray(runFrom, position), this.#offset - (position - runFrom));
-        runFrom = position + size;
-      }
-      this.#offset += size;
-    }
-    this.#hashRun(bytes.subarray(runFrom, position), this.#offset - (position - runFrom));
-    this.#filled = bytes.copy(this.#block, 0, position);
-    this.#offset += this.#filled;
-  }
-
-  #hashBlock(block: Buffer, from: number): void {
-    if (!block.equals(ContentDigest.#zeros.subarray(0, block.length))) this.#hashRun(block, from);
-  }
-
-  #hashRun(bytes: Buffer, from: number): void {
-    if (bytes.length === 0) return;
-    if (from !== this.#hashedUntil) this.#hash.update(`\n@${from}\n`);
-    this.#hash.update(bytes);
-    this.#hashedUntil = from + bytes.length;
-  }
-}
-
-function hasValidChecksum(header: Buffer): boolean {
-  let sum = 8 * 32;
-  for (let position = 0; position < BLOCK_BYTES; position += 1)
-    if (position < 148 || position >= 156) sum += header[position]!;
-  return readNumberField(header, 148, 8) === sum;
-}
-
-function readTextField(header: Buffer, position: number, length: number): Buffer {
-  const field = header.subarray(position, position + length);
-  const end = field.indexOf(0);
-  return Buffer.from(end === -1 ? field : field.subarray(0, end));
-}
-
-function readUstarName(header: Buffer): Buffer {
-  const name = readTextField(header, 0, 100);
-  // The old GNU format uses the bytes of the POSIX prefix field for other data.
-  if (header.toString('latin1', 257, 263) !== 'ustar\0') return name;
-  const prefix = readTextField(header, 345, 155);
-  return prefix.length === 0 ? name : Buffer.concat([prefix, Buffer.from('/'), name]);
-}
-
-/** Reads a numeric field, which is octal text or, for large values, base-256. */
-function readNumberField(header: Buffer, position: number, length: number): number {
-  if (header[position] === 0x80) {
-    let value = 0n;
-    for (let index = position + 1; index < position + length; index += 1) value = value * 256n + BigInt(header[index]!);
-    if (value > BigInt(Number.MAX_SAFE_INTEGER))
-      throw hostileTarFault('a number in a tar header is too large', 'TAR_VALUE');
-    return Number(value);
-  }
-  const text = header
-    .toString('latin1', position, position + length)
-    .replace(/[\0 ]+$/, '')
-    .trimStart();
-  if (text === '') return 0;
-  if (!/^[0-7]+$/.test(text)) throw corruptTarFault('a tar header has an invalid numeric field', 'TAR_VALUE');
-  return Number.parseInt(text, 8);
-}
-
-function normalizeMtime(text: string): string {
-  const match = /^(-?\d+)(?:\.(\d*?)0*)?$/.exec(text);
-  if (match === null) throw corruptTarFault('a tar entry has an invalid modification time', 'TAR_VALUE');
-  return match[2] ? `${match[1]}.${match[2]}` : match[1]!;
-}
-
-/** Parses `LENGTH KEY=VALUE\n` records. The last value of a key wins, except for the repeated keys of a sparse map. */
-function parsePaxRecords(body: Buffer): [Map<string, Buffer>, readonly (readonly [number, number])[]] {
-  const records = new Map<string, Buffer>();
-  const sparse: [number, number][] = [];
-  let offset: number | null = null;
-  for (let position = 0; position < body.length; ) {
-    const malformedError = () => corruptTarFault('an extended tar header is malformed', 'TAR_VALUE');
-    const space = body.indexOf(0x20, position);
-    if (space === -1 || space - position > 10) throw malformedError();
-    const digits = body.toString('latin1', position, space);
-    const end = position + Number(digits);
-    if (!/^[1-9]\d*$/.test(digits) || end > body.length || end <= space + 2 || body[end - 1] !== 0x0a)
-      throw malformedError();
-    const equals = body.indexOf(0x3d, space);
-    if (equals === -1 || equals >= end) throw malformedError();
-    const key = body.toString('utf8', space + 1, equals);
-    const value = body.subarray(equals + 1, end - 1);
-    position = end;
-    if (key === 'GNU.sparse.offset') offset = Number(value.toString('latin1'));
-    else if (key === 'GNU.sparse.numbytes') {
-      if (offset === null) throw malformedError();
-      sparse.push([offset, Number(value.toString('latin1'))]);
-      offset = null;
-    } else records.set(key, Buffer.from(value));
-  }
-  return [records, sparse];
-}
-
-function checkSparse(extents: readonly (readonly [number, number])[], size: number, stored: number): void {
-  let until = 0;
-  let sum = 0;
-  for (const [offset, length] of extents) {
-    const isValid = Number.isSafeInteger(offset) && Number.isSafeInteger(length) && offset >= until && length >= 0;
-    if (!isValid || offset + length > size)
-      throw hostileTarFault('the extents of a sparse tar entry overlap or exceed its size', 'TAR_SPARSE');
-    until = offset + length;
-    sum += length;
-  }
-  if (sum !== stored)
-    throw hostileTarFault('the extents of a sparse tar entry do not add up to its stored size', 'TAR_SPARSE');
-}
-
-function decodeName(bytes: Buffer): string {
-  if (isUtf8(bytes)) return bytes.toString('utf8');
-  return bytes
-    .toString('latin1')
-    .replace(/[\u0080-\u00ff]/g, (char) => String.fromCharCode(0xdc00 + char.charCodeAt(0)));
-}
-
-function corruptTarFault(summary: string, rule: string): Fault {
-  return new Fault('PAYLOAD_CORRUPT', summary, { data: { rule } });
-}
-
-function hostileTarFault(summary: string, rule: string): Fault {
-  return new Fault('PAYLOAD_HOSTILE', summary, { data: { rule } });
 }

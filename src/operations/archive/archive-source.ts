@@ -1,87 +1,15 @@
 // Wraps a git source so that it also serves synthetic commits. Restored stacks then use the same code as stacks in git.
 
-import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
-import { canonicalJson } from '../../engine/digest.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
 import type { House } from '../house.ts';
+import { readWhole } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
-
-/**
- * A file of a synthetic commit. Its content is the archive `blob`, the inline `text`, or else an object of the git
- * source.
- */
-export interface MadeFile {
-  readonly path: string;
-  readonly mode: '100644' | '100755' | '120000';
-  /** The git blob ID of the content. */
-  readonly oid: string;
-  readonly blob?: { readonly digest: string; readonly sizeBytes: number };
-  readonly text?: string;
-  /** Marks a host file: `blob` is its ciphertext, and `oid` that of its plaintext. */
-  readonly sealed?: { readonly salt?: string };
-}
-
-/** A commit built from an archive. It has no secrets. It is stored and hashed, so its properties must not change. */
-export interface MadeCommit {
-  readonly archive: string;
-  /** The stack that the commit declares. */
-  readonly stack: string;
-  readonly subject: string;
-  readonly madeAtMs: number;
-  readonly files: readonly MadeFile[];
-  readonly ports?: Variant['ports'];
-  readonly isolated?: boolean;
-  readonly enclosed?: Variant['enclosed'];
-  /** The original `@secret` expression of each variable that now refers to a restored vault value. */
-  readonly minted?: Readonly<Record<string, string>>;
-}
-
-const syntheticCommitKey = (commit: string): string => `restored/${commit}`;
-
-const sha1 = (bytes: string | Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
-
-export const blobOid = (bytes: Uint8Array): string =>
-  createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
-
-/** Derives the ID from the commit's content. */
-export const commitIdOf = (synthetic: MadeCommit): string => sha1(`windlass-made ${canonicalJson(synthetic)}`);
-
-export const textFile = (path: string, text: string): MadeFile => ({
-  path,
-  mode: '100644',
-  oid: blobOid(Buffer.from(text)),
-  text,
-});
-
-export const putMade = (store: Store, synthetic: MadeCommit): string => {
-  const commit = commitIdOf(synthetic);
-  store.putValue(syntheticCommitKey(commit), synthetic);
-  return commit;
-};
-
-export const madeCommit = (store: Store, commit: string): MadeCommit | null =>
-  (store.value(syntheticCommitKey(commit)) as MadeCommit | undefined) ?? null;
-
-/** Deletes the stack's synthetic commits, except those in `needed`. */
-export function forgetMade(store: Store, stack: string, needed: ReadonlySet<string>): void {
-  for (const [key, synthetic] of store.values('restored/')) {
-    const commit = key.slice('restored/'.length);
-    if ((synthetic as MadeCommit).stack === stack && !needed.has(commit)) store.deleteValue(key);
-  }
-}
-
-/** Unpins the archives that no synthetic commit references any more. */
-export function releaseMadePins(store: Store): void {
-  const needed = new Set(([...store.values('restored/').values()] as MadeCommit[]).map((commit) => commit.archive));
-  for (const [key, reason] of store.values('archive-pin/'))
-    if (/ is restored from it$/.test(String(reason)) && !needed.has(key.slice('archive-pin/'.length)))
-      store.deleteValue(key);
-}
+import { blobOid, commitIdOf, type MadeCommit, type MadeFile, madeCommit, sha1 } from './synthetic-commit.ts';
 
 export class ArchiveSource implements Source {
   readonly #upstream: Source;
@@ -216,22 +144,6 @@ export class ArchiveSource implements Source {
     for (const { files } of all)
       for (const file of files) if (file.text !== undefined || file.blob) this.#byOid.set(file.oid, file);
   }
-}
-
-export async function readWhole(
-  archives: ArchiveStore,
-  digest: string,
-  sizeBytes: number,
-  signal?: AbortSignal,
-): Promise<Buffer> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of archives.readBlob(digest, signal)) {
-    size += chunk.length;
-    if (size > sizeBytes) throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} is larger than the size in its manifest`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }
 
 function buildListing(commit: string, files: readonly MadeFile[]): Listing {

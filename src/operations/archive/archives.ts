@@ -3,36 +3,23 @@ import { type ReadArchive, type ReadGroup, readManifest } from '../../core/archi
 import { type Retained, retain, type Verdict } from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/life.ts';
-import { effectiveSettings, type Settings } from '../../core/spec/backup.ts';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { ArchiveStore, Listed, Verification } from '../../ports/archive.ts';
 import type { ArchiveHouse } from '../../ports/archive-house.ts';
 import type { FleetAt } from '../fleet-at.ts';
-import { backupOf } from '../hooks/backup-spec.ts';
 import type { House } from '../house.ts';
 import type { RequestWork } from '../trust/request-work.ts';
-import type { MadeCommit } from './archive-source.ts';
-import { archivedMessage, type LastBackup, lastBackupKey, tookKey } from './backup.ts';
 import { GROUPING, GROUPING_MS, type Grouping } from './backup-group.ts';
-import type { CloneRecord } from './clone.ts';
-import { drilledAtMs, drillingRecords, lastVerifiedKey } from './drill-record.ts';
-import { damagedKey, forgetProof, putRight, putWrongWithOthers, readKey } from './proof.ts';
+import { archivedMessage, type LastBackup, lastBackupKey, tookKey } from './backup-record.ts';
+import { backupSettingsOf } from './backup-settings.ts';
+import type { CloneRecord } from './clone-record.ts';
+import { drillingRecords, lastVerifiedKey } from './drill-record.ts';
+import { damagedAtMs, damagedKey, forgetProof, putRight, putWrongWithOthers, readAtMs, verifiedAtMs } from './proof.ts';
 import { replicaNamed, replicaStatuses } from './replicate.ts';
-import { restorePin, unfinishedRestores } from './restore.ts';
+import { restorePin, unfinishedRestores } from './restore-record.ts';
+import type { MadeCommit } from './synthetic-commit.ts';
 
 /** The state key for the base64 public keys of other controllers that the operator trusts. */
 export const TRUSTED_KEYS = 'archive-keys';
-
-/** Returns when the archive last passed `backups verify`, or null if it never has. */
-export const readAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null =>
-  (store.value(readKey(id)) as number | undefined) ?? null;
-
-/** Returns when the archive was found damaged, or null. A successful verification or import clears the mark. */
-export const damagedAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null =>
-  (store.value(damagedKey(id)) as number | undefined) ?? null;
-
-/** Returns when the archive last passed a drill. Only a drill proves that it can be restored. */
-export const verifiedAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null => drilledAtMs(store, id);
 
 /** How many history entries are searched to find the stack of an unreadable archive. */
 const MAX_RUNS = 10_000;
@@ -426,15 +413,4 @@ function withRemovedArchives(removed: readonly string[], error: unknown): unknow
     data: { ...data, removed },
     cause: error,
   });
-}
-
-const settingsCache = new WeakMap<LoadedStack, Settings>();
-
-/** Merges the stack's backup settings over those of its app. Throws InvalidStack. */
-export function backupSettingsOf(stack: LoadedStack): Settings {
-  const cached = settingsCache.get(stack);
-  if (cached) return cached;
-  const found = effectiveSettings(backupOf(stack), stack.backup);
-  settingsCache.set(stack, found);
-  return found;
 }

@@ -5,8 +5,9 @@ import { isDue, nextRunMs } from '../../core/status/schedule.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import type { House } from '../house.ts';
 import type { Workbench } from '../workbench.ts';
-import { backupSettingsOf, readAtMs, verifiedAtMs } from './archives.ts';
-import { type LastBackup, lastBackupKey } from './backup.ts';
+import { type LastBackup, lastBackupKey } from './backup-record.ts';
+import { backupSettingsOf } from './backup-settings.ts';
+import { readAtMs, verifiedAtMs } from './proof.ts';
 
 /** Tracks consecutive failures of a scheduled backup. */
 export interface FailingBackup {

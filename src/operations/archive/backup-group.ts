@@ -2,7 +2,8 @@
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Workbench } from '../workbench.ts';
-import { type BackedUp, backup } from './backup.ts';
+import { backup } from './backup.ts';
+import type { BackedUp } from './backup-record.ts';
 
 export interface GroupBackedUp {
   readonly archive: string;

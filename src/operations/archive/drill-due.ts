@@ -5,8 +5,8 @@ import { isDue, nextRunMs } from '../../core/status/schedule.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import type { House } from '../house.ts';
 import type { Workbench } from '../workbench.ts';
-import { backupSettingsOf } from './archives.ts';
-import { lastBackupKey } from './backup.ts';
+import { lastBackupKey } from './backup-record.ts';
+import { backupSettingsOf } from './backup-settings.ts';
 import { type LastDrill, lastDrill, lastVerifiedKey } from './drill-record.ts';
 
 export interface DrillStatus {

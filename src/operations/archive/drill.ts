@@ -9,8 +9,7 @@ import { runPhase } from '../hooks/run-phase.ts';
 import type { House } from '../house.ts';
 import { type HeldLeases, holdLeases } from '../leases.ts';
 import { Workbench } from '../workbench.ts';
-import { forgetMade } from './archive-source.ts';
-import { takenBy } from './clone.ts';
+import { liveFleet } from './current-fleet.ts';
 import {
   type DrillingRecord,
   drilledKey,
@@ -23,9 +22,13 @@ import {
 import { drillVault } from './drill-vault.ts';
 import { bootName } from './first-boot.ts';
 import { putGeneration } from './generations.ts';
-import { liveFleet, planRestore, readArchive, toolsOf } from './plan-restore.ts';
+import { takenBy } from './plan-clone.ts';
+import { planRestore } from './plan-restore.ts';
 import { forgetProof } from './proof.ts';
-import { DRILL_IDS, recordKey, restore, restorePin } from './restore.ts';
+import { readArchive, toolsOf } from './read-archive.ts';
+import { restore } from './restore.ts';
+import { DRILL_IDS, recordKey, restorePin } from './restore-record.ts';
+import { forgetMade } from './synthetic-commit.ts';
 
 /** All drills share one lease, so only one runs at a time. */
 const DRILL_LEASE = '@drill';

@@ -1,20 +1,20 @@
 // Rebuilds staged volumes from dumps by running the restore jobs in an isolated, temporary copy of the stack.
 
-import { Fault } from '../../core/fault.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
-import type { Attempt } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { inStartOrder } from '../../core/state/start-order.ts';
-import { deploy } from '../deploy.ts';
 import type { Judged } from '../evaluated-stack.ts';
 import { forget } from '../hooks/run-history.ts';
 import { runPhase } from '../hooks/run-phase.ts';
 import { treeDirOf } from '../resolve/paths.ts';
 import type { Workbench } from '../workbench.ts';
-import { commitIdOf, type MadeCommit, putMade, textFile } from './archive-source.ts';
+import { commitIdOf, type MadeCommit, putMade, textFile } from './synthetic-commit.ts';
 import { putSecretsOf } from './boot-secrets.ts';
-import { containersOf, putGeneration } from './generations.ts';
-import { judge, type RestorePlan, toolsOf } from './plan-restore.ts';
+import { containersOf } from './project-containers.ts';
+import { putGeneration } from './generations.ts';
+import { judge, deployAs } from './deploy-restored.ts';
+import type { RestorePlan } from './restore-plan.ts';
+import { toolsOf } from './read-archive.ts';
 import { protectSealed } from './sealed-files.ts';
 
 export interface BootOptions {
@@ -100,44 +100,4 @@ async function stopCleanly(ctx: Workbench, desired: Desired, signal: AbortSignal
     for (const container of containers)
       if (container.service === name && container.state === 'running')
         await ctx.house.runtime.stop(container.id, signal);
-}
-
-/** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
-export async function deployAs(
-  ctx: Workbench,
-  evaluated: Judged,
-  operation: 'restore' | 'heal',
-  signal: AbortSignal,
-): Promise<Judged> {
-  const { store, clock } = ctx.house;
-  const { digest } = evaluated.resolved.desired;
-  const previous = store.attempt(evaluated.name);
-  const attempt: Attempt =
-    previous?.digest === digest && previous.operation === operation
-      ? previous
-      : {
-          stack: evaluated.name,
-          digest,
-          revision: evaluated.at.revision.commit,
-          count: 0,
-          startedAtMs: clock.nowMs(),
-          operation,
-          completedPhases: [],
-          converged: false,
-          lastFault: null,
-        };
-  store.putAttempt(attempt);
-  const outcome = await deploy({
-    bench: ctx,
-    judged: [{ ...evaluated, attempt }],
-    layers: [[evaluated.name]],
-    trigger: 'restore',
-    operation: 'restore',
-    signal,
-  });
-  const fault = outcome.failures.get(evaluated.name);
-  if (fault) throw fault;
-  if (store.attempt(evaluated.name) !== null)
-    throw new Fault('CANCELLED', `the deploy of ${evaluated.name} did not finish`);
-  return ctx.surveyor.again(evaluated, await ctx.look.fresh([evaluated.resolved.desired.project]));
 }

@@ -4,12 +4,7 @@
 import { projectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/index-observed.ts';
 import type { Generation } from '../../core/render/variant.ts';
-import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Workbench } from '../workbench.ts';
-
-/** How long the data that a restore replaced is kept. */
-export const GRACE_MS = 7 * 24 * 60 * 60_000;
 
 export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
 
@@ -37,7 +32,7 @@ export const mergeGenerations = (before: Generation | null, after: Generation): 
 });
 
 /** Each generation has its own directory inside the stack's tree, where backups can find it. */
-const GENERATION_FOLDER = /^\.generation-\d+\//;
+export const GENERATION_FOLDER = /^\.generation-\d+\//;
 export const generationFolder = (number: number, path: string): string => `.generation-${number}/${path}`;
 /** Returns the folder's declared path, without a generation prefix. */
 export const originalFolder = (path: string): string => path.replace(GENERATION_FOLDER, '');
@@ -136,86 +131,3 @@ const retainedKey = (name: string): string => `kept/${name}`;
 export const keptData = (store: Store): readonly Kept[] => [...store.values('kept/').values()] as Kept[];
 export const keep = (store: Store, retained: Kept): void => store.putValue(retainedKey(retained.name), retained);
 export const forgetKept = (store: Store, name: string): void => store.deleteValue(retainedKey(name));
-
-const SAFETY_PIN = /^safety archive of the restore (.+)$/;
-export const safetyPin = (restore: string): string => `safety archive of the restore ${restore}`;
-
-/** A safety archive stays pinned as long as the replaced data is kept. After that, normal retention applies. */
-function releaseSafetyArchives(store: Store, nowMs: number): void {
-  for (const [key, reason] of store.values('archive-pin/')) {
-    const [, restore] = SAFETY_PIN.exec(String(reason)) ?? [];
-    if (restore === undefined) continue;
-    const record = store.value(`restore/${restore}`) as { readonly endedAtMs: number } | undefined;
-    if (!record || (record.endedAtMs > 0 && record.endedAtMs + GRACE_MS <= nowMs)) store.deleteValue(key);
-  }
-}
-
-/** How long the detailed result of a request is kept. Its receipt is kept forever. */
-const RECORD_RETENTION_MS = 90 * 24 * 60 * 60_000;
-
-/** Records are large because they contain plans. They expire unless they are unfinished or still have retained data. */
-function deleteExpiredRecords(store: Store, nowMs: number): void {
-  const needed = new Set(keptData(store).map((retained) => retained.restore));
-  for (const prefix of ['restore/', 'recover/', 'clone/', 'discards/'])
-    for (const [key, value] of store.values(prefix)) {
-      const { id, endedAtMs } = value as { readonly id: string; readonly endedAtMs: number };
-      if (endedAtMs > 0 && endedAtMs + RECORD_RETENTION_MS <= nowMs && !needed.has(id)) store.deleteValue(key);
-    }
-}
-
-/** Returns true unless it is certain that the stack no longer uses this data. */
-function mayBeInUse({ house: { store, settings } }: Workbench, retained: Kept): boolean {
-  const applied = store.applied(retained.stack);
-  // Without applied state, only the operator can tell which copy of the data matters.
-  if (applied === null) return true;
-  const generation = generationOf(store, retained.stack) ?? NO_GENERATION;
-  if (retained.kind === 'volume') {
-    if (Object.values(generation.volumes).includes(retained.name)) return true;
-    return store.allApplied().some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
-  }
-  // A restore does not move a mount that the archive lacks, such as an excluded subfolder or a single file.
-  const mounts = applied.desired.services.flatMap(listServiceMounts);
-  if (mounts.some(({ source }) => source !== null && isWithin(source, retained.name))) return true;
-  const path = retained.name.slice(`${settings.stateDir}/stacks/${retained.stack}/tree/`.length);
-  if (Object.values(generation.folders).includes(path)) return true;
-  return !GENERATION_FOLDER.test(path) && generation.folders[path] === undefined;
-}
-
-/** Removes unused data whose grace period has ended. Data that cannot be removed stays listed for a retry. */
-export async function sweepKept(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  const { store, clock, payloads, files, runtime } = ctx.house;
-  releaseSafetyArchives(store, clock.nowMs());
-  deleteExpiredRecords(store, clock.nowMs());
-  const expired = keptData(store).filter((retained) => retained.untilMs <= clock.nowMs());
-  if (expired.length === 0 || payloads === null) return [];
-  const { containers } = (await ctx.look.fresh('known')).observed;
-  const removed: string[] = [];
-  const remove = async (retained: Kept): Promise<void> => {
-    if (mayBeInUse(ctx, retained)) return;
-    const users = containers.filter((container) =>
-      container.mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name)),
-    );
-    // Finished job containers are kept only for their logs, so they do not count as users.
-    if (users.some((user) => !user.oneOff || user.state === 'running')) return;
-    for (const user of users) await runtime.remove(user.id, signal);
-    if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
-    else await files.removeFolder(retained.name);
-    store.deleteValue(`owned/${retained.name}`);
-    forgetKept(store, retained.name);
-    removed.push(retained.name);
-  };
-  let failed: { readonly error: unknown } | null = null;
-  for (const retained of expired)
-    try {
-      await remove(retained);
-    } catch (error) {
-      // Continue with the remaining items and report the first error at the end.
-      failed ??= { error };
-    }
-  if (failed !== null) throw failed.error;
-  return removed;
-}
-
-export async function containersOf(ctx: Workbench, project: string) {
-  return projectContainers(await ctx.look.fresh('known'), project);
-}

@@ -11,22 +11,11 @@ import type { ArchiveStore } from '../../ports/archive.ts';
 import type { FleetAt } from '../fleet-at.ts';
 import { FILE_BYTES } from '../resolve/paths.ts';
 import type { Workbench } from '../workbench.ts';
-import { blobOid, type MadeCommit, type MadeFile, readWhole, textFile } from './archive-source.ts';
+import { type Overrides, portsOver } from './overrides.ts';
 import { FOLDER_KEY } from './pinned-layout.ts';
+import { readWhole } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
-
-export interface Overrides {
-  readonly vars?: Readonly<Record<string, unknown>>;
-  readonly ports?: Readonly<Record<string, readonly string[]>>;
-  readonly integrate?: Readonly<Record<string, string>>;
-  readonly skipIntegration?: readonly string[];
-  /**
-   * `copy`, the default, restores the archived secrets. `mint` ignores them and generates new values where possible.
-   */
-  readonly secrets?: 'copy' | 'mint';
-  /** Isolates a drill's stack from everything except these projects, which are isolated too. */
-  readonly enclosed?: readonly string[];
-}
+import { blobOid, type MadeCommit, type MadeFile, textFile } from './synthetic-commit.ts';
 
 export interface MadeStackInput {
   readonly bench: Workbench;
@@ -279,39 +268,6 @@ export function varOf(variable: ManifestVar, manifest: Manifest, target: string)
   if (variable.kind === 'secret')
     return `ref+vault://${scopeFor(variable.scope, manifest.stack, target)}/${variable.key}`;
   return variable.ref.replace(`ref+vault://stack/${manifest.stack}/`, `ref+vault://stack/${target}/`);
-}
-
-/**
- * Merges a request's ports over those of an earlier request. A bare host port keeps the earlier bind address, which the
- * stack's files do not contain. Throws USAGE if a port is ambiguous.
- */
-export function portsOver(
-  earlier: Overrides['ports'] = {},
-  requested: Overrides['ports'] = {},
-): NonNullable<Overrides['ports']> {
-  const ports = { ...earlier, ...requested };
-  for (const [service, previous] of Object.entries(earlier)) {
-    const next = requested[service] ?? [];
-    if (!isHostPort(next) || isHostPort(previous)) continue;
-    refuseBarePorts({ [service]: next }, () => previous.length === 1);
-    ports[service] = previous.map((mapping) => mapping.replace(/(?:[\d-]*:)?([^:]+)$/, `${next[0]}:$1`));
-  }
-  return ports;
-}
-
-/** Throws USAGE for a bare host port, unless `isUnambiguous` confirms that the service publishes exactly one port. */
-export function refuseBarePorts(
-  ports: Overrides['ports'],
-  isUnambiguous: (service: string, port: number) => boolean,
-): void {
-  for (const [service, published] of Object.entries(ports ?? {}))
-    for (const port of published)
-      if (/^[0-9]+$/.test(port) && !(isHostPort(published) && isUnambiguous(service, Number(port))))
-        throw new Fault(
-          'USAGE',
-          `port ${port} is ambiguous because service ${service} does not publish exactly one port: use ${port}:CONTAINERPORT or ADDRESS:${port}:CONTAINERPORT`,
-          { data: { service, port } },
-        );
 }
 
 /** Maps the archived stack's vault scope to the target's. Group and fleet scopes are unchanged. */

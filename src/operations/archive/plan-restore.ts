@@ -1,131 +1,37 @@
 // Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
 
-import { blobsOf, type Manifest, type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
+import type { Manifest } from '../../core/archive/manifest.ts';
 import { projectContainers } from '../../core/diff/containers.ts';
-import { fieldChanges } from '../../core/diff/fields.ts';
-import { imageNamed } from '../../core/diff/index-observed.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Generation } from '../../core/render/variant.ts';
-import { formatSize } from '../../core/size.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { Desired, DesiredService, DesiredVolume } from '../../core/state/desired.ts';
+import type { DesiredVolume } from '../../core/state/desired.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
-import type { ArchiveHouse } from '../../ports/archive-house.ts';
 import type { Payloads } from '../../ports/payloads.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import type { House } from '../house.ts';
-import { acceptedKey } from '../lineage.ts';
-import { NONE_LEAVING, restingClash } from '../ports-claimed.ts';
+import { restingClash } from '../ports-claimed.ts';
 import { isOfVault } from '../resolve/cache.ts';
 import { treeDirOf } from '../resolve/paths.ts';
 import { Workbench } from '../workbench.ts';
-import { ArchiveSource, type MadeCommit } from './archive-source.ts';
+import { ArchiveSource } from './archive-source.ts';
 import { mountsOf } from './data-holders.ts';
-import {
-  formatDiscard,
-  instant,
-  isElsewhere,
-  isInMemory,
-  isInOverlay,
-  measured,
-  type Replaced,
-  replacedBy,
-  volumesMade,
-} from './discards.ts';
-import {
-  generationFolder,
-  generationOf,
-  generationVolume,
-  mergeGenerations,
-  newestGeneration,
-  originalFolder,
-  recallGeneration,
-} from './generations.ts';
+import { isElsewhere, isInMemory, replacedBy, volumesMade } from './discards.ts';
+import { generationFolder, generationOf, generationVolume, mergeGenerations, newestGeneration, originalFolder, recallGeneration } from './generations.ts';
 import { describeOverlayRestore } from './host-mounts.ts';
-import { madeStack, type Overrides, refuseBarePorts, scopeFor } from './made-stack.ts';
+import { madeStack, scopeFor } from './made-stack.ts';
+import { type Overrides, refuseBarePorts } from './overrides.ts';
 import { putWrongWithOthers } from './proof.ts';
 import { stacksAtRest } from './quiesce.ts';
 import { checkRoom } from './room.ts';
 import { sharedData, splitVolume } from './shared-data.ts';
 import { copiesTold, openVaultValues, vaultWith, vaultWrites } from './vault-values.ts';
-
-export interface RestoreRequest extends Overrides {
-  readonly stack: string;
-  /** Defaults to `stack`, which restores in place. */
-  readonly target?: string;
-  /** The full archive ID. */
-  readonly archive: string;
-  /** Whether to back up the live data first. Defaults to `archive`. */
-  readonly safety?: 'archive' | 'none';
-  /** What happens after the restore. Defaults to `hold`. */
-  readonly then?: 'hold' | 'follow-git';
-}
-
-export interface StagedVolume {
-  readonly key: string;
-  /** The Docker volume name. */
-  readonly name: string;
-  /** The payload name, or null for an empty volume that the first boot fills. */
-  readonly payload: string | null;
-  /** The value of the volume's Compose config-hash label. */
-  readonly hash: string;
-  readonly driverOpts: Readonly<Record<string, string>>;
-  readonly labels: Readonly<Record<string, string>>;
-}
-
-export interface StagedFolder {
-  /** The declared mount path, relative to the stack's tree. */
-  readonly path: string;
-  /** Where the restored copy is written, relative to the stack's tree. */
-  readonly to: string;
-  readonly payload: string;
-}
-
-/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
-export interface RestorePlan {
-  readonly archive: string;
-  readonly stack: string;
-  readonly target: string;
-  readonly commit: string;
-  /** The synthetic commit to deploy. `commit` is its ID. */
-  readonly made: MadeCommit;
-  /** The digest of the deployed target stack, or null if it is not deployed. */
-  readonly live: string | null;
-  readonly safety: boolean;
-  readonly followGit: boolean;
-  readonly boot: Manifest['boot'];
-  readonly restoreJobs: readonly string[];
-  readonly volumes: readonly StagedVolume[];
-  readonly folders: readonly StagedFolder[];
-  /** The volumes and folders that will hold the restored data. */
-  readonly generation: Generation;
-  /** The live data that the restore replaces. */
-  readonly replaced: readonly Replaced[];
-  /** The vault keys to restore, with the stack's scope mapped to the target. */
-  readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
-  /** The plan's description for display. It is excluded from the digest. */
-  readonly lines: readonly string[];
-}
-
-export type RestorePlanned =
-  | { readonly kind: 'plan'; readonly plan: RestorePlan; readonly desired: Desired }
-  /** The request is valid but cannot run yet. */
-  | { readonly kind: 'wait'; readonly why: string };
+import { liveFleet } from './current-fleet.ts';
+import { judge } from './deploy-restored.ts';
+import { describeGitDifferences, describeImageChanges, describeRestorePlan } from './describe-plan.ts';
+import { readArchive, toolsOf } from './read-archive.ts';
+import type { RestorePlan, RestorePlanned, RestoreRequest, StagedFolder, StagedVolume } from './restore-plan.ts';
 
 /** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
 export const restoreDigest = ({ lines: _lines, ...content }: RestorePlan): string => sha256(canonicalJson(content));
-
-interface ArchiveTools {
-  readonly archives: ArchiveHouse;
-  readonly payloads: Payloads;
-}
-
-export function toolsOf({ archives, payloads }: House): ArchiveTools {
-  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
-  if (!payloads) throw new Fault('USAGE', 'this process has no access to volume data');
-  return { archives, payloads };
-}
 
 /**
  * Changes no stack, but records an archive that it finds damaged. Throws ARCHIVE_* for a damaged or untrusted archive,
@@ -328,46 +234,6 @@ export async function planRestore(
   return { kind: 'plan', plan: { ...plan, lines: description }, desired };
 }
 
-/** Reads a stack's manifest. Throws ARCHIVE_UNTRUSTED if its signing key is not trusted. */
-export async function readArchive(archives: ArchiveHouse, id: string): Promise<ReadArchive> {
-  const { bytes, signature } = await archives.store.manifest(id);
-  archives.check(bytes, signature);
-  const parsed = readManifest(bytes);
-  if (parsed.kind !== 'archive')
-    throw new Fault('USAGE', `${id.slice(0, 12)} is a group archive: use a recover request instead of a restore`);
-  return parsed;
-}
-
-/** Reads the accepted commit, or else the last fetched one. Returns null if there is neither, as on a new host. */
-export async function liveFleet(ctx: Workbench): Promise<FleetAt | null> {
-  const { source, store } = ctx.house;
-  const accepted = store.value(acceptedKey(source.spec.name));
-  const commit = typeof accepted === 'string' ? accepted : await source.tip();
-  return commit === null ? null : ctx.reader.read(commit);
-}
-
-/** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
-export async function judge(
-  ctx: Workbench,
-  stack: string,
-  commit: string,
-  stopped: readonly Applied[] = [],
-): Promise<Judged> {
-  const snapshot = await ctx.reader.read(commit);
-  const leaving = { ...NONE_LEAVING, resting: stopped };
-  const [result] = await ctx.surveyor.survey([stack], snapshot, await ctx.look.fresh([stack]), leaving);
-  if (result?.kind === 'judged') return result;
-  if (result?.kind === 'refused') throw result.fault;
-  const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;
-  throw new Fault(
-    'ARCHIVE_INVALID',
-    `cannot restore stack ${stack}: ${diagnostic?.summary ?? 'its declaration is unreadable'}`,
-    {
-      data: { stack, code: diagnostic?.code ?? '', detail: diagnostic?.detail ?? '' },
-    },
-  );
-}
-
 /** These overrides may change the mounts, so the plan reports an unmounted payload instead of rejecting it. */
 const mayChangeMounts = ({ vars = {}, integrate = {}, skipIntegration = [] }: Overrides): boolean =>
   Object.keys(vars).length + Object.keys(integrate).length + skipIntegration.length > 0;
@@ -440,114 +306,4 @@ async function allocateGeneration(
         return { path, to: generationFolder(number, path), payload: payload.name };
       }),
   };
-}
-
-async function describeRestorePlan(
-  ctx: Workbench,
-  plan: RestorePlan,
-  manifest: Manifest,
-  live: FleetAt | null,
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  const { store, clock } = ctx.house;
-  const { target } = plan;
-  const bytes = blobsOf({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
-    (sum, blob) => sum + blob.sizeBytes,
-    0,
-  );
-  const lines = [
-    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${instant(manifest.madeAtMs)}, ${formatSize(bytes)}, all digests verified`,
-    plan.boot.kind === 'double'
-      ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
-      : `boots once: ${plan.boot.why}`,
-  ];
-  const current = store.applied(target);
-  if (current) {
-    const last = store.value(`last-backup/${target}`) as { readonly atMs?: number } | undefined;
-    lines.push(
-      plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
-      last?.atMs ? `the live data was last backed up at ${instant(last.atMs)}` : 'the live data has no backup yet',
-    );
-    const keptUntil = instant(clock.nowMs() + 7 * 24 * 60 * 60_000);
-    for (const discard of await measured(ctx.house, target, plan.replaced, manifest.madeAtMs, signal))
-      lines.push(
-        `${formatDiscard(discard)}; the old copy is kept${isInOverlay(ctx.house, discard) ? '' : ` until ${keptUntil}`}`,
-      );
-    for (const volume of current.desired.volumes)
-      if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))
-        lines.push(`volume ${volume.name} is not in the archive and is left unchanged`);
-  } else lines.push(`${target} is not deployed and will be created`);
-  for (const volume of plan.volumes)
-    if (volume.payload === null)
-      lines.push(
-        `volume ${volume.key} is not in the archive: it is created empty and filled by the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''}`,
-      );
-  for (const { key } of volumesMade(manifest).filter(isElsewhere))
-    lines.push(`volume ${key} was stored outside Docker: its data is restored to a local volume`);
-  for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
-  for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
-  const declared = live?.fleet.stacks.get(target);
-  lines.push(
-    plan.followGit
-      ? declared
-        ? 'afterwards the stack follows git: the declared version is deployed on the restored data'
-        : `git does not declare ${target}: it stays at the restored version`
-      : declared
-        ? `afterwards the stack is held at the restored version until ${declared.place.file} changes or you resume it`
-        : `git does not declare ${target}: add it to the fleet to keep it up to date`,
-  );
-  return lines;
-}
-
-/** An archive records image IDs but does not contain the images, so a tag may have moved since the backup. */
-function describeImageChanges({ index }: Judged, manifest: Manifest): readonly string[] {
-  return manifest.images.flatMap(({ service, reference, imageId }) => {
-    const image = imageNamed(index, reference);
-    if (!image) return [`image ${reference} of ${service} is not present and will be pulled or built`];
-    if (imageId !== null && image.id !== imageId)
-      return [`image ${reference} of ${service} has changed since the backup`];
-    return [];
-  });
-}
-
-const MAX_DIFFERENCES = 20;
-
-/** Describes what the next deploy from git would change in the restored stack. */
-async function describeGitDifferences(
-  ctx: Workbench,
-  evaluated: Judged,
-  live: FleetAt | null,
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  const declared = live?.fleet.stacks.get(evaluated.name);
-  if (!live || !declared) return [];
-  let services: readonly DesiredService[];
-  try {
-    services = (await ctx.resolver.resolve(declared, live, signal)).desired.services;
-  } catch (error) {
-    signal.throwIfAborted();
-    return [`cannot compare the archive with git: ${ctx.house.redact((error as Error).message)}`];
-  }
-  const restored = evaluated.resolved.desired.services;
-  // Git does not know about generations, so compare the declared folder paths.
-  const tree = `${treeDirOf(ctx.house.settings.stateDir, evaluated.name)}/`;
-  const formatValue = (value: string | null): string =>
-    value === null ? 'nothing' : value.startsWith(tree) ? tree + originalFolder(value.slice(tree.length)) : value;
-  const lines: string[] = [];
-  for (const service of services) {
-    const before = restored.find((candidate) => candidate.name === service.name);
-    if (!before) lines.push(`git differs: it adds service ${service.name}`);
-    // Skip Windlass labels: a secret that differs now will match the archive after the restore.
-    else
-      for (const { path, ...values } of fieldChanges(before, service)) {
-        const [old, after] = [formatValue(values.before), formatValue(values.after)];
-        if (old !== after && !/\.dev\.windlass\./.test(path))
-          lines.push(`git differs: ${service.name} ${path}: ${old} → ${after}`);
-      }
-  }
-  for (const { name } of restored)
-    if (!services.some((candidate) => candidate.name === name)) lines.push(`git differs: it removes service ${name}`);
-  return lines.length <= MAX_DIFFERENCES
-    ? lines
-    : [...lines.slice(0, MAX_DIFFERENCES), `git differs in ${lines.length - MAX_DIFFERENCES} more places`];
 }

@@ -4,7 +4,8 @@ import { blobsOf, readManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, Verification } from '../../ports/archive.ts';
 import type { Store } from '../../ports/store.ts';
-import { drilledKey } from './drill-record.ts';
+import type { House } from '../house.ts';
+import { drilledAtMs, drilledKey } from './drill-record.ts';
 
 /** The state key for the time at which an archive last passed `backups verify`. */
 export const readKey = (id: string): string => `archive-verified/${id}`;
@@ -57,3 +58,14 @@ export async function putWrongWithOthers(
 export function forgetProof(store: Store, id: string): void {
   for (const key of [readKey(id), drilledKey(id)]) store.deleteValue(key);
 }
+
+/** Returns when the archive last passed `backups verify`, or null if it never has. */
+export const readAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null =>
+  (store.value(readKey(id)) as number | undefined) ?? null;
+
+/** Returns when the archive was found damaged, or null. A successful verification or import clears the mark. */
+export const damagedAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null =>
+  (store.value(damagedKey(id)) as number | undefined) ?? null;
+
+/** Returns when the archive last passed a drill. Only a drill proves that it can be restored. */
+export const verifiedAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null => drilledAtMs(store, id);

@@ -7,7 +7,7 @@ import { canonicalJson } from '../../engine/digest.ts';
 import type { Judged } from '../evaluated-stack.ts';
 import type { Workbench } from '../workbench.ts';
 import { scopeFor, varOf } from './made-stack.ts';
-import type { RestorePlan } from './plan-restore.ts';
+import type { RestorePlan } from './restore-plan.ts';
 import { openVaultValues } from './vault-values.ts';
 
 export interface RestoreReport {

@@ -1,8 +1,9 @@
 // Runs a restore as one resumable step of a larger operation.
 import { Fault } from '../../core/fault.ts';
 import type { Workbench } from '../workbench.ts';
-import type { RestorePlan } from './plan-restore.ts';
-import { type RestoreOptions, restore, restoreRecord, resumeRestore } from './restore.ts';
+import { type RestoreOptions, restore, resumeRestore } from './restore.ts';
+import type { RestorePlan } from './restore-plan.ts';
+import { restoreRecord } from './restore-record.ts';
 
 export const isPassing = (code: string): boolean => code === 'CANCELLED' || code === 'ENGINE_UNREACHABLE';
 

@@ -6,8 +6,8 @@ import type { HookSubject } from '../hook-subject.ts';
 import type { House } from '../house.ts';
 import { leavesRepository } from '../overlay/paths.ts';
 import { FILE_BYTES, homeOf, pathWithin, treeDirOf } from '../resolve/paths.ts';
-import type { MadeCommit } from './archive-source.ts';
 import { sealContent } from './sealed-content.ts';
+import type { MadeCommit } from './synthetic-commit.ts';
 
 export interface SealedFile {
   /** The file's repository path in a restored stack. */

@@ -5,7 +5,7 @@ import type { Judged } from '../evaluated-stack.ts';
 import { homeOf } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve.ts';
 import type { Workbench } from '../workbench.ts';
-import { containersOf } from './generations.ts';
+import { containersOf } from './project-containers.ts';
 
 /** System paths that are often mounted without `:ro` but hold no service data. */
 const SYSTEM_PATHS = /^\/(?:dev|proc|sys|run|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;

@@ -4,8 +4,8 @@ import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 import type { House } from '../house.ts';
-import { readWhole } from './archive-source.ts';
 import { scopeFor } from './made-stack.ts';
+import { readWhole } from './read-archive.ts';
 
 export interface VaultValue {
   readonly scope: string;

@@ -1,7 +1,7 @@
 // What the state directory and the source URL contribute to the names of stacks.
 import type { DeployedStack, LoadedFleet, NameRecord } from '../../core/spec/loaded.ts';
 import type { Store } from '../../ports/store.ts';
-import { madeCommit } from '../archive/archive-source.ts';
+import { madeCommit } from '../archive/synthetic-commit.ts';
 import type { House } from '../house.ts';
 import { everDeployed } from '../inventory.ts';
 import { homeOf } from '../resolve/paths.ts';

@@ -2,8 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
 import { type Discard, measured, replacedFrom } from '../archive/discards.ts';
-import { readArchive, toolsOf } from '../archive/plan-restore.ts';
-import { groupOf } from '../archive/recover.ts';
+import { groupOf, readArchive, toolsOf } from '../archive/read-archive.ts';
 import type { House } from '../house.ts';
 import type { Workbench } from '../workbench.ts';
 import { volumesAsked } from './purge.ts';

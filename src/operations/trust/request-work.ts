@@ -2,10 +2,15 @@
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
 import { backup } from '../archive/backup.ts';
-import { type ClonePlan, clone, cloneDigest, cloneRecord, planClone } from '../archive/clone.ts';
-import { planRestore, type RestorePlan, restoreDigest } from '../archive/plan-restore.ts';
-import { planRecover, type RecoverPlan, recover, recoverDigest, recoverRecord, stepsOf } from '../archive/recover.ts';
-import { type RestoreOptions, restore, restoreRecord, resumeRestore } from '../archive/restore.ts';
+import { clone } from '../archive/clone.ts';
+import { cloneRecord } from '../archive/clone-record.ts';
+import { type ClonePlan, cloneDigest, planClone } from '../archive/plan-clone.ts';
+import { planRecover, type RecoverPlan, recoverDigest, stepsOf } from '../archive/plan-recover.ts';
+import { planRestore, restoreDigest } from '../archive/plan-restore.ts';
+import { recover, recoverRecord } from '../archive/recover.ts';
+import { type RestoreOptions, restore, resumeRestore } from '../archive/restore.ts';
+import type { RestorePlan } from '../archive/restore-plan.ts';
+import { restoreRecord } from '../archive/restore-record.ts';
 import type { Workbench } from '../workbench.ts';
 import { type PurgePlan, planPurge, purge, purgeDigest } from './purge.ts';
 

@@ -1,7 +1,7 @@
 // Reports a request's progress per stack and item, from the stored restore, clone and recovery records.
-import { cloneRecord } from '../archive/clone.ts';
+import { cloneRecord } from '../archive/clone-record.ts';
 import { recoverRecord } from '../archive/recover.ts';
-import { type RestoreRecord, restoreRecord } from '../archive/restore.ts';
+import { type RestoreRecord, restoreRecord } from '../archive/restore-record.ts';
 import type { House } from '../house.ts';
 
 export interface WorkItem {

@@ -1,0 +1,113 @@
+// Copies a trusted archive between stores. An interrupted copy resumes with the missing blobs.
+import { type BlobRef, blobsOf, readManifest } from '../../core/archive/manifest.ts';
+import { asFault } from '../../core/fault.ts';
+import type { ArchiveStore } from '../../ports/archive.ts';
+import type { ArchiveHouse } from '../../ports/archive-house.ts';
+
+/** Small blobs are limited by latency and large ones by memory, so only a few are copied in parallel. */
+const COPY_CONCURRENCY = 3;
+const MAX_BLOB_ATTEMPTS = 3;
+const RETRY_DELAY_MS = 2_000;
+
+export interface CopyOptions {
+  readonly from: ArchiveStore;
+  readonly to: ArchiveStore;
+  readonly check: ArchiveHouse['check'];
+  readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
+  readonly signal: AbortSignal;
+  /**
+   * Verifies existing blobs and replaces damaged or missing ones. By default, existing blobs are assumed to be intact.
+   */
+  readonly repair?: boolean;
+}
+
+export interface Copied {
+  /** The number of blobs written. Blobs that already existed are not counted. */
+  readonly blobs: number;
+  readonly sizeBytes: number;
+  /** The number of manifests written, including those of group members. */
+  readonly manifests: number;
+}
+
+/**
+ * Copies an archive, or a group and its members. Throws ARCHIVE_UNTRUSTED or a store's Fault. The manifest is written
+ * last, so a partial copy is never listed.
+ */
+export async function copyArchive(id: string, options: CopyOptions): Promise<Copied> {
+  const { from, to, check } = options;
+  const { bytes, signature } = await from.manifest(id);
+  check(bytes, signature);
+  const parsed = readManifest(bytes);
+  const isListed = await hasManifest(to, id);
+  if (isListed && options.repair !== true) return { blobs: 0, sizeBytes: 0, manifests: 0 };
+  let [blobs, sizeBytes, manifests] = [0, 0, 0];
+  if (parsed.kind === 'group')
+    for (const { archive } of parsed.manifest.members) {
+      const member = await copyArchive(archive, options);
+      blobs += member.blobs;
+      sizeBytes += member.sizeBytes;
+      manifests += member.manifests;
+    }
+  if (isListed && parsed.kind === 'group') return { blobs, sizeBytes, manifests };
+  const damaged = isListed ? new Set((await to.verify(id, options.signal)).wrong.map((blob) => blob.digest)) : null;
+  const toCopy = blobsOf(parsed).filter((blob) => damaged === null || damaged.has(blob.digest));
+  try {
+    const queue = [...toCopy];
+    const work = async (): Promise<void> => {
+      for (let blob = queue.shift(); blob !== undefined; blob = queue.shift())
+        try {
+          if (!(await copyBlob(blob, options, damaged !== null))) continue;
+          blobs += 1;
+          sizeBytes += blob.sizeBytes;
+        } catch (error) {
+          queue.length = 0;
+          throw error;
+        }
+    };
+    const results = await Promise.allSettled(Array.from({ length: COPY_CONCURRENCY }, work));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    if (!isListed) await to.putManifest(bytes, signature);
+  } finally {
+    // After a failure, the next run reuses the released blobs unless they are garbage-collected first.
+    await to.release(toCopy.map((blob) => blob.digest)).catch(() => {});
+  }
+  return { blobs, sizeBytes, manifests: manifests + (isListed ? 0 : 1) };
+}
+
+/** Returns false if the destination already had the blob. */
+async function copyBlob(blob: BlobRef, options: CopyOptions, isDamaged: boolean): Promise<boolean> {
+  const { from, to, sleep, signal } = options;
+  for (let attempt = 1; ; attempt++)
+    try {
+      if (!isDamaged && (await to.hasBlob(blob.digest, blob.sizeBytes)))
+        if (options.repair !== true || (await isBlobIntact(blob, options))) return false;
+      await to.putBlob(from.readBlob(blob.digest, signal), signal, blob);
+      return true;
+    } catch (error) {
+      if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_UNREACHABLE' || attempt >= MAX_BLOB_ATTEMPTS) throw error;
+      await sleep(RETRY_DELAY_MS * attempt, signal);
+    }
+}
+
+async function isBlobIntact({ digest }: BlobRef, { to, signal }: CopyOptions): Promise<boolean> {
+  try {
+    for await (const _ of to.readBlob(digest, signal));
+    return true;
+  } catch (error) {
+    const { code } = asFault(error, 'ARCHIVE_FAILED');
+    if (code === 'ARCHIVE_MISSING' || code === 'ARCHIVE_DAMAGED') return false;
+    throw error;
+  }
+}
+
+async function hasManifest(store: ArchiveStore, id: string): Promise<boolean> {
+  try {
+    await store.manifest(id);
+    return true;
+  } catch (error) {
+    const { code } = asFault(error, 'ARCHIVE_FAILED');
+    // A damaged manifest counts as missing, so that it is rewritten.
+    if (code === 'ARCHIVE_MISSING' || code === 'ARCHIVE_DAMAGED') return false;
+    throw error;
+  }
+}

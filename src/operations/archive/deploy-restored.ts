@@ -1,0 +1,69 @@
+// Evaluates and deploys one stack for a restore, its first boot or its rollback.
+import { Fault } from '../../core/fault.ts';
+import type { Applied, Attempt } from '../../core/state/applied.ts';
+import { deploy } from '../deploy.ts';
+import { NONE_LEAVING } from '../ports-claimed.ts';
+import type { Judged } from '../survey.ts';
+import type { Workbench } from '../workbench.ts';
+
+/** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
+export async function judge(
+  ctx: Workbench,
+  stack: string,
+  commit: string,
+  stopped: readonly Applied[] = [],
+): Promise<Judged> {
+  const snapshot = await ctx.reader.read(commit);
+  const leaving = { ...NONE_LEAVING, resting: stopped };
+  const [result] = await ctx.surveyor.survey([stack], snapshot, await ctx.look.fresh([stack]), leaving);
+  if (result?.kind === 'judged') return result;
+  if (result?.kind === 'refused') throw result.fault;
+  const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;
+  throw new Fault(
+    'ARCHIVE_INVALID',
+    `cannot restore stack ${stack}: ${diagnostic?.summary ?? 'its declaration is unreadable'}`,
+    {
+      data: { stack, code: diagnostic?.code ?? '', detail: diagnostic?.detail ?? '' },
+    },
+  );
+}
+
+/** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
+export async function deployAs(
+  ctx: Workbench,
+  evaluated: Judged,
+  operation: 'restore' | 'heal',
+  signal: AbortSignal,
+): Promise<Judged> {
+  const { store, clock } = ctx.house;
+  const { digest } = evaluated.resolved.desired;
+  const previous = store.attempt(evaluated.name);
+  const attempt: Attempt =
+    previous?.digest === digest && previous.operation === operation
+      ? previous
+      : {
+          stack: evaluated.name,
+          digest,
+          revision: evaluated.at.revision.commit,
+          count: 0,
+          startedAtMs: clock.nowMs(),
+          operation,
+          completedPhases: [],
+          converged: false,
+          lastFault: null,
+        };
+  store.putAttempt(attempt);
+  const outcome = await deploy({
+    bench: ctx,
+    judged: [{ ...evaluated, attempt }],
+    layers: [[evaluated.name]],
+    trigger: 'restore',
+    operation: 'restore',
+    signal,
+  });
+  const fault = outcome.failures.get(evaluated.name);
+  if (fault) throw fault;
+  if (store.attempt(evaluated.name) !== null)
+    throw new Fault('CANCELLED', `the deploy of ${evaluated.name} did not finish`);
+  return ctx.surveyor.again(evaluated, await ctx.look.fresh([evaluated.resolved.desired.project]));
+}

@@ -1,0 +1,56 @@
+// Reads trusted manifests and small blobs from the archive store.
+
+import { type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
+import type { RecoverEdge } from '../../core/archive/recover-order.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ArchiveStore } from '../../ports/archive.ts';
+import type { ArchiveHouse } from '../../ports/archive-house.ts';
+import type { Payloads } from '../../ports/payloads.ts';
+import type { House } from '../house.ts';
+
+export async function readWhole(
+  archives: ArchiveStore,
+  digest: string,
+  sizeBytes: number,
+  signal?: AbortSignal,
+): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of archives.readBlob(digest, signal)) {
+    size += chunk.length;
+    if (size > sizeBytes) throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} is larger than the size in its manifest`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+interface ArchiveTools {
+  readonly archives: ArchiveHouse;
+  readonly payloads: Payloads;
+}
+
+export function toolsOf({ archives, payloads }: House): ArchiveTools {
+  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
+  if (!payloads) throw new Fault('USAGE', 'this process has no access to volume data');
+  return { archives, payloads };
+}
+
+/** Reads a stack's manifest. Throws ARCHIVE_UNTRUSTED if its signing key is not trusted. */
+export async function readArchive(archives: ArchiveHouse, id: string): Promise<ReadArchive> {
+  const { bytes, signature } = await archives.store.manifest(id);
+  archives.check(bytes, signature);
+  const parsed = readManifest(bytes);
+  if (parsed.kind !== 'archive')
+    throw new Fault('USAGE', `${id.slice(0, 12)} is a group archive: use a recover request instead of a restore`);
+  return parsed;
+}
+
+/** Treats a single stack's archive as a group of one. Throws ARCHIVE_UNTRUSTED if the signing key is not trusted. */
+export async function groupOf(archives: ArchiveHouse, id: string) {
+  const { bytes, signature } = await archives.store.manifest(id);
+  archives.check(bytes, signature);
+  const parsed = readManifest(bytes);
+  return parsed.kind === 'group'
+    ? { members: parsed.manifest.members, edges: parsed.manifest.edges as readonly RecoverEdge[] }
+    : { members: [{ stack: parsed.manifest.stack, archive: id }], edges: [] };
+}
