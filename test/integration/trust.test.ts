@@ -1,4 +1,4 @@
-// Requests on the real engine, as people make them: their own keys, a pull request's branch, a merge, a controller that watches.
+// Tests the request workflow on a real engine: personal keys, a pull request branch, a merge and a running controller.
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -23,10 +23,10 @@ const COMPOSE = `services:
 volumes: { data: {} }
 `;
 
-class Road {
+class Workflow {
   readonly people = new People();
   readonly bare = this.people.file('fleet.git');
-  readonly #ends: (() => Promise<unknown>)[] = [];
+  readonly #cleanups: (() => Promise<unknown>)[] = [];
   url = this.bare;
   #anchor = '';
   log = '';
@@ -36,7 +36,7 @@ class Road {
     this.people.git('remote', 'add', 'origin', this.bare);
   }
 
-  /** The plain files of the repository, as any web server would give them. */
+  /** Serves the repository as static files (git's dumb HTTP protocol). */
   async serve(): Promise<void> {
     const server: Server = createServer((request, response) => {
       const file = join(this.bare, normalize(decodeURIComponent((request.url ?? '/').split('?')[0] ?? '/')));
@@ -46,24 +46,27 @@ class Road {
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-    this.#ends.push(() => new Promise((resolve) => server.close(resolve)));
+    this.#cleanups.push(() => new Promise((resolve) => server.close(resolve)));
   }
 
   async begin(): Promise<void> {
     const { people } = this;
     people.commitFile(`stacks/${PROJECT}/compose.yaml`, COMPOSE, 'Begin');
     const { armored } = people.gpgKey('dora');
-    const admins = [...['anna', 'bert', 'cleo'].map((one) => `${one}=${people.file(`${one}.pub`)}`), `dora=${armored}`];
+    const admins = [
+      ...['anna', 'bert', 'cleo'].map((admin) => `${admin}=${people.file(`${admin}.pub`)}`),
+      `dora=${armored}`,
+    ];
     people.be('anna');
-    const said = await people.windlass([
+    const result = await people.windlass([
       'trust',
       'init',
-      ...admins.flatMap((one) => ['--admin', one]),
+      ...admins.flatMap((admin) => ['--admin', admin]),
       '--threshold',
       '2',
     ]);
-    if (said.code !== 0) throw new Error(said.err);
-    this.#anchor = said.out;
+    if (result.code !== 0) throw new Error(result.err);
+    this.#anchor = result.out;
     this.push();
     writeFileSync(
       people.file('windlass.yaml'),
@@ -113,7 +116,7 @@ class Road {
         await once(child, 'close');
       }
     };
-    this.#ends.unshift(end);
+    this.#cleanups.unshift(end);
     await until(
       () => this.log,
       (log) => log.includes('Deployed') || / ready$/m.test(log),
@@ -122,7 +125,7 @@ class Road {
   }
 
   async close(): Promise<void> {
-    for (const end of this.#ends) await end();
+    for (const end of this.#cleanups) await end();
     const ids = docker('ps', '-aq', '--filter', `label=com.docker.compose.project=${PROJECT}`)
       .split('\n')
       .filter(Boolean);
@@ -135,37 +138,37 @@ class Road {
   }
 }
 
-const roads: Road[] = [];
+const workflows: Workflow[] = [];
 afterEach(async () => {
-  for (const road of roads.splice(0)) await road.close();
+  for (const workflow of workflows.splice(0)) await workflow.close();
 });
-const open = (): Road => {
-  const road = new Road();
-  roads.push(road);
-  return road;
+const open = (): Workflow => {
+  const workflow = new Workflow();
+  workflows.push(workflow);
+  return workflow;
 };
-/** '' in the moment in which it is made anew. */
+/** Returns '' while the container is being recreated. */
 const image = (): string => docker('ps', '-a', '--filter', `name=^/${PROJECT}-web-1$`, '--format', '{{.Image}}');
-const isThere = (): boolean => docker('volume', 'ls', '-q').split('\n').includes(VOLUME);
+const volumeExists = (): boolean => docker('volume', 'ls', '-q').split('\n').includes(VOLUME);
 
-describe('the road of a purge', () => {
+describe('the purge workflow', () => {
   it.each(['a local path', 'http on loopback'])(
-    'over %s: request, branch, two approvals, merge: once, and never again',
-    async (way) => {
-      const road = open();
-      const { people } = road;
-      if (way !== 'a local path') await road.serve();
-      await road.begin();
-      await road.run();
-      await until(isThere, Boolean);
+    'over %s: runs exactly once after two approvals and a merge',
+    async (transport) => {
+      const workflow = open();
+      const { people } = workflow;
+      if (transport !== 'a local path') await workflow.serve();
+      await workflow.begin();
+      await workflow.run();
+      await until(volumeExists, Boolean);
       people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
       people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
-      road.push();
+      workflow.push();
       await until(
-        () => road.log,
+        () => workflow.log,
         (log) => log.includes('Uninstalled'),
       );
-      expect(isThere()).toBe(true);
+      expect(volumeExists()).toBe(true);
 
       people.git('switch', '-q', '-c', 'pr');
       expect(
@@ -187,23 +190,23 @@ describe('the road of a purge', () => {
       expect((await people.say('bert', 'approve', 'one')).code).toBe(0);
       people.git('switch', '-q', 'main');
       people.git('merge', '-q', '--no-ff', '--no-gpg-sign', '-m', 'Merge pull request #1', 'pr');
-      road.push();
+      workflow.push();
       await until(
-        async () => (await road.windlass('requests', 'one')).out,
+        async () => (await workflow.windlass('requests', 'one')).out,
         (out) => /awaitingApprovals/.test(out),
       );
-      expect(isThere()).toBe(true);
+      expect(volumeExists()).toBe(true);
 
-      road.beDora();
-      const said = await people.windlass(['approve', 'one', '--yes', '-o', 'json']);
-      expect([said.code, said.err]).toEqual([0, expect.any(String)]);
-      road.push();
-      await until(isThere, (there) => !there);
+      workflow.beDora();
+      const result = await people.windlass(['approve', 'one', '--yes', '-o', 'json']);
+      expect([result.code, result.err]).toEqual([0, expect.any(String)]);
+      workflow.push();
+      await until(volumeExists, (exists) => !exists);
       await until(
-        async () => (await road.windlass('requests', 'one')).out,
+        async () => (await workflow.windlass('requests', 'one')).out,
         (out) => /state {6}succeeded/.test(out),
       );
-      const receipt = JSON.parse((await road.windlass('requests', 'one', '--receipt')).out) as {
+      const receipt = JSON.parse((await workflow.windlass('requests', 'one', '--receipt')).out) as {
         statements: unknown[];
       };
       expect(receipt.statements).toHaveLength(3);
@@ -211,21 +214,21 @@ describe('the road of a purge', () => {
       docker('volume', 'create', '--label', `com.docker.compose.project=${PROJECT}`, VOLUME);
       people.commitFile('requests/two.yaml', people.read('requests/one.yaml'));
       people.git('commit', '-q', '--allow-empty', '--no-gpg-sign', '-m', 'Again');
-      road.push();
+      workflow.push();
       await until(
-        async () => (await road.windlass('requests')).out,
+        async () => (await workflow.windlass('requests')).out,
         (out) => /two +\S+ +refused/.test(out),
       );
-      expect(isThere()).toBe(true);
+      expect(volumeExists()).toBe(true);
     },
   );
 
-  it('squashed it is refused with the cure, and the cure works', async () => {
-    const road = open();
-    const { people } = road;
-    await road.begin();
-    await road.run();
-    await until(isThere, Boolean);
+  it('refuses a squashed request until it is signed again with tags', async () => {
+    const workflow = open();
+    const { people } = workflow;
+    await workflow.begin();
+    await workflow.run();
+    await until(volumeExists, Boolean);
     people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
     people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
     people.git('switch', '-q', '-c', 'pr');
@@ -234,53 +237,53 @@ describe('the road of a purge', () => {
     people.git('switch', '-q', 'main');
     people.git('merge', '-q', '--squash', 'pr');
     people.git('commit', '-q', '--no-gpg-sign', '-m', 'Purge (#1)');
-    road.push();
-    const told = await until(
-      async () => (await road.windlass('requests', 'one')).out,
+    workflow.push();
+    const output = await until(
+      async () => (await workflow.windlass('requests', 'one')).out,
       (out) => /request-unsigned/.test(out),
     );
-    expect(told).toMatch(/signs one by commit, or by an annotated tag/);
-    expect(isThere()).toBe(true);
+    expect(output).toContain('windlass request sign one --tag');
+    expect(volumeExists()).toBe(true);
     for (const [name, verb] of [
       ['anna', 'request'],
       ['bert', 'approve'],
       ['cleo', 'approve'],
     ] as const) {
-      const said = await people.say(
+      const result = await people.say(
         name,
         ...(verb === 'request' ? ['request', 'sign', 'one', '--tag'] : ['approve', 'one', '--tag']),
       );
-      expect([name, said.code, said.err]).toEqual([name, 0, expect.any(String)]);
+      expect([name, result.code, result.err]).toEqual([name, 0, expect.any(String)]);
     }
-    road.push();
+    workflow.push();
     people.git('push', '-q', 'origin', '--tags');
-    await until(isThere, (there) => !there);
+    await until(volumeExists, (exists) => !exists);
   });
 
-  it('a controller that wants signed deploys leaves an unsigned tip alone, says so, and goes on with a signed one', async () => {
-    const road = open();
-    const { people } = road;
-    await road.begin();
+  it('with trust.deploy: head, refuses an unsigned tip and deploys a signed one', async () => {
+    const workflow = open();
+    const { people } = workflow;
+    await workflow.begin();
     const config = people.file('windlass.yaml');
     writeFileSync(config, readFileSync(config, 'utf8').replace('deploy: none', 'deploy: head'));
-    await road.run();
-    await until(isThere, Boolean);
+    await workflow.run();
+    await until(volumeExists, Boolean);
     people.commitFile(`stacks/${PROJECT}/compose.yaml`, COMPOSE.replace('busybox:1', 'busybox:2'));
     people.git('commit', '-q', '--amend', '--no-gpg-sign', '--no-edit');
-    road.push();
+    workflow.push();
     await until(
-      async () => (await road.windlass('get', PROJECT)).out,
+      async () => (await workflow.windlass('get', PROJECT)).out,
       (out) => /Verified +False +NotVerified/.test(out),
     );
     expect(image()).toBe('windlass-test/busybox:1');
-    const applied = await road.windlass('apply', '--yes');
+    const applied = await workflow.windlass('apply', '--yes');
     expect([applied.code, applied.out]).toEqual([5, expect.stringMatching(/NOT_VERIFIED/)]);
     people.be('anna');
     people.git('commit', '-q', '--allow-empty', '-S', '-m', 'Vouch for it');
-    road.push();
+    workflow.push();
     await until(image, (found) => found === 'windlass-test/busybox:2');
     await until(
-      async () => (await road.windlass('get', PROJECT)).out,
+      async () => (await workflow.windlass('get', PROJECT)).out,
       (out) => /Verified +True +Verified.*anna/.test(out),
     );
   });

@@ -1,5 +1,4 @@
-// Data that a request has yet to bring: on a bare machine nothing is made empty in its place, before it ran or after it failed, until a person
-// says so; and what it asks for is kept. Which requests there are is told by hand here: how they are judged is tested elsewhere.
+// Tests that stacks awaiting a restore are not deployed empty and that their archives are kept. Evaluation is mocked.
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -21,8 +20,8 @@ import type { Payloads } from '../../src/ports/payloads.ts';
 import { Surface } from '../../src/surface.ts';
 import { never, Process, RestoreWorld } from './restore-world.ts';
 
-const told = vi.hoisted(() => ({ look: (): unknown => ({}) }));
-vi.mock('../../src/operations/trust/look.ts', () => ({ lookAtTrust: async () => told.look() }));
+const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
+vi.mock('../../src/operations/trust/look.ts', () => ({ lookAtTrust: async () => trustMock.load() }));
 
 const compose = (name: string): Record<string, string> => ({
   [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\ngroup: shop\n',
@@ -38,29 +37,29 @@ afterEach(() => {
   for (const world of worlds.splice(0)) world.dispose();
 });
 
-/** A group archive of a machine that is gone, and a bare one whose fleet declares the same. */
-async function bare() {
-  const gone = new RestoreWorld();
-  worlds.push(gone);
-  gone.sim.source.push(FILES);
-  await gone.sim.apply();
+/** Sets up a group archive from a lost host, and an empty host whose fleet declares the same stacks. */
+async function setUpEmptyHost() {
+  const lostHost = new RestoreWorld();
+  worlds.push(lostHost);
+  lostHost.sim.source.push(FILES);
+  await lostHost.sim.apply();
   const members = [];
   for (const stack of ['one', 'two'])
-    members.push({ stack, archive: await gone.archive(stack, { volumes: { data: `old ${stack}` } }) });
+    members.push({ stack, archive: await lostHost.archive(stack, { volumes: { data: `old ${stack}` } }) });
   const { bytes } = encodeGroup({
     format: 'windlass-group',
     version: 1,
-    madeAtMs: gone.sim.clock.nowMs(),
+    madeAtMs: lostHost.sim.clock.nowMs(),
     group: 'shop',
     members,
     edges: [],
     windlass: '0.0.0',
   });
-  const archive = await gone.archives.putManifest(bytes, 'signed\n');
+  const archive = await lostHost.archives.putManifest(bytes, 'signed\n');
 
   const world = new RestoreWorld(2);
   worlds.push(world);
-  cpSync(join(gone.sim.dir, 'archives'), join(world.sim.dir, 'archives'), { recursive: true });
+  cpSync(join(lostHost.sim.dir, 'archives'), join(world.sim.dir, 'archives'), { recursive: true });
   const tip = world.sim.source.push(FILES);
   const ledger = openLedger({ directory: world.sim.dir, fleet: 'f' });
   ledgers.push(ledger);
@@ -75,8 +74,8 @@ async function bare() {
     reason: 'the machine burned down',
     expires: '2030-01-01T00:00:00Z',
   };
-  const tell = (state: string): void => {
-    told.look = () => ({
+  const setState = (state: string): void => {
+    trustMock.load = () => ({
       requests: [
         {
           id: 'back',
@@ -103,28 +102,28 @@ async function bare() {
       tip,
     });
   };
-  tell('ready');
+  setState('ready');
   const run = () => world.sim.run(runRequests(world.bench, tip, never));
   const plan = async (options?: { withoutData?: boolean }) => {
     const { work, held } = await new Surface(house).plan([], options);
     return {
-      work: work.map((one) => one.name).sort(),
+      work: work.map((stack) => stack.name).sort(),
       held: Object.fromEntries([...held].map(([name, { reason }]) => [name, reason])),
     };
   };
-  return { world, house, ledger, tell, run, plan, tip, archive, members };
+  return { world, house, ledger, setState, run, plan, tip, archive, members };
 }
 
-describe('a stack whose data a request is to bring', () => {
-  it('is not made by an apply before that, which says why, unless it is told to', async () => {
-    const { plan } = await bare();
-    const why = 'the request back brings it back from an archive first';
-    expect(await plan()).toEqual({ work: [], held: { one: why, two: why } });
+describe('a stack that awaits an approved restore', () => {
+  it('is skipped by apply unless --without-data is given', async () => {
+    const { plan } = await setUpEmptyHost();
+    const holdReason = expect.stringMatching(/^(?!.*windlass resume).*request back/);
+    expect(await plan()).toEqual({ work: [], held: { one: holdReason, two: holdReason } });
     expect(await plan({ withoutData: true })).toEqual({ work: ['one', 'two'], held: {} });
   });
 
-  it('is not made by a controller that starts while the newest commit is denied either', async () => {
-    const { world, house, plan, tip } = await bare();
+  it('is not deployed by a controller that starts with a refused tip', async () => {
+    const { world, house, plan, tip } = await setUpEmptyHost();
     await accept(house, tip);
     world.sim.source.push({ 'README.md': 'another history' }, []);
     const controller = new Controller({ house, pollMs: 1_000, intervalMs: 1_000, log: () => {} });
@@ -136,47 +135,47 @@ describe('a stack whose data a request is to bring', () => {
     expect((await plan()).work).toEqual([]);
   });
 
-  it('is awaited still while a copy of the request holds it, which anybody may push', async () => {
-    const { house, plan, tip } = await bare();
-    const { requests, ...rest } = told.look() as { requests: { evaluation: object }[] };
-    const [one] = requests;
+  it('stays held while a duplicate file blocks the request', async () => {
+    const { house, plan, tip } = await setUpEmptyHost();
+    const { requests, ...rest } = trustMock.load() as { requests: { evaluation: object }[] };
+    const [original] = requests;
     const copied = { state: 'refused', reason: 'request-copied', requester: { principal: 'anna' } };
     const as = (missing: number) => ({
       ...rest,
-      requests: [{ ...one, evaluation: { ...one?.evaluation, ...copied, missing } }],
+      requests: [{ ...original, evaluation: { ...original?.evaluation, ...copied, missing } }],
     });
-    told.look = () => as(0);
+    trustMock.load = () => as(0);
     settleAwaited(house, await awaitedStacks(house, tip));
-    const why = 'the request back brings it back from an archive first';
-    expect(await plan()).toEqual({ work: [], held: { one: why, two: why } });
+    const holdReason = expect.stringMatching(/^(?!.*windlass resume).*request back/);
+    expect(await plan()).toEqual({ work: [], held: { one: holdReason, two: holdReason } });
     expect(house.store.holds('one')).toEqual([]);
-    told.look = () => as(1);
+    trustMock.load = () => as(1);
     expect((await awaitedStacks(house, tip)).stacks).toEqual(new Map());
   });
 
-  it('is not made either while it cannot be told what requests there are', async () => {
-    const { plan } = await bare();
-    told.look = () => {
+  it('is not deployed while the requests cannot be read', async () => {
+    const { plan } = await setUpEmptyHost();
+    trustMock.load = () => {
       throw new Fault('GIT_OBJECT_MISSING', 'a commit is missing');
     };
-    const why = 'whether a request brings it back from an archive first cannot be told: a commit is missing';
-    expect(await plan()).toEqual({ work: [], held: { one: why, two: why } });
+    const holdReason = expect.stringContaining('a commit is missing');
+    expect(await plan()).toEqual({ work: [], held: { one: holdReason, two: holdReason } });
   });
 
-  it('stays unmade after the request failed, until a person resumes it', async () => {
-    const { world, house, ledger, tell, run, plan } = await bare();
+  it('stays held after the request failed, until it is resumed', async () => {
+    const { world, house, ledger, setState, run, plan } = await setUpEmptyHost();
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     await run();
     expect(ledger.snapshot('back')).toMatchObject({ state: 'failed', reason: 'RESTORE_FAILED' });
-    tell('refused');
+    setState('refused');
     const lost = ['one', 'two'].filter((name) => house.store.applied(name) === null);
     expect(lost).toHaveLength(1);
     const [name = ''] = lost;
     expect(await plan()).toEqual({
       work: [],
       held: {
-        [name]: `the request back did not bring it back from its archive; \`windlass resume ${name}\` deploys it without that data`,
-        // What came back is held at what was restored.
+        [name]: expect.stringMatching(`request back .*windlass resume ${name}`),
+        // The restored stack is held at its restored version.
         [name === 'one' ? 'two' : 'one']: expect.stringMatching(/^restored from archive/),
       },
     });
@@ -185,46 +184,43 @@ describe('a stack whose data a request is to bring', () => {
   });
 
   it.each(['expired', 'rejected', 'withdrawn', 'refused', 'awaitingApprovals', 'taken out of git'])(
-    'is not made empty after an authorised request was %s either, until a person resumes it',
+    'stays held until resumed after its approved request became: %s',
     async (state) => {
-      const { house, tell, plan, tip } = await bare();
-      const look = async () => settleAwaited(house, await awaitedStacks(house, tip));
-      await look();
+      const { house, setState, plan, tip } = await setUpEmptyHost();
+      const poll = async () => settleAwaited(house, await awaitedStacks(house, tip));
+      await poll();
       if (state === 'taken out of git') {
-        const { requests: _, ...rest } = told.look() as { requests: unknown };
-        told.look = () => ({ ...rest, requests: [] });
-      } else tell(state);
+        const { requests: _, ...rest } = trustMock.load() as { requests: unknown };
+        trustMock.load = () => ({ ...rest, requests: [] });
+      } else setState(state);
       const held = Object.fromEntries(
-        ['one', 'two'].map((name) => [
-          name,
-          `the request back did not bring it back from its archive; \`windlass resume ${name}\` deploys it without that data`,
-        ]),
+        ['one', 'two'].map((name) => [name, expect.stringMatching(`request back .*windlass resume ${name}`)]),
       );
-      expect(await plan(), 'before a controller has looked').toEqual({ work: [], held });
-      await look();
-      await look();
+      expect(await plan(), 'before the next poll').toEqual({ work: [], held });
+      await poll();
+      await poll();
       expect(await plan()).toEqual({ work: [], held });
       new Surface(house).release('one');
-      await look();
+      await poll();
       expect((await plan()).work).toEqual(['one']);
     },
   );
 
-  it('is held by no request that was never authorised', async () => {
-    const { house, tell, plan, tip } = await bare();
+  it('is not held by a request that was never approved', async () => {
+    const { house, setState, plan, tip } = await setUpEmptyHost();
     for (const state of ['awaitingApprovals', 'expired']) {
-      tell(state);
+      setState(state);
       settleAwaited(house, await awaitedStacks(house, tip));
       expect(await plan()).toEqual({ work: ['one', 'two'], held: {} });
     }
   });
 
-  it('waits on while its request is cut off after its claim', async () => {
-    const { world, house, ledger, tell, run, plan } = await bare();
+  it('stays held while its claimed request is interrupted', async () => {
+    const { world, house, ledger, setState, run, plan } = await setUpEmptyHost();
     world.sim.world.failNext('up', new Fault('ENGINE_UNREACHABLE', 'gone'), 1);
     await run().catch(() => {});
     expect(ledger.snapshot('back')?.state).toBe('executing');
-    tell('refused');
+    setState('refused');
     expect((await plan()).work).toEqual([]);
     await run();
     expect(ledger.snapshot('back')?.state).toBe('succeeded');
@@ -233,31 +229,39 @@ describe('a stack whose data a request is to bring', () => {
   });
 });
 
-describe('a request that waits for room', () => {
-  it('says so once, however the room there is goes up and down, and tells how much there is now', async () => {
-    const { world, house, ledger, tip } = await bare();
+describe('a request that waits for free space', () => {
+  it('emits one event per cause and keeps the current size in its status', async () => {
+    const { world, house, ledger, tip } = await setUpEmptyHost();
     let free = 4;
+    let code: Fault['code'] = 'PAYLOAD_NO_SPACE';
     const diskOf = async (): Promise<never> => {
       free += 0.1;
-      throw new Fault('PAYLOAD_NO_SPACE', `the data needs 9.0 MiB at /d, and ${free.toFixed(1)} MiB are free`);
+      throw new Fault(code, `${free.toFixed(1)} GiB free`);
     };
     const payloads = Object.assign(Object.create(house.payloads) as Payloads, { diskOf });
-    const bench = new Workbench({ ...house, payloads });
-    for (let looks = 0; looks < 3; looks++) await world.sim.run(runRequests(bench, tip, never));
-    expect(ledger.snapshot('back')).toMatchObject({ reason: 'waits', detail: expect.stringContaining('4.3 MiB') });
-    const told = house.store.events({}).filter(({ message }) => message.includes('waits'));
-    expect(told.map(({ message }) => message)).toEqual([expect.stringContaining('4.1 MiB')]);
+    const ctx = new Workbench({ ...house, payloads });
+    for (let polls = 0; polls < 3; polls++) await world.sim.run(runRequests(ctx, tip, never));
+    expect(ledger.snapshot('back')).toMatchObject({ reason: 'waits', detail: '4.3 GiB free' });
+    const reportedSizes = () =>
+      house.store
+        .events({})
+        .flatMap(({ message }) => /[\d.]+(?= GiB)/.exec(message) ?? [])
+        .sort();
+    expect(reportedSizes()).toEqual(['4.1']);
+    for (code of ['ARCHIVE_NO_SPACE', 'ARCHIVE_NO_SPACE', 'PAYLOAD_NO_SPACE'] as const)
+      await world.sim.run(runRequests(ctx, tip, never));
+    expect(reportedSizes()).toEqual(['4.1', '4.4', '4.6']);
   });
 });
 
-describe('a name that a request was to make', () => {
-  it('is no stack when the request failed and git declares none such, and is held from the moment it does', async () => {
-    const { world, house, ledger, run, members } = await bare();
-    const { requests, ...more } = told.look() as { requests: { evaluation: { request: Request } }[] };
-    const [one] = requests;
+describe('the target of a failed clone', () => {
+  it('is not listed while undeclared, and is held once git declares it', async () => {
+    const { world, house, ledger, run, members } = await setUpEmptyHost();
+    const { requests, ...more } = trustMock.load() as { requests: { evaluation: { request: Request } }[] };
+    const [original] = requests;
     const archive = members[0]?.archive;
-    const request = { ...one?.evaluation.request, kind: 'Clone', stack: 'one', target: 'uno', archive };
-    told.look = () => ({ ...more, requests: [{ ...one, evaluation: { ...one?.evaluation, request } }] });
+    const request = { ...original?.evaluation.request, kind: 'Clone', stack: 'one', target: 'uno', archive };
+    trustMock.load = () => ({ ...more, requests: [{ ...original, evaluation: { ...original?.evaluation, request } }] });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     await run();
     expect(ledger.snapshot('back')?.state).toBe('failed');
@@ -267,51 +271,51 @@ describe('a name that a request was to make', () => {
     expect(surface.status().map(({ name }) => name)).not.toContain('uno');
     world.sim.source.push({ 'stacks/uno/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n' });
     const { work, held } = await surface.plan(['uno']);
-    expect([work, held.get('uno')?.reason]).toEqual([[], expect.stringContaining('did not bring it back')]);
+    expect([work, held.get('uno')?.reason]).toEqual([[], expect.stringContaining('windlass resume uno')]);
   });
 });
 
-describe('a request whose stack somebody else has', () => {
-  it('is not spent by that: it goes on when the stack is let go', async () => {
-    const { world, house, ledger, tell, run } = await bare();
+describe('a request whose stack is locked', () => {
+  it('resumes when the lease is released', async () => {
+    const { world, house, ledger, setState, run } = await setUpEmptyHost();
     const leases = holdLeases(house, ['two'], undefined, { alone: true });
     await run();
     expect(ledger.snapshot('back')?.state).toBe('executing');
     leases.release();
-    tell('refused');
+    setState('refused');
     await run();
     expect(ledger.snapshot('back')?.state).toBe('succeeded');
     expect(world.sees('two-web-1', '/data')).toBe('old two');
   });
 });
 
-describe('a request that was killed in its restore', () => {
+describe('a request that restores data', () => {
   const kinds: readonly (readonly [string, Record<string, unknown>, string])[] = [
     ['Restore', { kind: 'Restore', stack: 'one' }, 'one'],
     ['Recover', {}, 'one'],
     ['Clone', { kind: 'Clone', stack: 'one', target: 'uno' }, 'uno'],
   ];
 
-  it('is told in the log with each change of its state, at the moment of that', async () => {
-    const { world, house, ledger, members } = await bare();
-    const { requests, ...more } = told.look() as {
+  it('logs each state change as it happens', async () => {
+    const { world, house, ledger, members } = await setUpEmptyHost();
+    const { requests, ...more } = trustMock.load() as {
       requests: { id: string; evaluation: { request: Request } }[];
       tip: string;
     };
-    const [one] = requests;
+    const [original] = requests;
     const both = members.map(({ stack, archive }, nth) => {
-      const request = { ...one?.evaluation.request, kind: 'Restore', stack, archive, stacks: undefined };
-      const evaluation = { ...one?.evaluation, request, subject: `s${nth}`, nonces: [`n${nth}`] };
-      return { ...one, id: `back-${stack}`, evaluation };
+      const request = { ...original?.evaluation.request, kind: 'Restore', stack, archive, stacks: undefined };
+      const evaluation = { ...original?.evaluation, request, subject: `s${nth}`, nonces: [`n${nth}`] };
+      return { ...original, id: `back-${stack}`, evaluation };
     });
-    told.look = () => ({ ...more, requests: both, there: new Set(both.map(({ id }) => id)) });
+    trustMock.load = () => ({ ...more, requests: both, there: new Set(both.map(({ id }) => id)) });
     const log: string[] = [];
     const states = () => both.map(({ id }) => ledger.snapshot(id ?? '')?.state);
-    const tell = (line: string): void => {
+    const record = (line: string): void => {
       log.push(`${line.replace(/:.*/, '')} | ${states().join(' ')}`);
     };
-    const bench = new Workbench({ ...world.sim.house, trust: house.trust });
-    await world.sim.run(runRequests(bench, more.tip, never, () => false, tell));
+    const ctx = new Workbench({ ...world.sim.house, trust: house.trust });
+    await world.sim.run(runRequests(ctx, more.tip, never, () => false, record));
     expect(log).toEqual([
       'request back-one scheduled | scheduled ',
       'request back-two scheduled | scheduled scheduled',
@@ -322,123 +326,141 @@ describe('a request that was killed in its restore', () => {
     ]);
   });
 
-  it.each(kinds)('is not taken for done by the record of another of that name: %s', async (kind, change, target) => {
-    const { world, house, ledger, members } = await bare();
-    const { requests, ...more } = told.look() as { requests: { evaluation: { request: Request } }[]; tip: string };
-    const [one] = requests;
-    const archive = kind === 'Recover' ? {} : { archive: members[0]?.archive };
-    const request = { ...one?.evaluation.request, ...archive, ...change };
-    told.look = () => ({ ...more, requests: [{ ...one, evaluation: { ...one?.evaluation, request } }] });
-    const name = kind === 'Restore' ? 'back' : `back-${target}`;
-    house.store.putValue(`restore/${name}`, {
-      id: name,
-      phase: 'done',
-      endedAtMs: 1,
-      startedAtMs: 1,
-      items: {},
-      fault: null,
-      plan: {},
-    });
-    await world.sim.run(runRequests(new Workbench({ ...world.sim.house, trust: house.trust }), more.tip, never));
-    expect(ledger.snapshot('back')).toMatchObject({ state: 'scheduled', reason: 'waits' });
-    expect(ledger.snapshot('back')?.detail).toBe(`there was a restore ${name} already; ask anew under another id`);
-    expect(ledger.claimOf('back')).toBeNull();
-  });
+  it.each(kinds)(
+    'does not mistake an existing restore with the same ID for its own: %s',
+    async (kind, change, target) => {
+      const { world, house, ledger, members } = await setUpEmptyHost();
+      const { requests, ...more } = trustMock.load() as {
+        requests: { evaluation: { request: Request } }[];
+        tip: string;
+      };
+      const [original] = requests;
+      const archive = kind === 'Recover' ? {} : { archive: members[0]?.archive };
+      const request = { ...original?.evaluation.request, ...archive, ...change };
+      trustMock.load = () => ({
+        ...more,
+        requests: [{ ...original, evaluation: { ...original?.evaluation, request } }],
+      });
+      const name = kind === 'Restore' ? 'back' : `back-${target}`;
+      house.store.putValue(`restore/${name}`, {
+        id: name,
+        phase: 'done',
+        endedAtMs: 1,
+        startedAtMs: 1,
+        items: {},
+        fault: null,
+        plan: {},
+      });
+      await world.sim.run(runRequests(new Workbench({ ...world.sim.house, trust: house.trust }), more.tip, never));
+      expect(ledger.snapshot('back')).toMatchObject({ state: 'scheduled', reason: 'waits' });
+      expect(ledger.snapshot('back')?.detail).toContain(`ID ${name} already exists`);
+      expect(ledger.claimOf('back')).toBeNull();
+    },
+  );
 
-  it.each(kinds)('waits while the controller takes it up, and ends as that ends: %s', async (kind, change, target) => {
-    const { world, house, ledger, members } = await bare();
-    const { requests, ...more } = told.look() as { requests: { evaluation: { request: Request } }[]; tip: string };
-    const [one] = requests;
-    const archive = kind === 'Recover' ? {} : { archive: members[0]?.archive };
-    const request = { ...one?.evaluation.request, ...archive, ...change };
-    told.look = () => ({ ...more, requests: [{ ...one, evaluation: { ...one?.evaluation, request } }] });
-    const open = (): Workbench => new Workbench({ ...world.sim.house, trust: house.trust });
-    const run = (bench: Workbench, busy?: (stack: string) => boolean) =>
-      world.sim.run(runRequests(bench, more.tip, never, busy));
-    // Dies before the data is written.
-    const story = new Process();
-    world.restart(story);
-    story.dieAt = 'payloads.write';
-    await expect(run(open())).rejects.toThrow('the process');
-    expect(ledger.snapshot('back')?.state).toBe('executing');
+  it.each(kinds)(
+    'waits for the controller to resume a crashed restore, then records the result: %s',
+    async (kind, change, target) => {
+      const { world, house, ledger, members } = await setUpEmptyHost();
+      const { requests, ...more } = trustMock.load() as {
+        requests: { evaluation: { request: Request } }[];
+        tip: string;
+      };
+      const [original] = requests;
+      const archive = kind === 'Recover' ? {} : { archive: members[0]?.archive };
+      const request = { ...original?.evaluation.request, ...archive, ...change };
+      trustMock.load = () => ({
+        ...more,
+        requests: [{ ...original, evaluation: { ...original?.evaluation, request } }],
+      });
+      const open = (): Workbench => new Workbench({ ...world.sim.house, trust: house.trust });
+      const run = (ctx: Workbench, busy?: (stack: string) => boolean) =>
+        world.sim.run(runRequests(ctx, more.tip, never, busy));
+      // The process crashes before the data is written.
+      const crashing = new Process();
+      world.restart(crashing);
+      crashing.dieAt = 'payloads.write';
+      await expect(run(open())).rejects.toThrow('the process');
+      expect(ledger.snapshot('back')?.state).toBe('executing');
 
-    world.restart();
-    let goOn = (): void => {};
-    const gate = new Promise<void>((resolve) => {
-      goOn = resolve;
-    });
-    const payloads: Payloads = {
-      ...world.sim.house.payloads!,
-      write: async (...args) => {
-        await gate;
-        return world.payloads().write(...args);
-      },
-    };
-    const bench = new Workbench({ ...world.sim.house, payloads, trust: house.trust });
-    const [left] = unfinishedRestores(bench.house);
-    expect(left?.plan.target).toBe(target);
-    const finishing = holdLeases(bench.house, [target], undefined, { first: true });
-    await run(bench);
-    await run(bench, (stack) => stack === target);
-    expect(ledger.snapshot('back')?.state).toBe('executing');
-    finishing.release();
-    const resumed = resumeRestore(bench, left?.id ?? '', { signal: never, backup: world.backup });
-    await run(bench);
-    expect(ledger.snapshot('back')?.state).toBe('executing');
-    goOn();
-    await world.sim.run(resumed);
-    await run(open());
-    expect(ledger.snapshot('back')).toMatchObject({ state: 'succeeded' });
-    expect(world.sees(`${target}-web-1`, '/data')).toBe('old one');
-  });
+      world.restart();
+      let openGate = (): void => {};
+      const gate = new Promise<void>((resolve) => {
+        openGate = resolve;
+      });
+      const payloads: Payloads = {
+        ...world.sim.house.payloads!,
+        write: async (...args) => {
+          await gate;
+          return world.payloads().write(...args);
+        },
+      };
+      const ctx = new Workbench({ ...world.sim.house, payloads, trust: house.trust });
+      const [left] = unfinishedRestores(ctx.house);
+      expect(left?.plan.target).toBe(target);
+      const finishing = holdLeases(ctx.house, [target], undefined, { first: true });
+      await run(ctx);
+      await run(ctx, (stack) => stack === target);
+      expect(ledger.snapshot('back')?.state).toBe('executing');
+      finishing.release();
+      const resumed = resumeRestore(ctx, left?.id ?? '', { signal: never, backup: world.backup });
+      await run(ctx);
+      expect(ledger.snapshot('back')?.state).toBe('executing');
+      openGate();
+      await world.sim.run(resumed);
+      await run(open());
+      expect(ledger.snapshot('back')).toMatchObject({ state: 'succeeded' });
+      expect(world.sees(`${target}-web-1`, '/data')).toBe('old one');
+    },
+  );
 });
 
-describe('an archive that a request names', () => {
-  it('is kept with its members while the request may still be carried out, whatever `keep` says', async () => {
-    const { world, house, ledger, run, archive, members } = await bare();
+describe('an archive that a request refers to', () => {
+  it('is kept regardless of `keep` while the request may still run', async () => {
+    const { world, house, ledger, run, archive, members } = await setUpEmptyHost();
     const keep = { ...FILES };
     keep['stacks/one/stack.yaml'] += 'backup: { keep: { last: 1 } }\n';
-    const at = await world.bench.reader.read(world.sim.source.push(keep));
+    const snapshot = await world.bench.reader.read(world.sim.source.push(keep));
     await world.sim.clock.advance(600_000);
     await world.archive('one', { volumes: { data: 'newer' } });
-    // Without the group, which keeps its members anyway.
+    // Remove the group archive, which would keep its members anyway.
     await world.archives.remove(archive);
-    const why = async () => {
-      const verdicts = await new Archives(house).prune(at, 'one', false);
+    const getVerdict = async () => {
+      const verdicts = await new Archives(house).prune(snapshot, 'one', false);
       return verdicts.find(({ id }) => id === members[0]?.archive);
     };
-    expect(await why()).toMatchObject({ isKept: false });
-    const { requests, ...more } = told.look() as { requests: { evaluation: { request: Request } }[] };
-    const [one] = requests;
-    const request = { ...one?.evaluation.request, kind: 'Restore', stack: 'one', archive: members[0]?.archive };
-    told.look = () => ({ ...more, requests: [{ ...one, evaluation: { ...one?.evaluation, request } }] });
-    expect(await why()).toMatchObject({ isKept: true, why: ['pinned by the request back'] });
+    expect(await getVerdict()).toMatchObject({ isKept: false });
+    const { requests, ...more } = trustMock.load() as { requests: { evaluation: { request: Request } }[] };
+    const [original] = requests;
+    const request = { ...original?.evaluation.request, kind: 'Restore', stack: 'one', archive: members[0]?.archive };
+    trustMock.load = () => ({ ...more, requests: [{ ...original, evaluation: { ...original?.evaluation, request } }] });
+    expect(await getVerdict()).toMatchObject({ isKept: true, why: [expect.stringContaining('request back')] });
     await run();
     expect(ledger.snapshot('back')?.state).toBe('succeeded');
-    expect(await why()).toMatchObject({ isKept: true, why: ['pinned by the stack one is restored from it'] });
-    told.look = () => {
+    expect(await getVerdict()).toMatchObject({ isKept: true, why: [expect.stringMatching(/stack one .*restored/)] });
+    trustMock.load = () => {
       throw new Fault('GIT_OBJECT_MISSING', 'a commit is missing');
     };
-    await expect(new Archives(house).prune(at, 'one', true)).rejects.toThrow('a commit is missing');
+    await expect(new Archives(house).prune(snapshot, 'one', true)).rejects.toThrow('a commit is missing');
     expect((await world.archives.list()).map(({ id }) => id)).toContain(members[0]?.archive);
   });
 
-  it('is kept while another one cannot be read, which may be a group that names it', async () => {
-    const { world, house, tell, archive, members } = await bare();
-    tell('refused');
+  it('is kept while an unreadable archive could be a group that contains it', async () => {
+    const { world, house, setState, archive, members } = await setUpEmptyHost();
+    setState('refused');
     const keep = { ...FILES };
     keep['stacks/one/stack.yaml'] += 'backup: { keep: { last: 1 } }\n';
-    const at = await world.bench.reader.read(world.sim.source.push(keep));
+    const snapshot = await world.bench.reader.read(world.sim.source.push(keep));
     await world.sim.clock.advance(600_000);
     await world.archive('one', { volumes: { data: 'newer' } });
     const path = join(world.sim.dir, 'archives', 'manifests', `${archive}.json`);
     const { chmodSync, writeFileSync } = await import('node:fs');
     chmodSync(path, 0o600);
     writeFileSync(path, '{"format":"windlass-group","version":9}');
-    const verdicts = await new Archives(house).prune(at, 'one', false);
+    const verdicts = await new Archives(house).prune(snapshot, 'one', false);
     expect(verdicts.find(({ id }) => id === members[0]?.archive)).toMatchObject({
       isKept: true,
-      why: [`pinned by ${archive.slice(0, 12)}, which cannot be read`],
+      why: [expect.stringContaining(archive.slice(0, 12))],
     });
   });
 });

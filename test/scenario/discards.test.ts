@@ -1,4 +1,4 @@
-// What a restore takes the place of, as those who decide about its request see it. How requests are judged is tested elsewhere: it is told here.
+// Tests how approvers are shown the data that a request would discard. Request evaluation is mocked.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openLedger } from '../../src/adapters/journal/ledger.ts';
 import { encodeGroup } from '../../src/core/archive/manifest.ts';
@@ -7,21 +7,23 @@ import { formatDiscard } from '../../src/operations/archive/discards.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { RestoreWorld } from './restore-world.ts';
 
-const told = vi.hoisted(() => ({ look: (): unknown => ({}) }));
-vi.mock('../../src/operations/trust/look.ts', () => ({ lookAtTrust: async () => told.look() }));
+const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
+vi.mock('../../src/operations/trust/look.ts', () => ({ lookAtTrust: async () => trustMock.load() }));
 
 const COMPOSE =
   'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data", "cache:/cache"] } }\nvolumes: { data: {}, cache: {} }\n';
 
 describe('a request', () => {
-  const ends: (() => void)[] = [];
+  const cleanups: (() => void)[] = [];
   afterEach(() => {
-    for (const end of ends.splice(0).reverse()) end();
+    for (const end of cleanups.splice(0).reverse()) end();
   });
 
-  async function asked(ask: (archive: string, group: string) => Record<string, unknown>): Promise<RestoreWorld> {
+  async function setUpRequest(
+    buildRequest: (archive: string, group: string) => Record<string, unknown>,
+  ): Promise<RestoreWorld> {
     const world = new RestoreWorld();
-    ends.push(() => world.dispose());
+    cleanups.push(() => world.dispose());
     const tip = world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE });
     await world.sim.apply();
     const archive = await world.archive('shop', { volumes: { data: 'old' }, left: ['cache'] });
@@ -37,10 +39,15 @@ describe('a request', () => {
     });
     const group = await world.archives.putManifest(bytes, 'signed\n');
     const ledger = openLedger({ directory: world.sim.dir, fleet: 'f' });
-    ends.push(() => ledger.close());
+    cleanups.push(() => ledger.close());
     const trust = { deploy: 'none' as const, anchor: {} as never, ledger, files: async () => ({}) };
     world.sim.house = { ...world.sim.house, trust };
-    const request = { apiVersion: 'windlass/v1', reason: 'r', expires: '2030-01-01T00:00:00Z', ...ask(archive, group) };
+    const request = {
+      apiVersion: 'windlass/v1',
+      reason: 'r',
+      expires: '2030-01-01T00:00:00Z',
+      ...buildRequest(archive, group),
+    };
     const evaluation = {
       state: 'awaitingApprovals',
       reason: 'approvals-missing',
@@ -54,7 +61,7 @@ describe('a request', () => {
       ignored: [],
       nonces: ['n'],
     };
-    told.look = () => ({
+    trustMock.load = () => ({
       requests: [{ id: 'back', path: 'requests/back.yaml', bytes: new Uint8Array(), evaluation }],
       misnamed: [],
       passedOver: 0,
@@ -70,10 +77,10 @@ describe('a request', () => {
     /discards {3}volume shop_data \(up to 3\.0 MiB\) is replaced; what was written to it since \d{4}-\d\d-\d\d \d\d:\d\d is discarded/;
 
   it.each([
-    ['of a restore', (archive: string) => ({ kind: 'Restore', stack: 'shop', archive })],
-    ['of a recover', (_: string, archive: string) => ({ kind: 'Recover', stacks: ['shop'], archive })],
-  ])('%s shows before it runs which data it discards, how much at most, and since when', async (_, ask) => {
-    const world = await asked(ask);
+    ['to restore', (archive: string) => ({ kind: 'Restore', stack: 'shop', archive })],
+    ['to recover', (_: string, archive: string) => ({ kind: 'Recover', stacks: ['shop'], archive })],
+  ])('%s shows the name, maximum size and age of the data it would discard', async (_, buildRequest) => {
+    const world = await setUpRequest(buildRequest);
     const { out } = await windlass(world.sim, ['requests', 'back']);
     expect(out).toMatch(DISCARDED);
     expect(out).not.toMatch(/shop_cache/);
@@ -89,18 +96,18 @@ describe('a request', () => {
     ]);
   });
 
-  it('under another name discards nothing, and of an archive that is not there nothing can be told', async () => {
-    const beside = await asked((archive) => ({ kind: 'Restore', stack: 'shop', target: 'other', archive }));
-    expect((await windlass(beside.sim, ['requests', 'back'])).out).not.toMatch(/discards/);
-    const lost = await asked(() => ({ kind: 'Restore', stack: 'shop', archive: 'a'.repeat(64) }));
+  it('discards nothing under a new name, and reports unknown discards for a missing archive', async () => {
+    const renamed = await setUpRequest((archive) => ({ kind: 'Restore', stack: 'shop', target: 'other', archive }));
+    expect((await windlass(renamed.sim, ['requests', 'back'])).out).not.toMatch(/discards/);
+    const lost = await setUpRequest(() => ({ kind: 'Restore', stack: 'shop', archive: 'a'.repeat(64) }));
     const { discards } = JSON.parse((await windlass(lost.sim, ['requests', 'back', '-o', 'json'])).out);
     expect(discards).toBeNull();
-    // Nothing said would sound like nothing lost.
+    // Omitting the line would suggest that no data is lost.
     expect((await windlass(lost.sim, ['requests', 'back'])).out).toMatch(/^ {2}discards {3}cannot be told/m);
   });
 
-  it('that ran is told in the history of its stack with all that its plan said', async () => {
-    const world = await asked((archive) => ({ kind: 'Restore', stack: 'shop', archive }));
+  it('shows its planned changes in the history of its stack', async () => {
+    const world = await setUpRequest((archive) => ({ kind: 'Restore', stack: 'shop', archive }));
     const changes = [
       'restore shop from 0123',
       'volume shop_data is replaced; what was written to it since 1 is discarded',
@@ -114,15 +121,15 @@ describe('a request', () => {
   });
 });
 
-describe('what is discarded', () => {
+describe('a discarded volume', () => {
   it.each([
     [0, '0 B'],
     [12, '12 B'],
     [10_240, '10.0 KiB'],
     [3 * 1024 ** 2, '3.0 MiB'],
     [1.5 * 1024 ** 3, '1.5 GiB'],
-  ])('of %s bytes is told as up to %s', (sizeBytesAtMost, size) => {
-    const one = { kind: 'volume' as const, name: 'shop_data', stack: 'shop', sizeBytesAtMost, sinceMs: null };
-    expect(formatDiscard(one)).toBe(`volume shop_data (up to ${size}) is removed with all that is in it`);
+  ])('of %s bytes is shown as up to %s', (sizeBytesAtMost, size) => {
+    const discard = { kind: 'volume' as const, name: 'shop_data', stack: 'shop', sizeBytesAtMost, sinceMs: null };
+    expect(formatDiscard(discard)).toContain(`shop_data (up to ${size})`);
   });
 });

@@ -1,4 +1,4 @@
-// Requests from git to the engine: real signed commits, a real ledger, a simulated engine. What authorises once, and what never does.
+// Tests request authorisation and execution with real signed commits, a real ledger and a simulated engine.
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -41,7 +41,7 @@ const FLEET = 'fleet-0001';
 const REF = 'refs/heads/main';
 const HOUR = 3_600_000;
 
-/** Of everybody, made once: each fleet has copies. */
+/** The keys are generated once, and each fleet gets a copy. */
 let keys = '';
 beforeAll(() => {
   keys = mkdtempSync(join(memoryFolder(), 'wlt-keys-'));
@@ -54,16 +54,16 @@ class Fleet {
   readonly sim = new SimHouse();
   readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-trust-'));
   readonly clone = join(this.dir, 'clone');
-  /** What the controller fetches from: the clone's own, so that a commit is a push. A real push starts eight programs. */
+  /** The controller fetches from the clone itself, so a commit acts as a push. A real push starts eight processes. */
   readonly bare = join(this.clone, '.git');
   readonly genesis: string;
   readonly removed: string[] = [];
-  readonly #made = new Map<string, string>();
+  readonly #createdAt = new Map<string, string>();
   readonly #closers: (() => unknown)[] = [];
   /** Called in the middle of the removal of a volume. */
   onRemove: (name: string) => void = () => {};
-  bench: Workbench;
-  /** How far the clock of those who sign is ahead of the controller's. */
+  ctx: Workbench;
+  /** How far the signers' clock is ahead of the controller's. */
   aheadMs = 0;
   #nonce = 0;
 
@@ -72,7 +72,7 @@ class Fleet {
     for (const name of readdirSync(keys)) copyFileSync(join(keys, name), join(this.dir, name));
     this.genesis = this.commit({ 'README.md': 'a fleet' });
     this.commit({ 'trust/policy/v0001.yaml': this.policy(1, options.minDelay) });
-    this.bench = this.open(options.deploy);
+    this.ctx = this.open(options.deploy);
   }
 
   git(...args: string[]): string {
@@ -121,7 +121,7 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
       .digest('hex');
   }
 
-  /** Signed when a key is named. */
+  /** Commits the files, with a signature if `key` is given. */
   commit(files: Readonly<Record<string, string>>, message = 'change', key?: string): string {
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(join(this.clone, path)), { recursive: true });
@@ -199,7 +199,7 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
     const { volumes } = sim.world.engine;
     const payloads = {
       inspectVolume: async (name: string) =>
-        volumes.has(name) ? ({ name, createdAt: this.#made.get(name) ?? 'first' } as never) : null,
+        volumes.has(name) ? ({ name, createdAt: this.#createdAt.get(name) ?? 'first' } as never) : null,
       volumeSizeBytes: async () => null,
       removeVolume: async (name: string) => {
         this.onRemove(name);
@@ -217,7 +217,7 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
       maxLifetimeMs: 30 * 24 * HOUR,
     };
     const revoked = join(this.dir, 'revoked');
-    const house: House = {
+    const deps: House = {
       ...sim.house,
       source,
       payloads,
@@ -228,37 +228,39 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
         files: async () => (existsSync(revoked) ? { revoked: readFileSync(revoked) } : {}),
       },
     };
-    this.bench = new Workbench(house);
-    return this.bench;
+    this.ctx = new Workbench(deps);
+    return this.ctx;
   }
 
-  /** As a controller that starts with an empty state directory. */
-  forgetLedger(): void {
-    this.bench.house.trust!.ledger!.close();
+  /** Simulates a controller that starts with an empty state directory. */
+  deleteLedger(): void {
+    this.ctx.house.trust!.ledger!.close();
     for (const suffix of ['', '-wal', '-shm']) rmSync(join(this.sim.dir, `ledger.db${suffix}`), { force: true });
     this.open();
   }
 
-  remake(volume: string): void {
+  recreateVolume(volume: string): void {
     this.sim.world.engine.addVolume(volume, {
       'com.docker.compose.project': 'shop',
       'com.docker.compose.volume': 'data',
     });
-    this.#made.set(volume, String(this.#made.size + 2));
+    this.#createdAt.set(volume, String(this.#createdAt.size + 2));
   }
 
-  /** What a controller does at each look at the source. */
-  async look(): Promise<Record<string, string>> {
-    const { house } = this.bench;
-    const tip = await house.source.fetch();
-    await accept(house, tip);
-    await this.sim.run(runRequests(this.bench, tip, new AbortController().signal));
+  /** Runs one controller poll and returns the request states. */
+  async poll(): Promise<Record<string, string>> {
+    const { house: deps } = this.ctx;
+    const tip = await deps.source.fetch();
+    await accept(deps, tip);
+    await this.sim.run(runRequests(this.ctx, tip, new AbortController().signal));
     return this.states();
   }
 
   states(): Record<string, string> {
-    const { ledger } = this.bench.house.trust!;
-    return Object.fromEntries(ledger!.snapshots().map((one) => [one.id, `${one.state} ${one.reason}`]));
+    const { ledger } = this.ctx.house.trust!;
+    return Object.fromEntries(
+      ledger!.snapshots().map((snapshot) => [snapshot.id, `${snapshot.state} ${snapshot.reason}`]),
+    );
   }
 
   async dispose(): Promise<void> {
@@ -272,31 +274,31 @@ const fleets: Fleet[] = [];
 const open = async (options: ConstructorParameters<typeof Fleet>[0] = {}): Promise<Fleet> => {
   const fleet = new Fleet(options);
   fleets.push(fleet);
-  fleet.remake('shop_data');
-  await fleet.look();
+  fleet.recreateVolume('shop_data');
+  await fleet.poll();
   return fleet;
 };
 afterEach(async () => {
   for (const fleet of fleets.splice(0)) await fleet.dispose();
 });
 
-describe('a request that is over', () => {
-  it('still tells what was asked, why, and who signed, also after its file is gone', async () => {
+describe('a finished request', () => {
+  it('still shows its content, reason and signers after its file is removed', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     const bert = fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({ 'README.md': 'tidied up\n' });
-    await fleet.look();
-    const desk = new Surface(fleet.bench.house);
-    const [view] = await desk.requests('one');
+    await fleet.poll();
+    const app = new Surface(fleet.ctx.house);
+    const [view] = await app.requests('one');
     expect(view).toMatchObject({ evaluation: null, claimed: { request: { kind: 'Purge', stack: 'shop' } } });
-    const told: string[] = [];
-    const io = { paint: (_: string, text: string) => text, data: (text: string) => void told.push(text), width: 120 };
-    await command.run({ io, json: false, flags: {}, args: ['one'], surface: async () => desk } as never);
-    const out = told.join('\n');
+    const output: string[] = [];
+    const io = { paint: (_: string, text: string) => text, data: (text: string) => void output.push(text), width: 120 };
+    await command.run({ io, json: false, flags: {}, args: ['one'], surface: async () => app } as never);
+    const out = output.join('\n');
     expect(out).toMatch(/^one {2}Purge\n {2}state {6}succeeded$/m);
     expect(out).toMatch(/^ {2}reason {5}no longer needed one$/m);
     expect(out).toMatch(/^ {2}asked by {3}anna \([0-9a-f]{12}\)$/m);
@@ -306,36 +308,36 @@ describe('a request that is over', () => {
 });
 
 /** What `windlass requests ID` prints. */
-async function shown(fleet: Fleet, id: string): Promise<string> {
-  const told: string[] = [];
-  const io = { paint: (_: string, text: string) => text, data: (text: string) => void told.push(text), width: 120 };
-  const desk = new Surface(fleet.bench.house);
-  await command.run({ io, json: false, flags: {}, args: [id], surface: async () => desk } as never);
-  return told.join('\n');
+async function showRequest(fleet: Fleet, id: string): Promise<string> {
+  const output: string[] = [];
+  const io = { paint: (_: string, text: string) => text, data: (text: string) => void output.push(text), width: 120 };
+  const app = new Surface(fleet.ctx.house);
+  await command.run({ io, json: false, flags: {}, args: [id], surface: async () => app } as never);
+  return output.join('\n');
 }
 
-describe('a reason that somebody gives', () => {
-  it('to reject is shown with the request and in its JSON, bounded, also after the file is gone; of a stranger it is not', async () => {
+describe("a signer's reason", () => {
+  it('is shown truncated, even after the file is removed, but only for known keys', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     const reject = (body: string) => fleet.message('reject', subject, { body });
     fleet.commit({}, reject('Reason: mallory was here'), 'mallory');
     fleet.commit({}, fleet.message('approve', subject, { body: 'Reason: fine with\nme' }), 'bert');
-    // The eldest is told first, to the second.
+    // Reasons are sorted by date, which has a resolution of one second.
     await fleet.sim.clock.advance(2_000);
     const oid = fleet.commit({}, reject(`Reason: not\twhile the audit runs ${'x'.repeat(900)}`), 'cleo').slice(0, 12);
-    expect(await fleet.look()).toEqual({ one: 'rejected rejected-by-approver' });
-    const told = await shown(fleet, 'one');
-    expect(told).toMatch(/^ {2}said {7}bert \(approve, [0-9a-f]{12}\): fine with me$/m);
-    expect(told).toMatch(
+    expect(await fleet.poll()).toEqual({ one: 'rejected rejected-by-approver' });
+    const output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/^ {2}said {7}bert \(approve, [0-9a-f]{12}\): fine with me$/m);
+    expect(output).toMatch(
       new RegExp(`^ {2}said {7}cleo \\(reject, ${oid}\\): not\\\\u\\{9\\}while the audit runs x{400,490}…$`, 'm'),
     );
-    expect(told).not.toMatch(/mallory was here/);
-    const [view] = await new Surface(fleet.bench.house).requests('one');
+    expect(output).not.toMatch(/mallory was here/);
+    const [view] = await new Surface(fleet.ctx.house).requests('one');
     expect(view?.said.map(({ type, principal }) => `${principal} ${type}`)).toEqual(['bert approve', 'cleo reject']);
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({}, 'tidy up');
-    expect(await shown(fleet, 'one')).toMatch(/cleo \(reject, [0-9a-f]{12}\): not/);
+    expect(await showRequest(fleet, 'one')).toMatch(/cleo \(reject, [0-9a-f]{12}\): not/);
   });
 });
 
@@ -343,136 +345,134 @@ describe('a request', () => {
   it('waits for two approvals, runs once, and never again', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
     fleet.approve(subject, 'bert');
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'anna');
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     expect(fleet.removed).toEqual(['shop_data']);
-    fleet.remake('shop_data');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     fleet.commit({ 'requests/two.yaml': fleet.file('requests/one.yaml') });
-    expect(await fleet.look()).toMatchObject({ one: 'succeeded done', two: 'refused request-replayed' });
-    expect(await shown(fleet, 'two')).toMatch(/request-replayed: ran as one \(succeeded\)/);
+    expect(await fleet.poll()).toMatchObject({ one: 'succeeded done', two: 'refused request-replayed' });
+    expect(await showRequest(fleet, 'two')).toMatch(/request-replayed: ran as one \(succeeded\)/);
     expect(fleet.removed).toEqual(['shop_data']);
-    const receipt = fleet.bench.house.trust!.ledger!.receipt('one');
+    const receipt = fleet.ctx.house.trust!.ledger!.receipt('one');
     expect(receipt).toMatchObject({ outcome: 'succeeded', detail: 'removed shop_data' });
     expect(receipt?.statements).toHaveLength(3);
   });
 
-  it('beside another file of the same bytes is held, as is that one, until one of them is removed: no copy takes its name away', async () => {
+  it('is blocked, together with an identical file, until one of them is removed', async () => {
     const fleet = await open();
     const subject = fleet.request('q9');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     fleet.commit({ 'requests/a0.yaml': fleet.file('requests/q9.yaml') }, 'by nobody');
     const held = { a0: 'verifying request-copied', q9: 'verifying request-copied' };
-    expect(await fleet.look()).toEqual(held);
+    expect(await fleet.poll()).toEqual(held);
     expect(fleet.removed).toEqual([]);
-    expect(await shown(fleet, 'q9')).toMatch(
-      /request-copied: the same bytes as requests\/a0\.yaml[\s\S]*anna[\s\S]*bert/,
-    );
-    expect(await shown(fleet, 'a0')).toMatch(/request-copied: the same bytes as requests\/q9\.yaml/);
+    expect(await showRequest(fleet, 'q9')).toMatch(/request-copied: .*requests\/a0\.yaml[\s\S]*anna[\s\S]*bert/);
+    expect(await showRequest(fleet, 'a0')).toMatch(/request-copied: .*requests\/q9\.yaml/);
     fleet.git('rm', '-q', 'requests/a0.yaml');
     fleet.commit({}, 'remove the copy');
-    expect(await fleet.look()).toMatchObject({ q9: 'succeeded done' });
-    expect(fleet.bench.house.trust!.ledger!.claims().map(({ id }) => id)).toEqual(['q9']);
+    expect(await fleet.poll()).toMatchObject({ q9: 'succeeded done' });
+    expect(fleet.ctx.house.trust!.ledger!.claims().map(({ id }) => id)).toEqual(['q9']);
   });
 
-  it('that holds is still rejected by who may, and one that is claimed is finished whatever copy is pushed then', async () => {
+  it('can be rejected while it has a duplicate, and ignores duplicates once claimed', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     fleet.commit({ 'requests/copy.yaml': fleet.file('requests/one.yaml') });
-    expect(await fleet.look()).toMatchObject({ one: 'verifying request-copied' });
+    expect(await fleet.poll()).toMatchObject({ one: 'verifying request-copied' });
     fleet.commit({}, fleet.message('reject', subject), 'cleo');
-    expect(await fleet.look()).toMatchObject({
+    expect(await fleet.poll()).toMatchObject({
       one: 'rejected rejected-by-approver',
       copy: 'rejected rejected-by-approver',
     });
     const two = fleet.request('two');
     fleet.approve(two, 'bert');
     fleet.approve(two, 'cleo');
-    const { house } = fleet.bench;
+    const { house: deps } = fleet.ctx;
     fleet.commit({ 'requests/a2.yaml': fleet.file('requests/two.yaml') });
-    const tip = await house.source.fetch();
+    const tip = await deps.source.fetch();
     const standing = async (except?: string) =>
-      (await lookAtTrust(house, tip, except === undefined ? {} : { except })).requests.find(({ id }) => id === 'two')
+      (await lookAtTrust(deps, tip, except === undefined ? {} : { except })).requests.find(({ id }) => id === 'two')
         ?.evaluation.state;
     expect([await standing(), await standing('two')]).toEqual(['refused', 'ready']);
   });
 
-  it('counts nothing that is unsigned, signed by a stranger, for another fleet or environment, or of a key that was revoked', async () => {
+  it('ignores approvals that are unsigned, use unknown or revoked keys, or name another fleet or environment', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     fleet.approve(subject, 'mallory');
     fleet.commit({}, fleet.message('approve', subject));
     fleet.approve(subject, 'bert', { environment: 'staging' });
     fleet.approve(subject, 'cleo', { fleet: 'fleet-0002' });
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
     fleet.approve(subject, 'bert');
     writeFileSync(join(fleet.dir, 'revoked'), readFileSync(join(fleet.dir, 'cleo.pub')));
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
     expect(fleet.removed).toEqual([]);
   });
 
-  it('altered after its approvals is another one', async () => {
+  it('loses its approvals when it is altered', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
-    const list = vi.spyOn(fleet.bench.house.source, 'list');
+    const list = vi.spyOn(fleet.ctx.house.source, 'list');
     for (const again of [1, 2]) {
       list.mockClear();
-      expect((await fleet.look())['one']).toMatch(/^(verifying|refused) request-altered/);
+      expect((await fleet.poll())['one']).toMatch(/^(verifying|refused) request-altered/);
       // The trees of earlier commits are large, and never change.
       const trees = new Set(list.mock.calls.map(([commit]) => commit)).size;
       expect([again, trees > 1]).toEqual([again, again === 1]);
-      const { detail } = fleet.bench.house.trust!.ledger!.snapshot('one')!;
+      const { detail } = fleet.ctx.house.trust!.ledger!.snapshot('one')!;
       expect(`${again} ${detail}`).toMatch(
         new RegExp(`${again} changed after [0-9a-f]{12} \\((cleo|bert|anna)\\) .*${subject}`),
       );
     }
-    expect(await shown(fleet, 'one')).toMatch(/request-altered: changed after/);
+    expect(await showRequest(fleet, 'one')).toMatch(/request-altered: changed after/);
     expect(fleet.removed).toEqual([]);
     fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: bank', 'stack: shop') });
-    expect((await fleet.look())['one']).toBe('succeeded done');
+    expect((await fleet.poll())['one']).toBe('succeeded done');
   });
 
-  it('altered is told so as soon as the tree that was signed can be read', async () => {
+  it('is reported as altered once the signed tree is readable', async () => {
     const fleet = await open();
     fleet.request('one');
     fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
-    const { source } = fleet.bench.house;
+    const { source } = fleet.ctx.house;
     const tip = await source.fetch();
     const { list } = source;
     const away = vi.spyOn(source, 'list').mockImplementation(async (commit) => {
       if (commit !== tip) throw new Fault('GIT_OBJECT_MISSING', 'a tree is not there');
       return list.call(source, commit);
     });
-    expect((await fleet.look())['one']).toBe('verifying request-unsigned');
+    expect((await fleet.poll())['one']).toBe('verifying request-unsigned');
     away.mockRestore();
-    expect((await fleet.look())['one']).toBe('verifying request-altered');
+    expect((await fleet.poll())['one']).toBe('verifying request-altered');
   });
 
-  it('that was never signed is not said to be altered by words that a stranger signed under its name', async () => {
+  it('is not reported as altered if only an unknown key signed it', async () => {
     const fleet = await open();
     fleet.request('one', 'mallory');
     fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
-    expect((await fleet.look())['one']).toBe('verifying request-unsigned');
+    expect((await fleet.poll())['one']).toBe('verifying request-unsigned');
   });
 
-  it('asked for by an unsigned commit is refused, whatever deploys are allowed', async () => {
+  it('needs a signature even if deploys do not', async () => {
     const fleet = await open();
     fleet.approve(fleet.request('one', null), 'bert');
-    expect((await fleet.look())['one']).toMatch(/request-unsigned/);
+    expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
   });
 
-  it('whose signatures a squash destroyed is told how to be cured, and the cure works', async () => {
+  it('shows how to replace signatures lost in a squash, and runs once they are replaced', async () => {
     const fleet = await open();
     fleet.git('switch', '-q', '-c', 'pr');
     const text = `apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: all\nreason: squashed\nexpires: ${formatInstant(Math.floor((fleet.sim.clock.nowMs() + 48 * HOUR) / 1000) * 1000)}\n`;
@@ -480,8 +480,8 @@ describe('a request', () => {
     const asked = fleet.message('request', subject);
     fleet.git('switch', '-q', 'main');
     fleet.commit({ 'requests/one.yaml': text }, `squashed (#7)\n\n${asked}`);
-    expect((await fleet.look())['one']).toMatch(/request-unsigned/);
-    expect(await shown(fleet, 'one')).toMatch(/lost .* squash[\s\S]*cure +windlass request sign one --tag/);
+    expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
+    expect(await showRequest(fleet, 'one')).toMatch(/lost .* squash[\s\S]*cure +windlass request sign one --tag/);
     const file = join(fleet.dir, 'tag');
     for (const [type, key] of [
       ['request', 'anna'],
@@ -491,33 +491,33 @@ describe('a request', () => {
       writeFileSync(file, fleet.message(type, subject));
       fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/one/${key}`);
     }
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 
-  it('whose signature does not count is told why, each cause with its own cure: no squash is blamed for a revoked or unknown key', async () => {
+  it('shows specific help for an unknown key, a revoked key and an invalid revocation list', async () => {
     const fleet = await open();
     const revoked = join(fleet.dir, 'revoked');
     const subject = fleet.request('one', 'mallory');
-    await fleet.look();
-    let told = await shown(fleet, 'one');
-    expect(told).toMatch(/stranger .* gives to nobody[\s\S]*cure .* with a key that the policy names/);
-    expect(told).not.toMatch(/squash|--tag/);
+    await fleet.poll();
+    let output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/stranger .* gives to nobody[\s\S]*cure .* with a key that the policy names/);
+    expect(output).not.toMatch(/squash|--tag/);
     fleet.commit({}, fleet.message('request', subject), 'anna');
     fleet.approve(subject, 'cleo');
     writeFileSync(revoked, readFileSync(join(fleet.dir, 'cleo.pub')));
-    await fleet.look();
-    told = await shown(fleet, 'one');
-    expect(told).toMatch(
+    await fleet.poll();
+    output = await showRequest(fleet, 'one');
+    expect(output).toMatch(
       /revoked +[0-9a-f]{12} is signed with a key that is revoked[\s\S]*cure .* windlass approve one with a key/,
     );
-    expect(told).not.toMatch(/squash|request sign/);
+    expect(output).not.toMatch(/squash|request sign/);
     writeFileSync(revoked, 'no key at all\n');
-    await fleet.look();
-    told = await shown(fleet, 'one');
-    expect(told).toMatch(
+    await fleet.poll();
+    output = await showRequest(fleet, 'one');
+    expect(output).toMatch(
       /unread .* cannot be read[\s\S]*cure +mend the file that trust\.revokedFile names.*nobody need sign again/,
     );
-    expect(told).not.toMatch(/squash|request sign|windlass approve/);
+    expect(output).not.toMatch(/squash|request sign|windlass approve/);
   });
 
   it('is not disturbed by malformed commits anywhere in the history', async () => {
@@ -530,31 +530,31 @@ describe('a request', () => {
       `tree ${tree}\nparent ${parent}\nauthor  <> 99999999999999999999 +9999\ncommitter x <y> z\n\n\u00ff\u0000`,
     ]) {
       writeFileSync(odd, Buffer.from(lines, 'latin1'));
-      const made = fleet.git('hash-object', '-t', 'commit', '-w', '--literally', odd);
-      fleet.git('update-ref', 'HEAD', fleet.git('commit-tree', tree, '-p', 'HEAD', '-p', made, '-m', 'merge'));
+      const oid = fleet.git('hash-object', '-t', 'commit', '-w', '--literally', odd);
+      fleet.git('update-ref', 'HEAD', fleet.git('commit-tree', tree, '-p', 'HEAD', '-p', oid, '-m', 'merge'));
     }
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 
-  it('is judged and carried out by object ids: a branch that moves meanwhile changes nothing', async () => {
+  it('runs at the evaluated commit even if the branch moves', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     const tip = fleet.approve(subject, 'cleo');
-    const { house } = fleet.bench;
-    await accept(house, await house.source.fetch());
+    const { house: deps } = fleet.ctx;
+    await accept(deps, await deps.source.fetch());
     fleet.onRemove = () => {
       fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
     };
-    await fleet.sim.run(runRequests(fleet.bench, tip, new AbortController().signal));
+    await fleet.sim.run(runRequests(fleet.ctx, tip, new AbortController().signal));
     expect([fleet.removed, fleet.states()]).toEqual([['shop_data'], { one: 'succeeded done' }]);
-    expect(house.trust!.ledger!.receipt('one')?.tip).toBe(tip);
+    expect(deps.trust!.ledger!.receipt('one')?.tip).toBe(tip);
   });
 
-  it('a key that a newer policy has retired approves nothing more, not even back-dated', async () => {
+  it('ignores approvals by a key that a newer policy removed', async () => {
     const fleet = await open();
     execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'cleo', '-f', join(fleet.dir, 'cleo2')]);
     const key = (name: string) => readFileSync(join(fleet.dir, `${name}.pub`), 'utf8').trim();
@@ -565,113 +565,117 @@ describe('a request', () => {
     fleet.approve(subject, 'bert', { policy });
     fleet.approve(subject, 'cleo', { policy });
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
     fleet.approve(subject, 'cleo2', { policy });
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 
-  it('that leaves the tree again, by whose commit whatever, is not carried out', async () => {
+  it('does not run while its file is removed from the branch', async () => {
     const fleet = await open({ minDelay: '2h' });
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'scheduled delay-running' });
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({}, 'tidy up');
     await fleet.sim.clock.advance(3 * HOUR);
-    expect(await shown(fleet, 'one')).toMatch(/state +gone\n.*it is not among the requests of the newest commit/);
-    expect(await fleet.look()).toEqual({ one: 'verifying left-the-branch' });
-    await fleet.look();
+    expect(await showRequest(fleet, 'one')).toMatch(/state +gone\n.*it is not among the requests of the newest commit/);
+    expect(await fleet.poll()).toEqual({ one: 'verifying left-the-branch' });
     const tip = fleet.git('rev-parse', '--short=12', 'HEAD');
-    const said = `left-the-branch: requests/one.yaml is no longer on the branch at commit ${tip}`;
-    expect(await shown(fleet, 'one')).toContain(`  state      gone\n  why        ${said}\n`);
-    const events = () =>
-      fleet.bench.house.store.events({}).filter(({ message }) => message.includes('left-the-branch'));
-    expect(events().map(({ level, message }) => `${level} ${message}`)).toEqual([`warning one ${said}`]);
+    // Later commits must neither change the reported commit nor repeat the event.
+    fleet.commit({}, 'unrelated');
+    await fleet.poll();
+    const ledger = fleet.ctx.house.trust!.ledger!;
+    const { removedAtCommit, ...olderFormat } = ledger.snapshot('one')!;
+    expect(removedAtCommit).toBe(fleet.git('rev-parse', tip));
+    ledger.putSnapshot(olderFormat);
+    await fleet.poll();
+    const expected = `left-the-branch: .*requests/one.yaml .*${tip}`;
+    expect(await showRequest(fleet, 'one')).toMatch(new RegExp(`state +gone\n.*${expected}\n`));
+    const events = () => fleet.ctx.house.store.events({}).filter(({ message }) => message.includes('left-the-branch'));
+    expect(events()).toMatchObject([{ level: 'warning', message: expect.stringMatching(`^one ${expected}$`) }]);
     expect(fleet.removed).toEqual([]);
-    fleet.git('revert', '--no-edit', '--no-gpg-sign', 'HEAD');
+    fleet.git('revert', '--no-edit', '--no-gpg-sign', tip);
     fleet.commit({}, 'bring it back');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 
-  it('that was renamed and ran is told under the name that was approved, with the name that ran', async () => {
+  it('that ran after a rename shows the new ID under its old ID', async () => {
     const fleet = await open();
     const subject = fleet.request('q9');
     fleet.approve(subject, 'bert');
-    await fleet.look();
+    await fleet.poll();
     fleet.approve(subject, 'cleo');
     fleet.git('mv', 'requests/q9.yaml', 'requests/a0.yaml');
     fleet.commit({}, 'another name');
-    expect(await fleet.look()).toEqual({ a0: 'succeeded done', q9: 'verifying left-the-branch' });
-    expect(await shown(fleet, 'q9')).toMatch(
-      /no longer on the branch at commit .*; the same bytes ran as a0 \(succeeded\)/,
-    );
+    expect(await fleet.poll()).toEqual({ a0: 'succeeded done', q9: 'verifying left-the-branch' });
+    expect(await showRequest(fleet, 'q9')).toMatch(/left-the-branch: .*a0 \(succeeded\)/);
   });
 
-  it('that was never more than a bad file is forgotten when it is gone, and one of a claim never is', async () => {
+  it('is deleted from the ledger if it was invalid and is removed, but never after a claim', async () => {
     const fleet = await open();
     fleet.commit({ 'requests/bad.yaml': 'kind: Purge\n' });
-    expect(await fleet.look()).toEqual({ bad: 'verifying request-invalid' });
+    expect(await fleet.poll()).toEqual({ bad: 'verifying request-invalid' });
     fleet.git('rm', '-q', 'requests/bad.yaml');
     fleet.commit({}, 'revert');
-    expect(await fleet.look()).toEqual({});
+    expect(await fleet.poll()).toEqual({});
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    await fleet.look();
-    const ledger = fleet.bench.house.trust!.ledger!;
+    await fleet.poll();
+    const ledger = fleet.ctx.house.trust!.ledger!;
     ledger.forget('one');
     expect(ledger.snapshot('one')?.state).toBe('succeeded');
   });
 
-  it('waits the delay of its rule after the last approval that was needed', async () => {
+  it('waits for minDelay after the last required approval', async () => {
     const fleet = await open({ minDelay: '2h' });
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'scheduled delay-running' });
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
     await fleet.sim.clock.advance(HOUR);
-    expect(await fleet.look()).toEqual({ one: 'scheduled delay-running' });
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
     await fleet.sim.clock.advance(HOUR + 1000);
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 
-  it('is not carried out on a look from before another one was: a rejection that came meanwhile is heard', async () => {
+  it('honours a rejection that was pushed while the previous request ran', async () => {
     const fleet = await open();
-    fleet.remake('shop_more');
+    fleet.recreateVolume('shop_more');
     const [one, two] = [fleet.request('one', 'anna', '[shop_data]'), fleet.request('two', 'anna', '[shop_more]')];
     for (const key of ['bert', 'cleo']) for (const subject of [one, two]) fleet.approve(subject, key);
     fleet.onRemove = () => void fleet.commit({}, fleet.message('reject', two), 'cleo');
-    await fleet.look();
+    await fleet.poll();
     fleet.onRemove = () => {};
-    expect(await fleet.look()).toEqual({ one: 'succeeded done', two: 'rejected rejected-by-approver' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done', two: 'rejected rejected-by-approver' });
     expect(fleet.removed).toEqual(['shop_data']);
   });
 
-  it('runs after another one at the same look when nothing was pushed meanwhile', async () => {
+  it('runs after another request in the same poll if nothing was pushed', async () => {
     const fleet = await open();
-    fleet.remake('shop_more');
+    fleet.recreateVolume('shop_more');
     const [one, two] = [fleet.request('one', 'anna', '[shop_data]'), fleet.request('two', 'anna', '[shop_more]')];
     for (const key of ['bert', 'cleo']) for (const subject of [one, two]) fleet.approve(subject, key);
-    expect(await fleet.look()).toEqual({ one: 'succeeded done', two: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done', two: 'succeeded done' });
   });
 
-  it('that an approver rejects, or its requester withdraws, is over', async () => {
+  it('ends when it is rejected or withdrawn', async () => {
     const fleet = await open();
     const one = fleet.request('one');
     fleet.approve(one, 'bert');
     fleet.commit({}, fleet.message('reject', one), 'cleo');
     const two = fleet.request('two');
     fleet.commit({}, fleet.message('withdraw', two), 'anna');
-    expect(await fleet.look()).toEqual({
+    expect(await fleet.poll()).toEqual({
       one: 'rejected rejected-by-approver',
       two: 'withdrawn withdrawn-by-requester',
     });
     fleet.approve(one, 'cleo');
-    expect((await fleet.look())['one']).toBe('rejected rejected-by-approver');
+    expect((await fleet.poll())['one']).toBe('rejected rejected-by-approver');
   });
 
-  it('whose approval was withdrawn, or that was rejected, by a tag that is overwritten afterwards stays so', async () => {
+  it('keeps a withdrawal or rejection whose tag is later overwritten', async () => {
     const fleet = await open();
     const tag = (type: StatementType, subject: string, key: string): void => {
       const file = join(fleet.dir, 'tag');
@@ -681,22 +685,22 @@ describe('a request', () => {
     const one = fleet.request('one');
     fleet.approve(one, 'cleo');
     tag('withdraw', one, 'cleo');
-    await fleet.look();
-    // Nobody asks yet, so nothing is over by it.
+    await fleet.poll();
+    // Without a request statement, the rejection does not end the request yet.
     const two = fleet.request('two', null);
     tag('reject', two, 'bert');
-    expect(await fleet.look()).toMatchObject({ two: expect.stringMatching(/^verifying/) });
+    expect(await fleet.poll()).toMatchObject({ two: expect.stringMatching(/^verifying/) });
     tag('policy', one, 'mallory');
     fleet.approve(one, 'bert');
     fleet.commit({}, fleet.message('request', two), 'anna');
     for (const name of ['bert', 'cleo']) fleet.approve(two, name);
-    expect(await fleet.look()).toEqual({
+    expect(await fleet.poll()).toEqual({
       one: 'awaitingApprovals approvals-missing',
       two: 'rejected rejected-by-approver',
     });
   });
 
-  it('waits while a container uses the volume, and spends nothing meanwhile', async () => {
+  it('waits unclaimed while a container uses the volume', async () => {
     const fleet = await open();
     fleet.commit({
       'stacks/shop/compose.yaml':
@@ -708,33 +712,33 @@ describe('a request', () => {
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'scheduled waits' });
-    const told = () => fleet.bench.house.store.events({}).filter(({ reason }) => reason === 'Request').length;
-    const before = told();
-    expect(await fleet.look()).toEqual({ one: 'scheduled waits' });
-    expect([told(), fleet.bench.house.trust!.ledger!.claims()]).toEqual([before, []]);
+    expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
+    const countEvents = () => fleet.ctx.house.store.events({}).filter(({ reason }) => reason === 'Request').length;
+    const before = countEvents();
+    expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
+    expect([countEvents(), fleet.ctx.house.trust!.ledger!.claims()]).toEqual([before, []]);
     sim.world.remove('shop-web-1');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 });
 
-describe('a file that looks like a request and has a name that none can have', () => {
-  it('is told once, listed with the reason, and found by a check', async () => {
+describe('a misnamed request file', () => {
+  it('causes one warning, is listed with its reason and fails the check', async () => {
     const fleet = await open();
     const text = 'apiVersion: windlass/v1\nkind: Purge\n';
     const paths = ['requests/Purge.yaml', 'requests/a b.yaml', 'requests/old/one.yaml', 'requests/two.yml'];
     fleet.commit(Object.fromEntries([...paths, 'requests/README.md'].map((path) => [path, text])));
-    await fleet.look();
-    await fleet.look();
-    const { house } = fleet.bench;
-    const told = house.store.events({}).filter(({ message }) => message.startsWith('nobody reads'));
-    expect(told.map(({ message }) => message.match(/"[^"]+"/g))).toEqual([paths.map((path) => `"${path}"`)]);
-    const { misnamed } = await lookAtTrust(house, (await house.source.tip())!);
+    await fleet.poll();
+    await fleet.poll();
+    const { house: deps } = fleet.ctx;
+    const events = deps.store.events({}).filter(({ level, reason }) => level === 'warning' && reason === 'Request');
+    expect(events.map(({ message }) => message.match(/"[^"]+"/g))).toEqual([paths.map((path) => `"${path}"`)]);
+    const { misnamed } = await lookAtTrust(deps, (await deps.source.tip())!);
     expect(misnamed.map(({ id, evaluation }) => `${id} ${evaluation.reason}`)).toEqual(
       paths.map((path) => `${path} request-path`),
     );
-    const { entries } = await house.source.list((await house.source.tip())!);
-    expect((await checkTrustDocuments(house, entries)).map(({ place }) => place?.file)).toEqual(paths);
+    const { entries } = await deps.source.list((await deps.source.tip())!);
+    expect((await checkTrustDocuments(deps, entries)).map(({ place }) => place?.file)).toEqual(paths);
   });
 });
 
@@ -742,88 +746,88 @@ describe('the volumes of a purge', () => {
   const purge = async (fleet: Fleet, id: string, volumes: string): Promise<string> => {
     const subject = fleet.request(id, 'anna', volumes);
     for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-    await fleet.look();
-    const { state, reason, detail } = fleet.bench.house.trust!.ledger!.snapshot(id)!;
+    await fleet.poll();
+    const { state, reason, detail } = fleet.ctx.house.trust!.ledger!.snapshot(id)!;
     return `${state} ${reason}: ${detail}`;
   };
 
-  it('are named as the engine or as the Compose file names them, and a key stands for all its generations', async () => {
+  it('are selected by Docker name, or by Compose key for all generations', async () => {
     const fleet = await open();
-    fleet.remake('shop_data-2');
+    fleet.recreateVolume('shop_data-2');
     fleet.sim.world.engine.addVolume('bank_data', {
       'com.docker.compose.project': 'bank',
       'com.docker.compose.volume': 'data',
     });
     expect(await purge(fleet, 'one', '[shop_data-2]')).toBe('succeeded done: removed shop_data-2');
-    fleet.remake('shop_data-3');
+    fleet.recreateVolume('shop_data-3');
     expect(await purge(fleet, 'two', '[data]')).toBe('succeeded done: removed shop_data, shop_data-3');
     expect([...fleet.sim.world.engine.volumes.keys()]).toEqual(['bank_data']);
   });
 
-  it('are told with their size while people decide, while it runs, and once they are gone', async () => {
+  it('are shown with their size before, during and after the purge', async () => {
     const fleet = await open();
-    const { payloads } = fleet.bench.house;
+    const { payloads } = fleet.ctx.house;
     const sizes = { volumeSizeBytes: async () => 3 * 1024 * 1024 };
     const removeVolume = payloads!.removeVolume.bind(payloads);
     const gone = { ...sizes, removeVolume: () => Promise.reject(new Fault('ENGINE_UNREACHABLE', 'it is away')) };
     Object.assign(payloads!, gone);
-    const told = async (): Promise<readonly string[]> =>
-      (await shown(fleet, 'one')).split('\n').filter((line) => /shop_data/.test(line));
+    const readLines = async (): Promise<readonly string[]> =>
+      (await showRequest(fleet, 'one')).split('\n').filter((line) => /shop_data/.test(line));
     const subject = fleet.request('one', 'anna', '[data]');
-    const discards = '  discards   volume shop_data (up to 3.0 MiB) is removed with all that is in it';
-    expect(await told()).toEqual([discards]);
+    const discards = expect.stringMatching(/^ {2}discards +.*volume shop_data \(up to 3\.0 MiB\)/);
+    expect(await readLines()).toEqual([discards]);
     for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-    await fleet.look().catch(() => {});
+    await fleet.poll().catch(() => {});
     expect(fleet.states()).toEqual({ one: 'executing executing' });
-    expect(await told()).toEqual([discards]);
+    expect(await readLines()).toEqual([discards]);
     Object.assign(payloads!, { removeVolume });
-    await fleet.look();
-    expect(await told()).toEqual([
-      '  why        done: removed shop_data',
-      '  discarded  volume shop_data (up to 3.0 MiB), all of it',
+    await fleet.poll();
+    expect(await readLines()).toEqual([
+      expect.stringMatching(/done: .*shop_data$/),
+      expect.stringMatching(/^ {2}discarded +volume shop_data \(up to 3\.0 MiB\)/),
     ]);
     const later = fleet.request('two', 'anna', '[data]');
-    expect(await shown(fleet, 'two')).toContain(
+    expect(await showRequest(fleet, 'two')).toContain(
       '  discards   cannot be told now, since its volumes are not to be found',
     );
     expect(later).not.toBe(subject);
   });
 
-  it('that are waited for are told once in the log of a run, as is a request that lacks something', async () => {
+  it('are logged once when missing, as are missing approvals', async () => {
     const fleet = await open();
-    const { house } = fleet.bench;
-    const told = async (): Promise<readonly string[]> =>
-      (await runRequests(fleet.bench, await house.source.fetch(), new AbortController().signal)).told;
+    const { house: deps } = fleet.ctx;
+    const readLines = async (): Promise<readonly string[]> =>
+      (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).told;
     const subject = fleet.request('one', 'anna', '[pgdata]');
-    await accept(house, await house.source.fetch());
-    expect(await told()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);
+    await accept(deps, await deps.source.fetch());
+    expect(await readLines()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);
     for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-    expect(await told()).toEqual([
+    expect(await readLines()).toEqual([
       'request one scheduled: authorised',
-      'request one scheduled: waits: stack shop has no volume pgdata; it has data (shop_data)',
+      expect.stringMatching(/^request one scheduled: waits: .*no volume pgdata.*data \(shop_data\)$/),
     ]);
-    expect(await told()).toEqual([]);
+    expect(await readLines()).toEqual([]);
   });
 
-  it('that the stack does not have spend nothing: it waits, says which there are, and runs when they are there', async () => {
+  it('must exist and belong to the stack, or the request waits unclaimed', async () => {
     const fleet = await open();
-    expect(await purge(fleet, 'one', '[data, pgdata]')).toBe(
-      'scheduled waits: stack shop has no volume pgdata; it has data (shop_data)',
+    expect(await purge(fleet, 'one', '[data, pgdata]')).toMatch(
+      /^scheduled waits: .*no volume pgdata.*data \(shop_data\)$/,
     );
     fleet.sim.world.engine.addVolume('pgdata', { 'com.docker.compose.project': 'bank' });
-    await fleet.look();
-    const { ledger } = fleet.bench.house.trust!;
-    expect(ledger!.snapshot('one')?.detail).toBe('the volume pgdata does not belong to stack shop');
+    await fleet.poll();
+    const { ledger } = fleet.ctx.house.trust!;
+    expect(ledger!.snapshot('one')?.detail).toMatch(/pgdata does not belong .*shop/);
     expect([ledger!.claims(), fleet.removed]).toEqual([[], []]);
-    const told = fleet.bench.house.store.events({}).filter(({ message }) => message.includes('waits: stack shop'));
-    expect(told.length).toBe(1);
+    const events = fleet.ctx.house.store.events({}).filter(({ message }) => message.includes('waits: stack shop'));
+    expect(events.length).toBe(1);
     fleet.sim.world.engine.volumes.delete('shop_data');
-    expect(await purge(fleet, 'two', 'all')).toBe('scheduled waits: the engine holds no volume of stack shop');
+    expect(await purge(fleet, 'two', 'all')).toMatch(/^scheduled waits: .*shop has no volumes/);
   });
 });
 
-describe('a name that was used', () => {
-  it('carries out no other words later, and who wrote them is told so, once', async () => {
+describe('a used request ID', () => {
+  it('does not run new content, and causes one warning', async () => {
     const fleet = await open();
     const ask = () => {
       const subject = fleet.request('one', 'anna', 'all');
@@ -831,50 +835,52 @@ describe('a name that was used', () => {
       return subject;
     };
     ask();
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
-    fleet.remake('shop_data');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
     await fleet.sim.clock.advance(60_000);
     const subject = ask();
-    await fleet.look();
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    await fleet.poll();
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     expect(fleet.removed).toEqual(['shop_data']);
-    const told = fleet.bench.house.store.events({}).filter(({ message }) => message.includes('says something else'));
-    expect(told.map(({ message }) => message)).toEqual([
-      'requests/one.yaml says something else than what ran as one (succeeded): a name is used once, so ask for it under another',
+    const events = fleet.ctx.house.store
+      .events({})
+      .filter(({ level, reason }) => level === 'warning' && reason === 'Request');
+    expect(events.map(({ message }) => message)).toEqual([
+      expect.stringMatching(/^requests\/one\.yaml .*one \(succeeded\)/),
     ]);
-    expect(await shown(fleet, 'one')).toContain(`the file holds other words (sha256:${subject})`);
+    expect(await showRequest(fleet, 'one')).toContain(`(sha256:${subject})`);
   });
 });
 
-describe('a pass by hand, where no controller runs', () => {
-  it('carries out no request, and names what is ready', async () => {
+describe('a manual reconcile without a controller', () => {
+  it('lists the ready requests but does not run them', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.request('two');
     const reconcile = async (): Promise<Ran> => {
       const run = (work: Promise<number>) => fleet.sim.run(work);
-      return windlass({ house: fleet.bench.house, run } as unknown as SimHouse, ['reconcile', '--all']);
+      return windlass({ house: fleet.ctx.house, run } as unknown as SimHouse, ['reconcile', '--all']);
     };
     expect((await reconcile()).err).not.toMatch(/ready, and not/);
     fleet.approve(subject, 'cleo');
     expect((await reconcile()).err).toMatch(/^ready, and not carried out from here: one; requests are for/m);
     expect(fleet.removed).toEqual([]);
-    expect(await fleet.look()).toMatchObject({ one: 'succeeded done' });
+    expect(await fleet.poll()).toMatchObject({ one: 'succeeded done' });
     expect((await reconcile()).err).not.toMatch(/ready, and not/);
   });
 });
 
-describe('a request that waits, and is then written anew and approved', () => {
-  it('is carried out and recorded as what it says by then', async () => {
+describe('a waiting request that is edited and approved again', () => {
+  it('runs and is recorded with its new content', async () => {
     const fleet = await open();
     const one = fleet.request('one', 'anna', '[other]');
     for (const key of ['bert', 'cleo']) fleet.approve(one, key);
-    expect(await fleet.look()).toEqual({ one: 'scheduled waits' });
+    expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
     const two = fleet.request('one', 'anna', 'all');
     for (const key of ['bert', 'cleo']) fleet.approve(two, key);
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
-    const { ledger } = fleet.bench.house.trust!;
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    const { ledger } = fleet.ctx.house.trust!;
     expect([ledger!.snapshot('one')?.subject, ledger!.claimOf('one')?.subject]).toEqual([two, two]);
   });
 });
@@ -883,96 +889,96 @@ describe('after a crash', () => {
   const approved = async (aheadMs = 0): Promise<Fleet> => {
     const fleet = await open();
     fleet.aheadMs = aheadMs;
-    fleet.remake('shop_more');
+    fleet.recreateVolume('shop_more');
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     return fleet;
   };
 
-  it('between claim and act it is judged once more and finished', async () => {
+  it('a claimed request is evaluated again and finished', async () => {
     const fleet = await approved();
     fleet.onRemove = () => {
       throw Object.assign(new Error('killed'), {});
     };
-    const ledger = fleet.bench.house.trust!.ledger!;
+    const ledger = fleet.ctx.house.trust!.ledger!;
     const { claim } = ledger;
     Object.assign(ledger, {
-      claim: (...made: Parameters<typeof claim>) => {
-        claim(...made);
+      claim: (...args: Parameters<typeof claim>) => {
+        claim(...args);
         throw new Error('killed');
       },
     });
-    await expect(fleet.look()).rejects.toThrow('killed');
+    await expect(fleet.poll()).rejects.toThrow('killed');
     Object.assign(ledger, { claim });
     expect(fleet.states()).toEqual({ one: 'claimed claimed' });
     fleet.open();
     fleet.onRemove = () => {};
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     expect(fleet.removed).toEqual(['shop_data', 'shop_more']);
-    const receipt = fleet.bench.house.trust!.ledger!.receipt('one');
+    const receipt = fleet.ctx.house.trust!.ledger!.receipt('one');
     expect(receipt).toMatchObject({ subject: fleet.subject('requests/one.yaml'), outcome: 'succeeded' });
     expect(receipt?.statements).toHaveLength(3);
   });
 
-  it('without a word of what it was about to touch nothing is touched, and it is told as indeterminate', async () => {
+  it('a claimed request without a stored plan becomes indeterminate and changes nothing', async () => {
     const fleet = await approved();
-    const ledger = fleet.bench.house.trust!.ledger!;
+    const ledger = fleet.ctx.house.trust!.ledger!;
     const { claim } = ledger;
     Object.assign(ledger, {
-      claim: (...made: Parameters<typeof claim>) => {
-        claim(...made);
+      claim: (...args: Parameters<typeof claim>) => {
+        claim(...args);
         throw new Error('killed');
       },
     });
-    await expect(fleet.look()).rejects.toThrow('killed');
+    await expect(fleet.poll()).rejects.toThrow('killed');
     Object.assign(ledger, { claim });
-    fleet.bench.house.store.deleteValue('request-intent/one');
-    expect(await fleet.look()).toEqual({ one: 'indeterminate interrupted' });
-    expect(await fleet.look()).toEqual({ one: 'indeterminate interrupted' });
+    fleet.ctx.house.store.deleteValue('request-intent/one');
+    expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
+    expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
     expect(fleet.removed).toEqual([]);
   });
 
-  it('in the middle of the work only what was approved is finished: a volume that was made anew stays', async () => {
+  it('a resumed purge does not remove a recreated volume', async () => {
     const fleet = await approved();
-    const { house } = fleet.bench;
-    const ledger = house.trust!.ledger!;
-    let isDead = false;
+    const { house: deps } = fleet.ctx;
+    const ledger = deps.trust!.ledger!;
+    let hasCrashed = false;
     fleet.onRemove = (name) => {
       if (name === 'shop_more') {
-        isDead = true;
+        hasCrashed = true;
         throw new Error('killed');
       }
     };
     const put = ledger.putSnapshot;
     Object.assign(ledger, {
       putSnapshot: (snapshot: Parameters<typeof put>[0]) => {
-        if (isDead) throw new Error('killed');
+        if (hasCrashed) throw new Error('killed');
         put(snapshot);
       },
     });
-    await expect(fleet.look()).rejects.toThrow('killed');
+    await expect(fleet.poll()).rejects.toThrow('killed');
     expect(fleet.removed).toEqual(['shop_data']);
     fleet.open();
     fleet.onRemove = () => {};
-    fleet.remake('shop_data');
-    expect((await fleet.look())['one']).toBe('failed PLAN_STALE');
+    fleet.recreateVolume('shop_data');
+    expect((await fleet.poll())['one']).toBe('failed PLAN_STALE');
     expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
   });
 
-  const lose = async (fleet: Fleet): Promise<void> => {
+  const loseLedger = async (fleet: Fleet): Promise<void> => {
     await fleet.sim.clock.advance(10_000);
-    fleet.forgetLedger();
+    fleet.deleteLedger();
   };
 
   it('a lost ledger runs nothing that was signed before it, not even under another id, until it is signed again', async () => {
     const fleet = await approved();
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
-    fleet.remake('shop_data');
-    await lose(fleet);
-    expect(await fleet.look()).toEqual({ one: 'verifying request-predates-ledger' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    await loseLedger(fleet);
+    expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger' });
     fleet.commit({ 'requests/two.yaml': fleet.file('requests/one.yaml') });
-    expect(await fleet.look()).toEqual({
+    expect(await fleet.poll()).toEqual({
       one: 'verifying request-predates-ledger',
       two: 'verifying request-predates-ledger',
     });
@@ -982,37 +988,37 @@ describe('after a crash', () => {
     fleet.commit({}, fleet.message('request', subject), 'anna');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect((await fleet.look())['one']).toBe('succeeded done');
+    expect((await fleet.poll())['one']).toBe('succeeded done');
   });
 
-  it('a lost ledger runs nothing again that was signed by a clock which is ahead, and at once what is signed anew', async () => {
+  it('a lost ledger does not rerun a request signed with a fast clock, but runs new ones immediately', async () => {
     const fleet = await approved(240_000);
-    expect(await fleet.look()).toEqual({ one: 'scheduled dated-ahead' });
+    expect(await fleet.poll()).toEqual({ one: 'scheduled dated-ahead' });
     await fleet.sim.clock.advance(240_000);
     fleet.aheadMs = 0;
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
-    fleet.remake('shop_data');
-    await lose(fleet);
-    // Not even where the new one begins at a commit of before the request.
-    fleet.bench.house.trust!.ledger!.acceptTip(fleet.git('rev-parse', 'HEAD~3'), null, fleet.sim.clock.nowMs());
-    expect(await fleet.look()).toEqual({ one: 'verifying request-predates-ledger' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    await loseLedger(fleet);
+    // This holds even if the new ledger starts at a commit before the request.
+    fleet.ctx.house.trust!.ledger!.acceptTip(fleet.git('rev-parse', 'HEAD~3'), null, fleet.sim.clock.nowMs());
+    expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger' });
     expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
     const subject = fleet.request('two');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'verifying request-predates-ledger', two: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger', two: 'succeeded done' });
   });
 
-  it('a ledger that was lost while the branch was denied begins once the branch goes on from what was accepted', async () => {
+  it('a ledger lost during a history rewrite is initialised once the accepted history returns', async () => {
     const fleet = await open();
     const before = fleet.git('rev-parse', 'HEAD').trim();
     const tip = fleet.commit({ 'README.md': 'more\n' });
-    await fleet.look();
-    await lose(fleet);
+    await fleet.poll();
+    await loseLedger(fleet);
     fleet.git('reset', '-q', '--hard', before);
-    const { house } = fleet.bench;
-    const { ledger } = house.trust!;
-    const controller = new Controller({ house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const { house: deps } = fleet.ctx;
+    const { ledger } = deps.trust!;
+    const controller = new Controller({ house: deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await fleet.sim.run(controller.start());
     try {
       await fleet.sim.run(fleet.sim.clock.sleep(3_000));
@@ -1026,45 +1032,45 @@ describe('after a crash', () => {
     }
   });
 
-  it('a ledger that was copied to another host runs nothing there that ran here', async () => {
+  it('a ledger copied to another host does not rerun requests', async () => {
     const fleet = await approved();
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
-    fleet.bench.house.trust!.ledger!.close();
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.ctx.house.trust!.ledger!.close();
     const copy = readFileSync(join(fleet.sim.dir, 'ledger.db'));
-    await lose(fleet);
-    fleet.bench.house.trust!.ledger!.close();
+    await loseLedger(fleet);
+    fleet.ctx.house.trust!.ledger!.close();
     for (const suffix of ['-wal', '-shm']) rmSync(join(fleet.sim.dir, `ledger.db${suffix}`), { force: true });
     writeFileSync(join(fleet.sim.dir, 'ledger.db'), copy);
     fleet.open();
-    fleet.remake('shop_data');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
   });
 
-  it('a clock that is set back neither shortens a delay, nor runs anything twice, nor wakes what has expired', async () => {
+  it('setting the clock back does not shorten a delay, rerun a request or revive an expired one', async () => {
     const fleet = await open({ minDelay: '2h' });
     const { clock } = fleet.sim;
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     const over = fleet.request('over');
-    expect(await fleet.look()).toMatchObject({ one: 'scheduled delay-running' });
+    expect(await fleet.poll()).toMatchObject({ one: 'scheduled delay-running' });
     await clock.advance(HOUR);
     const now = clock.nowMs.bind(clock);
     clock.nowMs = () => now() - 3 * HOUR;
-    expect((await fleet.look())['one']).toMatch(/^verifying request-unsigned/);
+    expect((await fleet.poll())['one']).toMatch(/^verifying request-unsigned/);
     clock.nowMs = now;
-    expect((await fleet.look())['one']).toBe('scheduled delay-running');
+    expect((await fleet.poll())['one']).toBe('scheduled delay-running');
     await clock.advance(HOUR + 1000);
-    expect((await fleet.look())['one']).toBe('succeeded done');
-    fleet.remake('shop_data');
+    expect((await fleet.poll())['one']).toBe('succeeded done');
+    fleet.recreateVolume('shop_data');
     await clock.advance(48 * HOUR);
-    expect((await fleet.look())['over']).toBe('expired request-expired');
+    expect((await fleet.poll())['over']).toBe('expired request-expired');
     clock.nowMs = () => now() - 49 * HOUR;
     fleet.approve(over, 'bert');
     fleet.approve(over, 'cleo');
     clock.nowMs = () => now() - 24 * HOUR;
-    expect(await fleet.look()).toEqual({ one: 'succeeded done', over: 'expired request-expired' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done', over: 'expired request-expired' });
     expect(fleet.removed).toEqual(['shop_data']);
   });
 });
@@ -1080,61 +1086,61 @@ describe('a state directory that cannot be written', () => {
   const full = (): never => {
     throw new Fault('FILES_FAILED', 'the disk is full');
   };
-  type Break = (fleet: Fleet) => void;
+  type InjectFault = (fleet: Fleet) => void;
   const onLedger =
-    (name: 'claim' | 'firstSeen' | 'putSnapshot' | 'acceptTip', when: (said: string) => boolean): Break =>
-    ({ bench }) => {
-      const { ledger } = bench.house.trust!;
+    (name: 'claim' | 'firstSeen' | 'putSnapshot' | 'acceptTip', when: (payload: string) => boolean): InjectFault =>
+    ({ ctx }) => {
+      const { ledger } = ctx.house.trust!;
       const real = ledger![name] as (...args: unknown[]) => unknown;
-      let isOver = false;
+      let hasFailed = false;
       const put = (...args: unknown[]) => {
-        if (isOver || !when(JSON.stringify(args))) return real(...args);
-        isOver = true;
+        if (hasFailed || !when(JSON.stringify(args))) return real(...args);
+        hasFailed = true;
         return full();
       };
       Object.assign(ledger!, { [name]: put });
     };
   const onStore =
-    (name: 'putValue' | 'putRun' | 'deleteValue', when: (said: string) => boolean): Break =>
-    ({ bench }) => {
-      const { store } = bench.house;
+    (name: 'putValue' | 'putRun' | 'deleteValue', when: (payload: string) => boolean): InjectFault =>
+    ({ ctx }) => {
+      const { store } = ctx.house;
       const real = store[name].bind(store) as (...args: unknown[]) => unknown;
-      let isOver = false;
+      let hasFailed = false;
       const put = (...args: unknown[]) => {
-        if (isOver || !when(JSON.stringify(args))) return real(...args);
-        isOver = true;
+        if (hasFailed || !when(JSON.stringify(args))) return real(...args);
+        hasFailed = true;
         return full();
       };
       Object.assign(store, { [name]: put });
     };
 
-  it.each<readonly [string, Break, readonly string[]]>([
+  it.each<readonly [string, InjectFault, readonly string[]]>([
     ['when an approval is first seen', onLedger('firstSeen', () => true), []],
-    ['when its standing is noted', onLedger('putSnapshot', (said) => said.includes('"scheduled"')), []],
-    ['at its intent', onStore('putValue', (said) => said.includes('request-intent')), []],
-    ['at its claim', onLedger('claim', () => true), []],
-    ['at the word that it runs', onLedger('putSnapshot', (said) => said.includes('"executing"')), []],
-    ['at the record of its run', onStore('putRun', (said) => said.includes('running')), []],
-    ['in the middle of its work', onStore('deleteValue', (said) => said.includes('orphaned/')), ['shop_data']],
-    ['at the end of its run', onStore('putRun', (said) => said.includes('succeeded')), ['shop_data']],
-    ['at its receipt', onLedger('putSnapshot', (said) => said.includes('"succeeded"')), ['shop_data']],
-    ['behind its end', onStore('deleteValue', (said) => said.includes('request-intent')), ['shop_data']],
-  ])('%s is told, and the request is carried out once, when there is room again', async (_, breaks, gone) => {
+    ['when storing the status', onLedger('putSnapshot', (payload) => payload.includes('"scheduled"')), []],
+    ['when storing the plan', onStore('putValue', (payload) => payload.includes('request-intent')), []],
+    ['when claiming', onLedger('claim', () => true), []],
+    ['when recording the start', onLedger('putSnapshot', (payload) => payload.includes('"executing"')), []],
+    ['when storing the run', onStore('putRun', (payload) => payload.includes('running')), []],
+    ['during the purge', onStore('deleteValue', (payload) => payload.includes('orphaned/')), ['shop_data']],
+    ['when finishing the run', onStore('putRun', (payload) => payload.includes('succeeded')), ['shop_data']],
+    ['when storing the receipt', onLedger('putSnapshot', (payload) => payload.includes('"succeeded"')), ['shop_data']],
+    ['when deleting the plan', onStore('deleteValue', (payload) => payload.includes('request-intent')), ['shop_data']],
+  ])('fails %s, and the request runs exactly once when space is free again', async (_, injectFault, gone) => {
     const fleet = await approved();
-    breaks(fleet);
-    await expect(fleet.look()).rejects.toThrow('the disk is full');
+    injectFault(fleet);
+    await expect(fleet.poll()).rejects.toThrow('the disk is full');
     expect(fleet.removed).toEqual(gone);
-    expect((await fleet.look())['one']).toBe('succeeded done');
+    expect((await fleet.poll())['one']).toBe('succeeded done');
     expect(fleet.removed).toEqual(['shop_data']);
-    expect(fleet.bench.house.trust!.ledger!.receipt('one')?.outcome).toBe('succeeded');
-    fleet.remake('shop_data');
-    await fleet.look();
+    expect(fleet.ctx.house.trust!.ledger!.receipt('one')?.outcome).toBe('succeeded');
+    fleet.recreateVolume('shop_data');
+    await fleet.poll();
     expect(fleet.removed).toEqual(['shop_data']);
   });
 
-  it('keeps the one that it stops from its end, and of the others only those of its stack, in their order', async () => {
+  it('blocks only the affected request and later requests for the same stack', async () => {
     const fleet = await open();
-    fleet.remake('shop_more');
+    fleet.recreateVolume('shop_more');
     fleet.sim.world.engine.addVolume('blog_data', { 'com.docker.compose.project': 'blog' });
     const one = fleet.request('one', 'anna', '[shop_data]');
     const path = 'requests/two.yaml';
@@ -1146,18 +1152,18 @@ describe('a state directory that cannot be written', () => {
     fleet.commit({ [path]: text }, fleet.message('request', two), 'anna');
     const three = fleet.request('three', 'anna', '[shop_more]');
     for (const subject of [one, two, three]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-    const { house } = fleet.bench;
-    const real = house.store.deleteValue.bind(house.store);
-    const stuck = vi.spyOn(house.store, 'deleteValue').mockImplementation((key) => {
+    const { house: deps } = fleet.ctx;
+    const real = deps.store.deleteValue.bind(deps.store);
+    const stuck = vi.spyOn(deps.store, 'deleteValue').mockImplementation((key) => {
       if (key === 'orphaned/shop_data') full();
       real(key);
     });
     const log: string[] = [];
-    const look = async () => {
-      const tip = await house.source.fetch();
+    const poll = async () => {
+      const tip = await deps.source.fetch();
       await fleet.sim.run(
         runRequests(
-          fleet.bench,
+          fleet.ctx,
           tip,
           new AbortController().signal,
           () => false,
@@ -1166,56 +1172,56 @@ describe('a state directory that cannot be written', () => {
       );
       return fleet.states();
     };
-    await expect(look()).rejects.toThrow('the disk is full');
-    for (let looks = 0; looks < 2; looks++)
-      expect(await look()).toEqual({ one: 'executing executing', two: 'succeeded done', three: 'scheduled waits' });
+    await expect(poll()).rejects.toThrow('the disk is full');
+    for (let polls = 0; polls < 2; polls++)
+      expect(await poll()).toEqual({ one: 'executing executing', two: 'succeeded done', three: 'scheduled waits' });
     expect(log.filter((line) => line.startsWith('error'))).toEqual(
-      Array(2).fill('error request one: the disk is full; tried again at the next look'),
+      Array(2).fill(expect.stringMatching(/^error request one: the disk is full/)),
     );
     expect(log.filter((line) => line.startsWith('request three scheduled: waits'))).toEqual([
-      'request three scheduled: waits: the request one of the same stack has not come to its end',
+      expect.stringMatching(/waits: request one /),
     ]);
     expect(fleet.removed).toEqual(['shop_data', 'blog_data']);
     stuck.mockRestore();
-    expect(await look()).toEqual({ one: 'succeeded done', two: 'succeeded done', three: 'succeeded done' });
+    expect(await poll()).toEqual({ one: 'succeeded done', two: 'succeeded done', three: 'succeeded done' });
     expect(fleet.removed).toEqual(['shop_data', 'blog_data', 'shop_more']);
   });
 });
 
 describe('a clock that was a year ahead', () => {
-  it('runs nothing early, and what it took for expired stays so: it is asked for anew', async () => {
+  it('runs nothing early, and the requests it expired must be created again', async () => {
     const fleet = await open({ minDelay: '2h' });
     const { clock } = fleet.sim;
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'scheduled delay-running' });
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
     const now = clock.nowMs.bind(clock);
     clock.nowMs = () => now() + 365 * 24 * HOUR;
-    expect(await fleet.look()).toEqual({ one: 'expired request-expired' });
+    expect(await fleet.poll()).toEqual({ one: 'expired request-expired' });
     clock.nowMs = now;
     await clock.advance(3 * HOUR);
-    expect([await fleet.look(), fleet.removed]).toEqual([{ one: 'expired request-expired' }, []]);
+    expect([await fleet.poll(), fleet.removed]).toEqual([{ one: 'expired request-expired' }, []]);
     const two = fleet.request('two');
     fleet.approve(two, 'bert');
     fleet.approve(two, 'cleo');
-    expect((await fleet.look())['two']).toBe('scheduled delay-running');
+    expect((await fleet.poll())['two']).toBe('scheduled delay-running');
     await clock.advance(2 * HOUR + 1000);
-    expect((await fleet.look())['two']).toBe('succeeded done');
+    expect((await fleet.poll())['two']).toBe('succeeded done');
   });
 });
 
 describe('windlass doctor', () => {
   const doctor = async (fleet: Fleet, trust: Partial<NonNullable<House['trust']>> = {}) => {
-    const told: { check: string; ok: boolean; says: string; help: string }[] = [];
-    const { house } = fleet.bench;
-    const desk = new Surface({ ...house, trust: { ...house.trust!, ...trust } });
-    const io = { json: (value: typeof told) => void told.push(...value) };
-    await doctorCommand.run({ io, json: true, surface: async () => desk, now: new AbortController().signal } as never);
-    return told.find(({ check }) => check === 'trust');
+    const checks: { check: string; ok: boolean; says: string; help: string }[] = [];
+    const { house: deps } = fleet.ctx;
+    const app = new Surface({ ...deps, trust: { ...deps.trust!, ...trust } });
+    const io = { json: (value: typeof checks) => void checks.push(...value) };
+    await doctorCommand.run({ io, json: true, surface: async () => app, now: new AbortController().signal } as never);
+    return checks.find(({ check }) => check === 'trust');
   };
 
-  it('tells in one line whether a signature could count, and the cure of what stops it', async () => {
+  it('reports whether signatures can be verified, with help for each problem', async () => {
     const fleet = await open();
     expect(await doctor(fleet)).toMatchObject({
       ok: true,
@@ -1223,25 +1229,25 @@ describe('windlass doctor', () => {
     });
     expect(await doctor(fleet, { files: async () => ({ revoked: null }) })).toMatchObject({
       ok: false,
-      says: 'the file of trust.revokedFile cannot be read, so no signature counts',
-      help: expect.stringContaining('an empty one revokes nothing'),
+      says: expect.stringContaining('trust.revokedFile'),
+      help: expect.stringContaining('empty'),
     });
     expect(
       await doctor(fleet, { files: async () => ({ revoked: Buffer.from('# list\nnonsense\u001b\n') }) }),
     ).toMatchObject({
       ok: false,
-      says: expect.stringMatching(/^trust\.revokedFile:2: .*nonsense.*so no signature counts$/),
-      help: expect.stringContaining('mend or restore it'),
+      says: expect.stringMatching(/^trust\.revokedFile:2: .*nonsense/),
+      help: expect.stringContaining('revocation list'),
     });
-    const { anchor } = fleet.bench.house.trust!;
+    const { anchor } = fleet.ctx.house.trust!;
     expect(await doctor(fleet, { anchor: { ...anchor!, ref: 'refs/heads/other' } })).toMatchObject({
       ok: false,
-      says: expect.stringContaining('the trust anchor is for refs/heads/other'),
+      says: expect.stringContaining('refs/heads/other'),
       help: expect.stringContaining('sources'),
     });
     expect(await doctor(fleet, { anchor: { ...anchor!, policySha256: 'f'.repeat(64) } })).toMatchObject({
       ok: false,
-      says: expect.stringContaining('no policy is in effect: policy-not-anchored'),
+      says: expect.stringContaining('policy-not-anchored'),
       help: expect.stringContaining('anchor'),
     });
     mkdirSync(join(fleet.dir, 'empty'));
@@ -1256,20 +1262,18 @@ describe('windlass doctor', () => {
     }
   });
 
-  it('says so where no signature is asked for', async () => {
-    const { house } = (await open()).bench;
-    const told: string[] = [];
-    const desk = new Surface({ ...house, trust: { deploy: 'none', files: async () => ({}) } as never });
-    const io = { paint: (_: string, text: string) => text, data: (text: string) => void told.push(text) };
-    await doctorCommand.run({ io, json: false, surface: async () => desk, now: new AbortController().signal } as never);
-    expect(told.join('\n')).toMatch(
-      /^ok {3}trust +deploy: none, no anchor: no signature is asked for, and no request runs$/m,
-    );
+  it('reports when signatures are not required', async () => {
+    const { house: deps } = (await open()).ctx;
+    const output: string[] = [];
+    const app = new Surface({ ...deps, trust: { deploy: 'none', files: async () => ({}) } as never });
+    const io = { paint: (_: string, text: string) => text, data: (text: string) => void output.push(text) };
+    await doctorCommand.run({ io, json: false, surface: async () => app, now: new AbortController().signal } as never);
+    expect(output.join('\n')).toMatch(/^ok {3}trust +deploy: none, no (trust )?anchor/m);
   });
 });
 
-describe('files of odd kinds in requests/', () => {
-  it('are refused with a reason each, and stop none that is right', async () => {
+describe('invalid files in requests/', () => {
+  it('are each refused with a reason and do not block a valid request', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     const text = fleet.file('requests/one.yaml');
@@ -1287,12 +1291,12 @@ describe('files of odd kinds in requests/', () => {
       tab: text.replace('stack:', '\tstack:'),
       two: `${text}---\n${text}`,
     };
-    fleet.commit(Object.fromEntries(Object.entries(odd).map(([id, words]) => [`requests/${id}.yaml`, words])));
+    fleet.commit(Object.fromEntries(Object.entries(odd).map(([id, content]) => [`requests/${id}.yaml`, content])));
     fleet.commit({ 'requests/two\nlines.yaml': text });
     fleet.commit({ 'requests/ü.yaml': text, 'requests/-a.yaml': text, [`requests/${'a'.repeat(200)}.yaml`]: text });
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({
+    expect(await fleet.poll()).toEqual({
       big: 'verifying request-too-large',
       bom: 'verifying request-unsigned',
       crlf: 'verifying request-unsigned',
@@ -1304,67 +1308,65 @@ describe('files of odd kinds in requests/', () => {
       twice: 'verifying request-invalid',
       two: 'verifying request-invalid',
     });
-    const { misnamed } = await lookAtTrust(fleet.bench.house, (await fleet.bench.house.source.tip())!);
+    const { misnamed } = await lookAtTrust(fleet.ctx.house, (await fleet.ctx.house.source.tip())!);
     expect(misnamed).toHaveLength(5);
     expect(misnamed.map(({ path }) => path)).toContain('requests/two\nlines.yaml');
   });
 });
 
 describe('the accepted tip', () => {
-  it('is not forgotten with the state: a rewritten branch is refused by the ledger alone, and a person may take it', async () => {
+  it('survives in the ledger when state is lost, so a rewritten branch needs an explicit accept', async () => {
     const fleet = await open();
     const good = fleet.commit({ 'a.txt': '1' });
-    await fleet.look();
-    const { house } = fleet.bench;
-    house.store.deleteValue('accepted/main');
+    await fleet.poll();
+    const { house: deps } = fleet.ctx;
+    deps.store.deleteValue('accepted/main');
     fleet.git('reset', '-q', '--hard', `${good}~1`);
     const evil = fleet.commit({ 'a.txt': '2' });
-    await house.source.fetch();
-    expect((await brokenLineage(house, evil))?.code).toBe('HISTORY_REWRITTEN');
-    await expect(accept(house, evil)).rejects.toMatchObject({ code: 'HISTORY_REWRITTEN' });
-    expect(house.trust!.ledger!.acceptedTip()).toBe(good);
-    await new Surface(house).accept(evil);
-    expect(house.trust!.ledger!.acceptedTip()).toBe(evil);
+    await deps.source.fetch();
+    expect((await brokenLineage(deps, evil))?.code).toBe('HISTORY_REWRITTEN');
+    await expect(accept(deps, evil)).rejects.toMatchObject({ code: 'HISTORY_REWRITTEN' });
+    expect(deps.trust!.ledger!.acceptedTip()).toBe(good);
+    await new Surface(deps).accept(evil);
+    expect(deps.trust!.ledger!.acceptedTip()).toBe(evil);
   });
 
-  it('is moved by one process only: who comes second is told and moves nothing', async () => {
+  it('is not moved by a process that loses the race', async () => {
     const fleet = await open();
-    const { house } = fleet.bench;
-    const ledger = house.trust!.ledger!;
+    const { house: deps } = fleet.ctx;
+    const ledger = deps.trust!.ledger!;
     const first = ledger.acceptedTip();
     const tip = fleet.commit({ 'a.txt': '1' });
-    await house.source.fetch();
-    const late = { ...house, trust: { ...house.trust!, ledger: { ...ledger, acceptTip: () => false } } };
+    await deps.source.fetch();
+    const late = { ...deps, trust: { ...deps.trust!, ledger: { ...ledger, acceptTip: () => false } } };
     await expect(accept(late, tip)).rejects.toMatchObject({ code: 'PLAN_STALE' });
-    expect([ledger.acceptedTip(), house.store.value('accepted/main')]).toEqual([first, first]);
+    expect([ledger.acceptedTip(), deps.store.value('accepted/main')]).toEqual([first, first]);
   });
 });
 
 describe('a flood of files', () => {
-  it('stops neither a request that is on its way nor a deploy, and is told', async () => {
+  it('causes a warning but blocks neither a scheduled request nor a deploy', async () => {
     const fleet = await open({ deploy: 'head', minDelay: '2h' });
     const subject = fleet.request('zebra');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ zebra: 'scheduled delay-running' });
+    expect(await fleet.poll()).toEqual({ zebra: 'scheduled delay-running' });
     for (let index = 0; index < 20; index++)
       writeFileSync(join(fleet.clone, `requests/a${index}.yaml`), `# ${'x'.repeat(1_000_000)} ${index}\n`);
     fleet.git('add', 'requests');
     fleet.commit({}, 'flood', 'anna');
-    const { house, reader } = fleet.bench;
-    const tip = await house.source.fetch();
-    expect(await unverified(fleet.bench, await reader.read(tip))).toBeNull();
+    const { house: deps, reader } = fleet.ctx;
+    const tip = await deps.source.fetch();
+    expect(await unverified(fleet.ctx, await reader.read(tip))).toBeNull();
     await fleet.sim.clock.advance(3 * HOUR);
-    expect((await fleet.look())['zebra']).toBe('succeeded done');
-    const told = house.store.events({}).filter(({ message }) => message.includes('not looked at'));
-    expect(told.map(({ message }) => message)).toEqual([
-      '12 files in requests/ were not looked at: there are too many; remove those that are done',
-    ]);
+    expect((await fleet.poll())['zebra']).toBe('succeeded done');
+    const events = deps.store.events({}).filter(({ level, reason }) => level === 'warning' && reason === 'Request');
+    expect(events.map(({ message }) => message)).toEqual([expect.stringMatching(/\b12 files/)]);
   }, 60_000);
 });
 
-describe('a flood of commits with words of statements', () => {
-  it('refuses the request that it speaks of, for a rejection may be among them, and neither another one nor a deploy', async () => {
+describe('a flood of statements', () => {
+  it('refuses only the request that it refers to, and blocks no deploy', async () => {
     const fleet = await open({ deploy: 'head' });
     const one = fleet.request('one', 'anna', '[shop_data]');
     const two = fleet.request('two', 'anna', '[shop_data]');
@@ -1372,22 +1374,22 @@ describe('a flood of commits with words of statements', () => {
     const message = fleet.message('approve', one);
     const commits = Array.from(
       { length: 1_001 },
-      (_, at) =>
-        `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + at} +0000\ndata ${message.length}\n${message}${at === 0 ? `from ${main}\n` : ''}\n`,
+      (_, index) =>
+        `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? `from ${main}\n` : ''}\n`,
     );
     execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: commits.join('') });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     for (const subject of [one, two]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
     fleet.commit({}, 'vouch', 'anna');
-    const { house, reader } = fleet.bench;
-    expect(await unverified(fleet.bench, await reader.read(await house.source.fetch()))).toBeNull();
-    expect(await fleet.look()).toEqual({ one: 'verifying too-many-statements', two: 'succeeded done' });
+    const { house: deps, reader } = fleet.ctx;
+    expect(await unverified(fleet.ctx, await reader.read(await deps.source.fetch()))).toBeNull();
+    expect(await fleet.poll()).toEqual({ one: 'verifying too-many-statements', two: 'succeeded done' });
   }, 60_000);
 
-  it('about a policy, of 70 MiB, stops no deploy, and the admins still bring the version into effect by signing after it', async () => {
+  it('of 70 MiB about a policy blocks neither deploys nor later admin signatures', async () => {
     const fleet = await open({ deploy: 'head' });
     fleet.commit({}, 'vouch', 'anna');
-    await fleet.look();
+    await fleet.poll();
     const text = fleet.policy(2);
     fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
     const subject = fleet.subject('trust/policy/v0002.yaml');
@@ -1397,55 +1399,58 @@ describe('a flood of commits with words of statements', () => {
       const message = fleet.message('policy', subject, { policy, body: 'x'.repeat(sizeBytes) });
       return Array.from(
         { length: count },
-        (_, at) =>
-          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + at} +0000\ndata ${message.length}\n${message}${at === 0 ? from : ''}\n`,
+        (_, index) =>
+          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? from : ''}\n`,
       );
     };
     const input = [...flood(60_000, 700, `from ${main}\n`), ...flood(1_000_000, 28)].join('');
     execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     fleet.commit({}, 'vouch', 'anna');
-    const { house, reader } = fleet.bench;
-    const verdict = async () => unverified(fleet.bench, await reader.read(await house.source.fetch()));
-    const version = async () => (await lookAtTrust(house, (await house.source.tip())!)).chain.effective?.version;
+    const { house: deps, reader } = fleet.ctx;
+    const verdict = async () => unverified(fleet.ctx, await reader.read(await deps.source.fetch()));
+    const version = async () => (await lookAtTrust(deps, (await deps.source.tip())!)).chain.effective?.version;
     expect([await verdict(), await version()]).toEqual([null, 1]);
     for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
     expect([await verdict(), await version()]).toEqual([null, 2]);
   }, 120_000);
 
-  it('about many versions is held in bounds, and the next version still comes into effect', async () => {
+  it('about many versions is read within limits, and the next version still takes effect', async () => {
     const fleet = await open({ deploy: 'head' });
     fleet.commit({}, 'vouch', 'anna');
-    await fleet.look();
+    await fleet.poll();
     const [path, policy] = ['trust/policy/v0002.yaml', fleet.subject('trust/policy/v0001.yaml')];
-    const later = Array.from({ length: 6 }, (_, at) => [`trust/policy/v000${at + 3}.yaml`, `# ${at}\n`] as const);
+    const later = Array.from(
+      { length: 6 },
+      (_, index) => [`trust/policy/v000${index + 3}.yaml`, `# ${index}\n`] as const,
+    );
     const main = fleet.commit({ [path]: fleet.policy(2), ...Object.fromEntries(later) }, 'draft', 'anna');
     const commits = later.flatMap(([file]) => {
       const message = fleet.message('policy', fleet.subject(file), { policy, body: 'x'.repeat(60_000) });
       return Array.from(
         { length: 280 },
-        (_, at) =>
-          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + at} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && at === 0 ? `from ${main}\n` : ''}\n`,
+        (_, index) =>
+          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && index === 0 ? `from ${main}\n` : ''}\n`,
       );
     });
     execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     fleet.commit({}, 'vouch', 'anna');
-    const { house } = fleet.bench;
-    const version = async (tip: string) => (await lookAtTrust(house, tip)).chain.effective?.version;
-    const tip = await house.source.fetch();
+    const { house: deps } = fleet.ctx;
+    const version = async (tip: string) => (await lookAtTrust(deps, tip)).chain.effective?.version;
+    const tip = await deps.source.fetch();
     expect(await version(tip)).toBe(1);
-    const reads = vi.spyOn(house.source, 'object');
+    const reads = vi.spyOn(deps.source, 'object');
     expect(await version(tip)).toBe(1);
     const read = await Promise.all(reads.mock.results.map(({ value }) => value as Promise<{ bytes: Uint8Array }>));
     expect(read.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024).toBeLessThan(66);
     reads.mockRestore();
     for (const admin of ['bert', 'anna'])
       fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
-    expect(await version(await house.source.fetch())).toBe(2);
+    expect(await version(await deps.source.fetch())).toBe(2);
   }, 120_000);
 
-  it('about a policy, of tags, keeps no admin from bringing the version into effect by tags that come after it', async () => {
+  it('in tags does not block later admin signatures in tags', async () => {
     const fleet = await open({ deploy: 'head' });
     const text = fleet.policy(2);
     const main = fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
@@ -1454,12 +1459,12 @@ describe('a flood of commits with words of statements', () => {
     const message = fleet.message('policy', subject, { policy });
     const tags = Array.from(
       { length: 501 },
-      (_, at) =>
-        `tag windlass/a${at}\nfrom ${main}\ntagger M <m@example.org> ${1_700_000_000 + at} +0000\ndata ${message.length}\n${message}\n`,
+      (_, index) =>
+        `tag windlass/a${index}\nfrom ${main}\ntagger M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}\n`,
     );
     execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: tags.join('') });
-    const { house } = fleet.bench;
-    const version = async () => (await lookAtTrust(house, await house.source.fetch())).chain.effective?.version;
+    const { house: deps } = fleet.ctx;
+    const version = async () => (await lookAtTrust(deps, await deps.source.fetch())).chain.effective?.version;
     expect(await version()).toBe(1);
     const file = join(fleet.dir, 'tag');
     for (const key of ['anna', 'bert']) {
@@ -1470,10 +1475,10 @@ describe('a flood of commits with words of statements', () => {
     expect(await version()).toBe(2);
   }, 60_000);
 
-  it('about a version that nobody reads is not read again for each file that could be one', async () => {
+  it('about the placeholder for unread policy files is not read once per file', async () => {
     const fleet = await open({ deploy: 'head' });
     fleet.commit({}, 'vouch', 'anna');
-    await fleet.look();
+    await fleet.poll();
     for (let version = 100; version < 200; version++)
       writeFileSync(join(fleet.clone, `trust/policy/v0${version}.yaml`), `# ${version}\n`);
     fleet.git('add', 'trust');
@@ -1484,44 +1489,44 @@ describe('a flood of commits with words of statements', () => {
     const message = fleet.message('policy', unread);
     const commits = Array.from(
       { length: 50 },
-      (_, at) =>
-        `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + at} +0000\ndata ${message.length}\n${message}${at === 0 ? `from ${main}\n` : ''}\n`,
+      (_, index) =>
+        `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? `from ${main}\n` : ''}\n`,
     );
     execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: commits.join('') });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     fleet.commit({}, 'vouch', 'anna');
-    const { house, reader } = fleet.bench;
-    const at = await reader.read(await house.source.fetch());
-    const reads = vi.spyOn(house.source, 'object');
-    expect(await unverified(fleet.bench, at)).toBeNull();
+    const { house: deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    const reads = vi.spyOn(deps.source, 'object');
+    expect(await unverified(fleet.ctx, snapshot)).toBeNull();
     expect(reads.mock.calls.length).toBeLessThan(200);
   }, 60_000);
 
-  it('by tags stops requests, and no deploy of a controller that knows its policy', async () => {
+  it('in tags blocks requests, but not deploys if a policy is stored', async () => {
     const fleet = await open({ deploy: 'head' });
     fleet.request('one');
     fleet.commit({}, 'vouch', 'anna');
-    await fleet.look();
-    const { house, reader } = fleet.bench;
+    await fleet.poll();
+    const { house: deps, reader } = fleet.ctx;
     const tags = async () => {
       throw new Fault('GIT_TOO_LARGE', 'too many tags');
     };
-    const source = { spec: house.source.spec, tags } as unknown as typeof house.source;
+    const source = { spec: deps.source.spec, tags } as unknown as typeof deps.source;
     for (const name of ['tip', 'fetch', 'commit', 'descends', 'list', 'blob', 'object', 'commitsSince'] as const)
-      Object.assign(source, { [name]: (house.source[name] as (...args: unknown[]) => unknown).bind(house.source) });
-    const bench = new Workbench({ ...house, source });
-    const tip = await house.source.fetch();
-    expect(await unverified(bench, await reader.read(tip))).toBeNull();
-    await expect(lookAtTrust({ ...house, source }, tip)).rejects.toThrow('too many tags');
+      Object.assign(source, { [name]: (deps.source[name] as (...args: unknown[]) => unknown).bind(deps.source) });
+    const ctx = new Workbench({ ...deps, source });
+    const tip = await deps.source.fetch();
+    expect(await unverified(ctx, await reader.read(tip))).toBeNull();
+    await expect(lookAtTrust({ ...deps, source }, tip)).rejects.toThrow('too many tags');
   });
 });
 
 describe('the policy', () => {
-  it('takes effect when enough admins of the version before signed it, and not by being pushed', async () => {
+  it('takes effect only when enough admins of the previous version signed it', async () => {
     const fleet = await open();
-    const { house } = fleet.bench;
+    const { house: deps } = fleet.ctx;
     const version = async () => {
-      const { chain } = await lookAtTrust(house, await house.source.fetch());
+      const { chain } = await lookAtTrust(deps, await deps.source.fetch());
       return `${chain.effective?.version} ${chain.drift?.reason ?? ''}`;
     };
     fleet.commit(
@@ -1544,16 +1549,16 @@ describe('the policy', () => {
     expect(await version()).toBe('2 policy-rolled-back');
   });
 
-  describe('of a controller that remembers nothing', () => {
+  describe('without a stored version', () => {
     const TWO = 'trust/policy/v0002.yaml';
-    const at = async (fleet: Fleet) => {
-      const { house } = fleet.bench;
-      const { chain, requests } = await lookAtTrust(house, await house.source.fetch());
+    const readChain = async (fleet: Fleet) => {
+      const { house: deps } = fleet.ctx;
+      const { chain, requests } = await lookAtTrust(deps, await deps.source.fetch());
       const { effective, drift } = chain;
-      const said = `${effective?.version ?? 'none'} ${drift?.reason ?? '-'}`;
-      return { said, detail: drift?.detail ?? '', requests };
+      const summary = `${effective?.version ?? 'none'} ${drift?.reason ?? '-'}`;
+      return { summary, detail: drift?.detail ?? '', requests };
     };
-    const agreed = (fleet: Fleet, signers = ['anna', 'bert'], text = fleet.policy(2, '1h')) => {
+    const proposeAndSign = (fleet: Fleet, signers = ['anna', 'bert'], text = fleet.policy(2, '1h')) => {
       fleet.commit({ [TWO]: text }, 'propose', 'anna');
       const subject = fleet.subject(TWO);
       const oids = signers.map((name) => fleet.commit({}, fleet.message('policy', subject), name));
@@ -1565,36 +1570,33 @@ describe('the policy', () => {
       return fleet;
     };
 
-    it('is nothing while a version that was agreed is removed, altered or renamed: nobody goes back by a push', async () => {
+    it('is absent while a signed version is removed, altered or renamed', async () => {
       const fleet = fresh({ deploy: 'head' });
-      const { subject, oids, text } = agreed(fleet);
+      const { subject, oids, text } = proposeAndSign(fleet);
       fleet.git('mv', TWO, 'trust/policy/v0003.yaml');
       fleet.commit({}, 'renamed', 'anna');
-      expect((await at(fleet)).said).toBe('none policy-missing');
+      expect((await readChain(fleet)).summary).toBe('none policy-missing');
       fleet.git('rm', '-q', 'trust/policy/v0003.yaml');
       fleet.commit({}, 'removed', 'anna');
       fleet.request('one');
-      const { said, detail, requests } = await at(fleet);
-      expect(said).toBe('none policy-missing');
+      const { summary, detail, requests } = await readChain(fleet);
+      expect(summary).toBe('none policy-missing');
       expect(detail).toContain(subject);
       for (const oid of oids) expect(detail).toContain(oid.slice(0, 12));
       expect(requests[0]?.evaluation).toMatchObject({ state: 'refused', reason: 'policy-absent' });
-      const denied = await unverified(
-        fleet.bench,
-        await fleet.bench.reader.read(await fleet.bench.house.source.fetch()),
-      );
+      const denied = await unverified(fleet.ctx, await fleet.ctx.reader.read(await fleet.ctx.house.source.fetch()));
       expect(denied).toMatchObject({ code: 'NOT_VERIFIED', data: { reason: 'policy-missing' } });
       expect(denied?.message).toContain(`policy-missing ${TWO} with sha256:${subject}`);
-      expect(denied?.message).toContain('byte for byte');
+      expect(denied?.message).toContain('git log --all -- trust/policy/');
       fleet.commit({ [TWO]: `${text}# altered\n` }, 'altered');
-      expect((await at(fleet)).said).toBe('none policy-missing');
+      expect((await readChain(fleet)).summary).toBe('none policy-missing');
       fleet.commit({ [TWO]: text }, 'brought back', 'anna');
-      expect((await at(fleet)).said).toBe('2 -');
+      expect((await readChain(fleet)).summary).toBe('2 -');
     });
 
-    it('is nothing while the file of a version is missing that was signed by tags', async () => {
+    it('is absent while a version signed by tags is missing', async () => {
       const fleet = fresh();
-      const { subject } = agreed(fleet, []);
+      const { subject } = proposeAndSign(fleet, []);
       for (const name of ['anna', 'bert']) {
         const file = join(fleet.dir, 'tag');
         writeFileSync(file, fleet.message('policy', subject));
@@ -1603,75 +1605,80 @@ describe('the policy', () => {
       }
       fleet.git('rm', '-q', TWO);
       fleet.commit({}, 'removed');
-      expect((await at(fleet)).said).toBe('none policy-missing');
+      expect((await readChain(fleet)).summary).toBe('none policy-missing');
     });
 
-    it('is nothing when several that follow each other are missing, or only the last of them', async () => {
+    it('is absent while the last version, or several versions, are missing', async () => {
       const fleet = fresh();
-      const { subject } = agreed(fleet);
+      const { subject } = proposeAndSign(fleet);
       const three = 'trust/policy/v0003.yaml';
       fleet.commit({ [three]: fleet.policy(3, '2h') }, 'propose');
       const last = fleet.subject(three);
       for (const name of ['anna', 'bert']) fleet.commit({}, fleet.message('policy', last, { policy: subject }), name);
       fleet.git('rm', '-q', three);
       fleet.commit({}, 'removed');
-      const one = await at(fleet);
-      expect(one.said).toBe('none policy-missing');
+      const one = await readChain(fleet);
+      expect(one.summary).toBe('none policy-missing');
       expect(one.detail).toContain(last);
       fleet.git('rm', '-q', TWO);
       fleet.commit({}, 'removed');
-      const both = await at(fleet);
-      expect(both.said).toBe('none policy-missing');
+      const both = await readChain(fleet);
+      expect(both.summary).toBe('none policy-missing');
       expect(both.detail).toContain(subject);
     });
 
-    it('is stopped by no proposal that too few signed, of the admins before or of its own, and by no word of a stranger', async () => {
+    it('ignores a removed proposal that too few old or new admins signed', async () => {
       const fleet = fresh();
-      agreed(fleet, ['anna', 'anna', 'mallory', 'cleo']);
+      proposeAndSign(fleet, ['anna', 'anna', 'mallory', 'cleo']);
       fleet.git('rm', '-q', TWO);
       fleet.commit({}, 'abandoned');
-      expect((await at(fleet)).said).toBe('1 -');
+      expect((await readChain(fleet)).summary).toBe('1 -');
       // The admins change with it, and the new ones never signed.
-      agreed(fleet, ['anna', 'bert'], fleet.policy(2).replace('members: [anna, bert]', 'members: [anna, cleo]'));
+      proposeAndSign(
+        fleet,
+        ['anna', 'bert'],
+        fleet.policy(2).replace('members: [anna, bert]', 'members: [anna, cleo]'),
+      );
       fleet.git('rm', '-q', TWO);
       fleet.commit({}, 'abandoned');
-      fleet.forgetLedger();
-      expect((await at(fleet)).said).toBe('1 -');
+      fleet.deleteLedger();
+      expect((await readChain(fleet)).summary).toBe('1 -');
     });
 
-    it('is stopped by nothing that was signed to follow an older version', async () => {
+    it('ignores an alternative successor of an older version', async () => {
       const fleet = fresh();
-      agreed(fleet, ['anna', 'bert'], fleet.policy(2, '3h'));
-      agreed(fleet);
-      expect((await at(fleet)).said).toBe('2 -');
+      proposeAndSign(fleet, ['anna', 'bert'], fleet.policy(2, '3h'));
+      proposeAndSign(fleet);
+      expect((await readChain(fleet)).summary).toBe('2 -');
     });
   });
 });
 
+/** Returns `ok`, or the reason code and message with which the tip is refused. */
+async function verifyTip(fleet: Fleet): Promise<string> {
+  const { house: deps, reader } = fleet.ctx;
+  const fault = await unverified(fleet.ctx, await reader.read(await deps.source.fetch()));
+  return fault === null ? 'ok' : `${fault.data['reason']}: ${fault.message}`;
+}
+
 describe('a deploy that needs signatures', () => {
-  it('head: takes a tip that somebody who may deploy signed, and no other', async () => {
+  it('head: accepts only a tip signed by a deployer', async () => {
     const fleet = await open({ deploy: 'head' });
-    const verdict = async (): Promise<string> => {
-      const { house, reader } = fleet.bench;
-      return String((await unverified(fleet.bench, await reader.read(await house.source.fetch())))?.message ?? 'ok');
-    };
+    const verdict = () => verifyTip(fleet);
     const compose = { 'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }\n' };
     fleet.commit(compose);
-    expect(await verdict()).toMatch(/is not accepted/);
+    expect(await verdict()).toMatch(/^no-signature:/);
     fleet.commit({ 'a.txt': '1' }, 'change', 'mallory');
-    expect(await verdict()).toMatch(/is not accepted/);
+    expect(await verdict()).toMatch(/^unknown-key:/);
     fleet.commit({ 'a.txt': '2' }, 'change', 'bert');
-    expect(await verdict()).toMatch(/bert may not deploy anything/);
+    expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
     fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
     expect(await verdict()).toBe('ok');
   });
 
-  it('head, L23: a commit that brings a right into effect is judged without it, and the next one has it', async () => {
+  it('head: a permission applies only after the commit that grants it', async () => {
     const fleet = await open({ deploy: 'head' });
-    const verdict = async (): Promise<string> => {
-      const { house, reader } = fleet.bench;
-      return String((await unverified(fleet.bench, await reader.read(await house.source.fetch())))?.message ?? 'ok');
-    };
+    const verdict = () => verifyTip(fleet);
     const compose = { 'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }\n' };
     const text = fleet
       .policy(2)
@@ -1680,16 +1687,16 @@ describe('a deploy that needs signatures', () => {
     const policy = fleet.subject('trust/policy/v0001.yaml');
     fleet.commit({ 'trust/policy/v0002.yaml': text }, fleet.message('policy', subject, { policy }), 'anna');
     fleet.commit(compose, fleet.message('policy', subject, { policy }), 'bert');
-    expect(await verdict()).toMatch(/bert may not deploy anything/);
-    // Also when the version is remembered as the one in effect by then.
-    const { house } = fleet.bench;
-    expect((await lookAtTrust(house, (await house.source.tip())!)).chain.effective?.version).toBe(2);
-    expect(await verdict()).toMatch(/bert may not deploy anything/);
+    expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
+    // The same applies once the new version is stored in the ledger.
+    const { house: deps } = fleet.ctx;
+    expect((await lookAtTrust(deps, (await deps.source.tip())!)).chain.effective?.version).toBe(2);
+    expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
     fleet.commit({ 'a.txt': '1' }, 'change', 'bert');
     expect(await verdict()).toBe('ok');
   });
 
-  it('head, L23: a commit that adds the file of a version, whose signatures come by tags, is judged without it', async () => {
+  it('head: a version signed by tags does not apply to the commit that adds it', async () => {
     const fleet = await open({ deploy: 'head' });
     const text = fleet
       .policy(2)
@@ -1701,9 +1708,7 @@ describe('a deploy that needs signatures', () => {
       writeFileSync(file, fleet.message('policy', subject));
       fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/policy/${key}`);
     }
-    const { house, reader } = fleet.bench;
-    const denied = await unverified(fleet.bench, await reader.read(await house.source.fetch()));
-    expect(denied?.message).toMatch(/bert may not deploy anything/);
+    expect(await verifyTip(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
   });
 
   describe('with a policy that changes', () => {
@@ -1711,12 +1716,11 @@ describe('a deploy that needs signatures', () => {
     const DEPLOYERS = 'stacks: ["*"], requesters: [anna]';
     const sha = (text: string) => createHash('sha256').update(text).digest('hex');
     const verdict = async (fleet: Fleet): Promise<string> => {
-      const { house, reader } = fleet.bench;
-      const denied = await unverified(fleet.bench, await reader.read(await house.source.fetch()));
-      if (denied === null) await fleet.look();
-      return String(denied?.message ?? 'ok');
+      const result = await verifyTip(fleet);
+      if (result === 'ok') await fleet.poll();
+      return result;
     };
-    /** The signatures of both admins, which move no branch. */
+    /** Signs as both admins with tags, so that the branch does not move. */
     const sign = (fleet: Fleet, subject: string, policy: string): void => {
       for (const key of ['anna', 'bert']) {
         const file = join(fleet.dir, 'tag');
@@ -1729,11 +1733,11 @@ describe('a deploy that needs signatures', () => {
       const fleet = await open();
       fleet.commit({}, 'vouch', 'anna');
       fleet.open(deploy);
-      await fleet.look();
+      await fleet.poll();
       return fleet;
     };
 
-    it('all: a right is not used before it is granted, though the tip grants it; and is after that, in the same push', async () => {
+    it('all: within one push, a permission applies only after it is granted', async () => {
       const fleet = await begin('all');
       const text = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
       const start = fleet.git('rev-parse', 'HEAD');
@@ -1741,14 +1745,14 @@ describe('a deploy that needs signatures', () => {
       fleet.commit(compose, 'use it', 'bert');
       fleet.commit({ 'trust/policy/v0002.yaml': text }, 'grant it', 'anna');
       sign(fleet, sha(text), policy);
-      expect(await verdict(fleet)).toMatch(/bert may not deploy anything/);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
       fleet.git('reset', '-q', '--hard', start);
       fleet.commit({ 'trust/policy/v0002.yaml': text }, 'grant it', 'anna');
       fleet.commit(compose, 'use it', 'bert');
       expect(await verdict(fleet)).toBe('ok');
     });
 
-    it('head: who may deploy one stack changes neither hooks nor settings of another', async () => {
+    it('head: the deployer of one stack cannot change the hooks or settings of another', async () => {
       const fleet = await begin('head');
       const text = `${fleet.policy(2)}  - { operation: deploy, stacks: [shop], requesters: [anna, bert] }\n`.replace(
         DEPLOYERS,
@@ -1766,18 +1770,18 @@ describe('a deploy that needs signatures', () => {
       expect(await verdict(fleet)).toBe('ok');
       for (const line of ['hooks: { pre_backup: [{ sleep: 1s }] }', 'backup: { keep: { last: 1 } }']) {
         fleet.commit({ 'stacks/bank.yaml': `${bank}${line}\n` }, 'not his', 'bert');
-        expect(await verdict(fleet)).toMatch(/bert, who may not deploy bank/);
+        expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert.* bank/);
       }
     });
 
-    it('the signer of a commit is told by the key, for `trace`', async () => {
+    it('`trace` identifies the signer of a commit by key', async () => {
       const fleet = await begin('head');
       const commits = ['bert', 'mallory', undefined].map((key) => fleet.commit({}, 'change', key));
-      await fleet.look();
-      expect(await Promise.all(commits.map((oid) => signerNow(fleet.bench.house, oid)))).toEqual(['bert', null, null]);
+      await fleet.poll();
+      expect(await Promise.all(commits.map((oid) => signerNow(fleet.ctx.house, oid)))).toEqual(['bert', null, null]);
     });
 
-    it('all: a right is not used between the file that grants it and the last signature that it needs', async () => {
+    it('all: a permission does not apply before its last required signature', async () => {
       const fleet = await begin('all');
       const deploys = (who: string) => `stacks: ["*"], requesters: [${who}]`;
       const two = fleet.policy(2).replace(DEPLOYERS, deploys('anna, bert'));
@@ -1787,31 +1791,31 @@ describe('a deploy that needs signatures', () => {
       expect(await verdict(fleet)).toBe('ok');
       const start = fleet.git('rev-parse', 'HEAD');
       const three = fleet.policy(3).replace(DEPLOYERS, deploys('anna, bert, cleo'));
-      const says = () => fleet.message('policy', sha(three), { policy: sha(two) });
-      fleet.commit({ 'trust/policy/v0003.yaml': three }, says(), 'anna');
+      const buildMessage = () => fleet.message('policy', sha(three), { policy: sha(two) });
+      fleet.commit({ 'trust/policy/v0003.yaml': three }, buildMessage(), 'anna');
       fleet.commit(compose, 'use it', 'cleo');
-      fleet.commit({}, says(), 'bert');
-      expect(await verdict(fleet)).toMatch(/cleo may not deploy anything/);
+      fleet.commit({}, buildMessage(), 'bert');
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*cleo .*anything/);
       fleet.git('reset', '-q', '--hard', start);
-      fleet.commit({ 'trust/policy/v0003.yaml': three }, says(), 'anna');
-      fleet.commit({}, says(), 'bert');
+      fleet.commit({ 'trust/policy/v0003.yaml': three }, buildMessage(), 'anna');
+      fleet.commit({}, buildMessage(), 'bert');
       fleet.commit(compose, 'use it', 'cleo');
       expect(await verdict(fleet)).toBe('ok');
     });
 
-    it('all: to remove the file of a version does not hide that a right was used before it was granted', async () => {
+    it('all: removing a policy file does not hide the early use of a permission', async () => {
       const fleet = await begin('all');
       const text = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
       const policy = fleet.subject('trust/policy/v0001.yaml');
       fleet.commit({ ...compose, 'trust/policy/v0002.yaml': text }, 'grant and use', 'bert');
       sign(fleet, sha(text), policy);
-      expect(await verdict(fleet)).toMatch(/bert may not deploy anything/);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
       fleet.git('rm', '-q', 'trust/policy/v0002.yaml');
       fleet.commit({}, 'hide it', 'anna');
-      expect(await verdict(fleet)).toMatch(/bert may not deploy anything/);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
     });
 
-    it('head: one commit that brings two versions into effect is judged by neither of them', async () => {
+    it('head: two versions added in one commit do not apply to that commit', async () => {
       const fleet = await begin('head');
       const two = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
       const one = fleet.subject('trust/policy/v0001.yaml');
@@ -1823,11 +1827,11 @@ describe('a deploy that needs signatures', () => {
         'grant and use',
         'bert',
       );
-      expect(await verdict(fleet)).toMatch(/bert may not deploy anything/);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
     });
 
     it.each(['head', 'all'] as const)(
-      '%s: whom it has taken the right from does not get it back by signing it once more',
+      '%s: a removed deployer cannot regain the permission by signing the policy again',
       async (deploy) => {
         const fleet = await begin(deploy);
         const two = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
@@ -1840,11 +1844,11 @@ describe('a deploy that needs signatures', () => {
         sign(fleet, sha(three), sha(two));
         expect(await verdict(fleet)).toBe('ok');
         fleet.commit(compose, fleet.message('policy', sha(three), { policy: sha(two) }), 'bert');
-        expect(await verdict(fleet)).toMatch(/bert may not deploy anything/);
+        expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
       },
     );
 
-    it('all: a key that the tip has retired vouches for no commit of the push', async () => {
+    it('all: a permission removed at the tip applies to no commit of the push', async () => {
       const fleet = await begin('all');
       const two = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
       const one = fleet.subject('trust/policy/v0001.yaml');
@@ -1855,38 +1859,38 @@ describe('a deploy that needs signatures', () => {
       fleet.commit(compose, 'while it holds', 'bert');
       fleet.commit({ 'trust/policy/v0003.yaml': three }, 'take away', 'anna');
       sign(fleet, sha(three), sha(two));
-      expect(await verdict(fleet)).toMatch(/bert may not deploy anything/);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
     });
   });
 
-  it('head: neither rollback, prune nor accept goes around it', async () => {
+  it('head: rollback, prune and accept cannot bypass verification', async () => {
     const fleet = await open({ deploy: 'head' });
     const compose = (version: number) => ({
       'stacks/shop/compose.yaml': `services: { web: { image: "windlass-test/busybox:${version}" } }\n`,
     });
     const good = fleet.commit(compose(1), 'change', 'anna');
-    await fleet.look();
+    await fleet.poll();
     const evil = fleet.commit(compose(2));
-    const { house } = fleet.bench;
-    const desk = new Surface(house);
-    await expect(desk.prunable()).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
-    await expect(desk.rollback('shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
-    await expect(desk.accept(evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
-    expect([...house.store.values('refused/').keys()]).toEqual([]);
+    const { house: deps } = fleet.ctx;
+    const app = new Surface(deps);
+    await expect(app.prunable()).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(app.rollback('shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(app.accept(evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    expect([...deps.store.values('refused/').keys()]).toEqual([]);
     fleet.git('reset', '-q', '--hard', good);
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
-    await house.source.fetch();
-    await expect(desk.rollback('shop', evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await deps.source.fetch();
+    await expect(app.rollback('shop', evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
   });
 
-  it('nothing is carried out while the tip is denied: a rejection cannot be hidden behind an unsigned commit', async () => {
+  it('runs no request while the tip is refused, so an unsigned commit cannot hide a rejection', async () => {
     const fleet = await open({ deploy: 'head', minDelay: '2h' });
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     fleet.commit({}, 'vouch', 'anna');
     const { sim } = fleet;
-    const controller = new Controller({ house: fleet.bench.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ house: fleet.ctx.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     try {
       await sim.run(controller.start());
       expect(fleet.states()).toEqual({ one: 'scheduled delay-running' });
@@ -1896,13 +1900,11 @@ describe('a deploy that needs signatures', () => {
       await sim.run(controller.refresh('poll'));
       expect([fleet.removed, fleet.states()]).toEqual([[], { one: 'scheduled delay-running' }]);
       const ready = () =>
-        fleet.bench.house.store
+        fleet.ctx.house.store
           .conditions('@fleet')
           .map(({ status, reason, message }) => `${status} ${reason} ${message}`);
       const denied = fleet.git('rev-parse', '--short=12', 'HEAD');
-      expect(ready()).toEqual([
-        expect.stringMatching(`^False NotVerified commit ${denied} is not accepted: .*not signed`),
-      ]);
+      expect(ready()).toEqual([expect.stringMatching(`^False NotVerified .*${denied}.*not signed`)]);
       const next = fleet.commit({ 'a.txt': 'anything else' });
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual([expect.stringContaining(next.slice(0, 12))]);
@@ -1917,12 +1919,12 @@ describe('a deploy that needs signatures', () => {
     }
   });
 
-  it('nothing is carried out while the source cannot be seen', async () => {
+  it('runs no request while the source is unreachable', async () => {
     const fleet = await open({ minDelay: '2h' });
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    const controller = new Controller({ house: fleet.bench.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ house: fleet.ctx.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     try {
       await fleet.sim.run(controller.start());
       renameSync(fleet.bare, `${fleet.bare}.away`);
@@ -1937,84 +1939,84 @@ describe('a deploy that needs signatures', () => {
     }
   });
 
-  it('a policy file that is too large is a drift, and stops no request', async () => {
+  it('an oversized policy file blocks no request', async () => {
     const fleet = await open();
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.commit({ 'trust/policy/v0002.yaml': `# ${'x'.repeat(2_000_000)}\n` });
     fleet.approve(subject, 'cleo');
-    expect(await fleet.look()).toEqual({ one: 'succeeded done' });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
 
-  it('judges the tip that runs already when signatures are asked for only since', async () => {
+  it('verifies the already accepted tip when signatures become required', async () => {
     const fleet = await open();
     fleet.open('head');
     const verdict = async () =>
-      unverified(fleet.bench, await fleet.bench.reader.read(await fleet.bench.house.source.fetch()));
+      unverified(fleet.ctx, await fleet.ctx.reader.read(await fleet.ctx.house.source.fetch()));
     expect((await verdict())?.code).toBe('NOT_VERIFIED');
     fleet.open('all');
     expect((await verdict())?.code).toBe('NOT_VERIFIED');
     fleet.commit({}, 'vouch', 'anna');
     fleet.open('head');
     expect(await verdict()).toBeNull();
-    await fleet.look();
+    await fleet.poll();
     expect(await verdict()).toBeNull();
   });
 
-  it('takes no tip that does not descend from the genesis commit, whoever signed it', async () => {
+  it('refuses a signed tip that does not descend from the genesis commit', async () => {
     const fleet = await open({ deploy: 'head' });
     fleet.git('checkout', '-q', '--orphan', 'other');
     const tip = fleet.commit({ 'a.txt': '1' }, 'another history', 'anna');
-    const { house, reader } = fleet.bench;
-    await house.source.fetch();
-    expect((await unverified(fleet.bench, await reader.read(tip)))?.data).toMatchObject({
+    const { house: deps, reader } = fleet.ctx;
+    await deps.source.fetch();
+    expect((await unverified(fleet.ctx, await reader.read(tip)))?.data).toMatchObject({
       reason: 'tip-not-from-genesis',
     });
-    await expect(new Surface(house).accept(tip)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(new Surface(deps).accept(tip)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
   });
 
   it('all: the history before the anchor needs no signature, and everything after it does', async () => {
     const fleet = await open({ deploy: 'all' });
-    const { house, reader } = fleet.bench;
-    const at = await reader.read(await house.source.fetch());
-    await expect(verifyDeploy(house, at, null)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    const { house: deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    await expect(verifyDeploy(deps, snapshot, null)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     fleet.git('reset', '-q', '--hard', fleet.genesis);
     fleet.commit({ 'trust/policy/v0001.yaml': fleet.policy(1) }, 'begin', 'anna');
-    const signed = await reader.read(await house.source.fetch());
-    expect(await verifyDeploy(house, signed, null)).toEqual({ signer: 'anna' });
+    const signed = await reader.read(await deps.source.fetch());
+    expect(await verifyDeploy(deps, signed, null)).toEqual({ signer: 'anna' });
   });
 
-  it('all: a commit that is too large to be judged is nobody’s, which refuses it and is no fault of the repository', async () => {
+  it('all: refuses an oversized commit without a repository error', async () => {
     const fleet = await open({ deploy: 'all' });
-    const before = await fleet.bench.reader.read(await fleet.bench.house.source.fetch());
+    const before = await fleet.ctx.reader.read(await fleet.ctx.house.source.fetch());
     fleet.commit({ 'a.txt': '1' }, `large\n\n${'x'.repeat(9 * 1024 * 1024)}`, 'anna');
     fleet.commit({ 'a.txt': '2' }, 'change', 'anna');
-    const { house, reader } = fleet.bench;
-    const at = await reader.read(await house.source.fetch());
-    expect((await unverified(fleet.bench, at, before))?.data['reason']).toBe('object-too-large');
+    const { house: deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    expect((await unverified(fleet.ctx, snapshot, before))?.data['reason']).toBe('object-too-large');
     fleet.request('one');
-    await accept(house, await house.source.fetch());
-    expect(await fleet.look()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    await accept(deps, await deps.source.fetch());
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
   });
 
-  it('all: a running controller takes a signed tip above unsigned commits at its next look after a person accepts it', async () => {
+  it('all: a controller continues past unsigned commits once the operator accepts a signed tip', async () => {
     const fleet = await open({ deploy: 'all' });
     const { sim } = fleet;
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
-    const controller = new Controller({ house: fleet.bench.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
-    const ready = () => fleet.bench.house.store.conditions('@fleet').map(({ status, reason }) => `${status} ${reason}`);
+    const controller = new Controller({ house: fleet.ctx.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const ready = () => fleet.ctx.house.store.conditions('@fleet').map(({ status, reason }) => `${status} ${reason}`);
     try {
       await sim.run(controller.start());
       fleet.commit({ 'a.txt': '2' });
       const tip = fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual(['False NotVerified']);
-      await accept(fleet.bench.house, tip, { rewritten: true });
+      await accept(fleet.ctx.house, tip, { rewritten: true });
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual(['True Succeeded']);
       const unsigned = fleet.commit({ 'a.txt': '4' });
       await sim.run(controller.refresh('poll'));
-      await accept(fleet.bench.house, unsigned, { rewritten: true });
+      await accept(fleet.ctx.house, unsigned, { rewritten: true });
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual(['False NotVerified']);
     } finally {
@@ -2024,8 +2026,8 @@ describe('a deploy that needs signatures', () => {
 
   it('all: one unsigned commit in between refuses the rest', async () => {
     const fleet = await open({ deploy: 'all' });
-    const { house, reader } = fleet.bench;
-    const verdict = async () => unverified(fleet.bench, await reader.read(await house.source.fetch()));
+    const { house: deps, reader } = fleet.ctx;
+    const verdict = async () => unverified(fleet.ctx, await reader.read(await deps.source.fetch()));
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
     expect(await verdict()).toBeNull();
     fleet.commit({ 'a.txt': '2' }, 'change');

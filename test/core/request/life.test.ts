@@ -1,4 +1,4 @@
-// The life of a request: a closed chart in which terminal states are never left and nothing runs that was not claimed.
+// Tests the request lifecycle: terminal states are final, and only a claimed request can run.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -42,20 +42,27 @@ const next = (state: LifeState, event: LifeEvent): LifeState | null => {
 };
 
 describe('the chart', () => {
-  it('is plain data, and names each state and known targets only', () => {
+  it('is plain JSON and defines every state', () => {
     expect(JSON.parse(JSON.stringify(LIFE_CHART))).toEqual(LIFE_CHART);
     expect(Object.keys(LIFE_CHART.states).sort()).toEqual([...LIFE_STATES].sort());
   });
 
-  it('reaches every state, by events that are all in use', () => {
+  it('reaches every state and uses every event', () => {
     expect(LIFE_STATES.filter((state) => !isReachable('observed', state))).toEqual([]);
     expect(LIFE_EVENTS.filter((event) => LIFE_STATES.every((state) => next(state, event) === null))).toEqual([]);
   });
 
-  it('goes the whole way of one that is approved', () => {
-    const way: LifeEvent[] = ['VERIFY', 'AWAIT', 'VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'SUCCEED'];
+  it('allows exactly the declared transitions', () => {
+    for (const state of LIFE_STATES) {
+      const { on = {} }: { on?: Partial<Record<LifeEvent, { target: LifeState }>> } = LIFE_CHART.states[state];
+      for (const event of LIFE_EVENTS) expect(next(state, event), `${state} ${event}`).toBe(on[event]?.target ?? null);
+    }
+  });
+
+  it('takes an approved request to success', () => {
+    const events: LifeEvent[] = ['VERIFY', 'AWAIT', 'VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'SUCCEED'];
     const states: LifeState[] = ['observed'];
-    for (const event of way) states.push(step(states.at(-1)!, event));
+    for (const event of events) states.push(step(states.at(-1)!, event));
     expect(states.join(' ')).toBe(
       'observed verifying awaitingApprovals verifying scheduled claimed executing succeeded',
     );
@@ -65,7 +72,7 @@ describe('the chart', () => {
     const terminal = LIFE_STATES.filter(isTerminal);
     expect(terminal).toEqual(['succeeded', 'failed', 'rejected', 'expired', 'withdrawn', 'refused', 'indeterminate']);
     for (const state of terminal)
-      for (const event of LIFE_EVENTS) expect(() => step(state, event)).toThrow(`a request that is ${state}`);
+      for (const event of LIFE_EVENTS) expect(() => step(state, event)).toThrow(new RegExp(`${event} .* ${state}`));
   });
 
   it('executes nothing that was not claimed, and claims nothing that is not scheduled', () => {
@@ -76,7 +83,7 @@ describe('the chart', () => {
     expect(into('succeeded')).toEqual(['executing']);
   });
 
-  it('never goes back before a claim', () => {
+  it('never returns to an unclaimed state', () => {
     for (const state of ['claimed', 'executing'] as const)
       for (const before of [
         'observed',
@@ -91,13 +98,13 @@ describe('the chart', () => {
     expect(isReachable('executing', 'claimed')).toBe(false);
   });
 
-  it('throws a plain error for what is no event or no state', () => {
-    for (const event of ['CLAIM', 'toString', '__proto__', ''] as LifeEvent[])
-      expect(() => step('observed', event)).toThrow('a request that is observed cannot');
-    expect(() => step('constructor' as LifeState, 'VERIFY')).toThrow('a request has no state constructor');
+  it('throws for an impossible event or an unknown state', () => {
+    for (const event of ['CLAIM', 'toString', '__proto__', '', '*', 'xstate.stop'] as LifeEvent[])
+      expect(() => step('observed', event)).toThrow(/not allowed .* observed/);
+    expect(() => step('constructor' as LifeState, 'VERIFY')).toThrow(/unknown .* constructor/);
   });
 
-  it('is claimed at most once on any way', () => {
+  it('is claimed at most once for any event sequence', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...LIFE_EVENTS), { maxLength: 40 }), (events) => {
         let state: LifeState = 'observed';
@@ -120,7 +127,14 @@ describe('the chart', () => {
 describe('a snapshot', () => {
   const fresh = observe('orders', 'a'.repeat(64), 1);
 
-  it('tells the way that it went', () => {
+  it('drops the fields of the previous reason', () => {
+    const change = { atMs: 2, reason: 'authorised' };
+    const annotated = { ...fresh, removedAtCommit: 'c'.repeat(40), waitCode: 'PAYLOAD_NO_SPACE' };
+    for (const event of ['AMEND', 'VERIFY'] as const)
+      expect(advance(annotated, [event], change)).toEqual(advance(fresh, [event], change));
+  });
+
+  it('records its state history', () => {
     const waiting = settle(fresh, evaluation({ state: 'awaitingApprovals', reason: 'approvals-missing' }), 2);
     const scheduled = settle(waiting, evaluation({ state: 'ready', reason: 'authorised' }), 3);
     const claimed = advance(scheduled, ['CLAIM'], { atMs: 4, reason: 'authorised' });
@@ -143,14 +157,14 @@ describe('a snapshot', () => {
     expect(many.history).toHaveLength(100);
   });
 
-  it('stays open for what may still be mended, and ends with what cannot', () => {
+  it('stays open after a fixable refusal and ends after a final one', () => {
     expect(settle(fresh, evaluation({}), 2).state).toBe('verifying');
     expect(settle(fresh, evaluation({ reason: 'request-replayed', isFinal: true }), 2).state).toBe('refused');
     for (const state of ['rejected', 'expired', 'withdrawn'] as const)
       expect(settle(fresh, evaluation({ state, isFinal: true }), 2).state).toBe(state);
   });
 
-  it('begins anew when the file was changed', () => {
+  it('starts over when the file changes', () => {
     const scheduled = settle(fresh, evaluation({ state: 'scheduled' }), 2);
     const amended = settle(scheduled, evaluation({ state: 'awaitingApprovals', subject: 'b'.repeat(64) }), 3);
     expect(amended).toMatchObject({ state: 'awaitingApprovals', subject: 'b'.repeat(64) });
@@ -162,16 +176,16 @@ describe('a snapshot', () => {
     ]);
   });
 
-  it('that is claimed or terminal is not moved by any evaluation', () => {
-    for (const state of LIFE_STATES.filter((one) => !isReachable(one, 'scheduled')))
-      for (const standing of ['ready', 'refused', 'expired', 'withdrawn', 'rejected'] as const) {
+  it('ignores evaluations once it is claimed or terminal', () => {
+    for (const state of LIFE_STATES.filter((from) => !isReachable(from, 'scheduled')))
+      for (const result of ['ready', 'refused', 'expired', 'withdrawn', 'rejected'] as const) {
         const kept = { ...fresh, state };
-        expect(settle(kept, evaluation({ state: standing, isFinal: true, subject: 'b'.repeat(64) }), 9)).toBe(kept);
+        expect(settle(kept, evaluation({ state: result, isFinal: true, subject: 'b'.repeat(64) }), 9)).toBe(kept);
       }
   });
 
-  it('has events for every standing that are possible wherever an evaluation may find it', () => {
-    for (const standing of [
+  it('accepts every evaluation result in every open state', () => {
+    for (const result of [
       'awaitingApprovals',
       'scheduled',
       'ready',
@@ -181,7 +195,7 @@ describe('a snapshot', () => {
       'refused',
     ] as const)
       for (const isFinal of [true, false])
-        for (const state of LIFE_STATES.filter((one) => isReachable(one, 'scheduled')))
-          expect(() => eventsOf({ state: standing, isFinal }).reduce<LifeState>(step, state)).not.toThrow();
+        for (const state of LIFE_STATES.filter((from) => isReachable(from, 'scheduled')))
+          expect(() => eventsOf({ state: result, isFinal }).reduce<LifeState>(step, state)).not.toThrow();
   });
 });

@@ -1,5 +1,5 @@
-// Court: a fleet of people with keys, its policies, requests and signed statements, for the tests of authority. Keys are made once a run;
-// everything else is said by each test.
+// Builds principals, policies, requests and signed statements for the authorisation tests. Keys are generated once per
+// run.
 import { createHash } from 'node:crypto';
 import type { RuledOperation } from '../../../src/core/spec/policy.ts';
 import { formatInstant } from '../../../src/core/spec/request.ts';
@@ -28,7 +28,7 @@ export const SKEW = 300_000;
 const names = ['anna', 'bert', 'cleo', 'dora', 'emil', 'mallory'] as const;
 export type Name = (typeof names)[number];
 export const keys = Object.fromEntries(names.map((name) => [name, handEd25519()])) as Record<Name, HandKey>;
-/** Second keys of the same people. */
+/** A second key for each principal. */
 export const secondKeys = Object.fromEntries(names.map((name) => [name, handEd25519()])) as Record<Name, HandKey>;
 
 export interface RuleText {
@@ -58,7 +58,7 @@ export const principals = {
   dora: { ssh: [keys.dora.line] },
 };
 
-/** Anna asks; two of bert, cleo and anna approve. */
+/** Anna or Dora may request a restore, and two of Anna, Bert and Cleo must approve it. */
 export const restoreRule: RuleText = {
   operation: 'restore',
   stacks: ['shop', 'db-*'],
@@ -69,7 +69,7 @@ export const restoreRule: RuleText = {
 
 export const admins = { members: ['anna', 'bert', 'cleo'], threshold: 2 };
 
-/** JSON is YAML: the file of one version. */
+/** Serialises a policy as JSON, which is valid YAML. */
 export function policyBytes(text: PolicyText = {}): Buffer {
   const { version = 1, fleet = FLEET, ...rest } = text;
   return Buffer.from(
@@ -96,7 +96,7 @@ export function policyOf(text: PolicyText = {}): PolicyVersion {
   return version;
 }
 
-export function anchorOf(more: Partial<TrustAnchor> = {}): TrustAnchor {
+export function anchorOf(overrides: Partial<TrustAnchor> = {}): TrustAnchor {
   return {
     fleetId: FLEET,
     ref: REF,
@@ -106,11 +106,11 @@ export function anchorOf(more: Partial<TrustAnchor> = {}): TrustAnchor {
     clockSkewMs: SKEW,
     maxLifetimeMs: 7 * DAY,
     revoked: new Uint8Array(),
-    ...more,
+    ...overrides,
   };
 }
 
-export function requestBytes(more: Record<string, unknown> = {}): Buffer {
+export function requestBytes(overrides: Record<string, unknown> = {}): Buffer {
   return Buffer.from(
     `${JSON.stringify(
       {
@@ -120,7 +120,7 @@ export function requestBytes(more: Record<string, unknown> = {}): Buffer {
         archive: 'a'.repeat(64),
         reason: 'the orders of Friday were deleted',
         expires: formatInstant(NOW + DAY),
-        ...more,
+        ...overrides,
       },
       null,
       2,
@@ -129,21 +129,21 @@ export function requestBytes(more: Record<string, unknown> = {}): Buffer {
 }
 
 let count = 0;
-/** A nonce that nothing else here has. */
+/** Returns a unique nonce. */
 export const nonce = (): string => createHash('md5').update(`${count++}`).digest('hex');
 
 export interface SaidMore extends Partial<StatementClaims> {
   readonly datedMs?: number;
   readonly key?: HandKey;
   readonly parents?: readonly string[];
-  /** In the place of the whole message. */
+  /** Replaces the whole message. */
   readonly message?: string;
   readonly title?: string;
   readonly body?: string;
   /** Leaves the signature out. */
   readonly isUnsigned?: boolean;
   readonly asTag?: boolean;
-  /** Of a commit: makes another object of the same words. */
+  /** A different tree gives a different commit with the same message. */
   readonly tree?: string;
 }
 
@@ -154,15 +154,15 @@ export const tagBytes = (message: string, datedMs: number, key: HandKey | null):
   return key === null ? payload : Buffer.concat([payload, Buffer.from(handSign(key, payload))]);
 };
 
-/** A statement by a person, about `subject`. */
+/** Signs a statement about `subject`. */
 export function say(
-  who: Name,
+  principal: Name,
   type: StatementClaims['type'],
   subject: string,
   policy: string,
-  more: SaidMore = {},
+  overrides: SaidMore = {},
 ): RawGitObject {
-  const { datedMs = NOW - 2 * HOUR, key = keys[who], title, body } = more;
+  const { datedMs = NOW - 2 * HOUR, key = keys[principal], title, body } = overrides;
   const claims: StatementClaims = {
     type,
     fleet: FLEET,
@@ -173,38 +173,42 @@ export function say(
     expiresMs: NOW + DAY,
     nonce: nonce(),
     ...Object.fromEntries(
-      Object.entries(more).filter(([name]) =>
+      Object.entries(overrides).filter(([name]) =>
         ['type', 'fleet', 'ref', 'environment', 'subject', 'policy', 'expiresMs', 'nonce'].includes(name),
       ),
     ),
   };
   const message =
-    more.message ??
-    formatStatement({ ...claims, title: title ?? `${who} says ${type}`, ...(body === undefined ? {} : { body }) });
-  return objectOf(message, { ...more, datedMs, key });
+    overrides.message ??
+    formatStatement({
+      ...claims,
+      title: title ?? `${principal} says ${type}`,
+      ...(body === undefined ? {} : { body }),
+    });
+  return objectOf(message, { ...overrides, datedMs, key });
 }
 
 export function objectOf(
   message: string,
-  more: SaidMore & { readonly datedMs: number; readonly key: HandKey },
+  overrides: SaidMore & { readonly datedMs: number; readonly key: HandKey },
 ): RawGitObject {
-  const { datedMs, key } = more;
-  const signer = more.isUnsigned === true ? null : key;
-  if (more.asTag === true) {
+  const { datedMs, key } = overrides;
+  const signer = overrides.isUnsigned === true ? null : key;
+  if (overrides.asTag === true) {
     const bytes = tagBytes(message, datedMs, signer);
     return { oid: objectId('tag', bytes), type: 'tag', bytes };
   }
   const payload = commitPayload({
     message,
     dated: datedMs / 1000,
-    ...(more.parents === undefined ? {} : { parents: more.parents }),
-    ...(more.tree === undefined ? {} : { tree: more.tree }),
+    ...(overrides.parents === undefined ? {} : { parents: overrides.parents }),
+    ...(overrides.tree === undefined ? {} : { tree: overrides.tree }),
   });
   const bytes = signer === null ? payload : insertSignature(payload, handSign(signer, payload));
   return { oid: objectId('commit', bytes), type: 'commit', bytes };
 }
 
-/** The same words with another signature of the same key: another object id. */
+/** Signs the same payload again with the same key, which changes the object ID. */
 export function resigned(object: RawGitObject, key: HandKey): RawGitObject {
   const { payload } = parseCommit(object.bytes, { strict: true });
   const bytes = insertSignature(payload, handSign(key, payload, { hash: 'sha256' }));
@@ -217,46 +221,46 @@ export interface Case {
   readonly bytes?: Buffer;
   readonly path?: string;
   readonly objects?: readonly RawGitObject[];
-  /** When each object was first seen; the last one holds for those that follow. */
+  /** When each object was first seen. The last value also applies to the remaining objects. */
   readonly seenMs?: readonly (number | null)[];
   readonly isAfterBeginning?: boolean;
   readonly nowMs?: number;
   readonly tip?: Partial<EvaluateRequestInput['tip']>;
   readonly spent?: Partial<EvaluateRequestInput['spent']>;
-  /** By whose keys statements are judged, when not by those of the policy. */
+  /** Verifies the statements with these keys instead of the policy's. */
   readonly signers?: PolicySigners;
 }
 
-export async function readingsOf(one: Case): Promise<readonly SeenStatement[]> {
-  const { objects = [], seenMs = [NOW - HOUR], nowMs = NOW } = one;
-  const anchor = one.anchor ?? anchorOf();
-  const signers = one.signers ?? (await signersOf(one.policy ?? policyOf(), anchor.revoked));
+export async function readingsOf(testCase: Case): Promise<readonly SeenStatement[]> {
+  const { objects = [], seenMs = [NOW - HOUR], nowMs = NOW } = testCase;
+  const anchor = testCase.anchor ?? anchorOf();
+  const signers = testCase.signers ?? (await signersOf(testCase.policy ?? policyOf(), anchor.revoked));
   return Promise.all(
     objects.map(async (object, index) => ({
       reading: await verifyStatement(object, signers, new Date(nowMs), anchor.clockSkewMs),
       firstSeenMs: seenMs[Math.min(index, seenMs.length - 1)]!,
-      isAfterBeginning: one.isAfterBeginning ?? true,
+      isAfterBeginning: testCase.isAfterBeginning ?? true,
     })),
   );
 }
 
-/** Judges the statements and evaluates the request, as a controller would. */
-export async function evaluate(one: Case): Promise<RequestEvaluation> {
+/** Verifies the statements and evaluates the request, as a controller does. */
+export async function evaluate(testCase: Case): Promise<RequestEvaluation> {
   return evaluateRequest({
-    path: one.path ?? 'requests/orders.yaml',
-    bytes: one.bytes ?? requestBytes(),
+    path: testCase.path ?? 'requests/orders.yaml',
+    bytes: testCase.bytes ?? requestBytes(),
     tip: {
       tip: '2'.repeat(40),
       descendsFromGenesis: true,
       descendsFromAccepted: true,
       isRegularBlob: true,
-      ...one.tip,
+      ...testCase.tip,
     },
-    statements: await readingsOf(one),
-    policy: one.policy === undefined ? policyOf() : one.policy,
-    anchor: one.anchor ?? anchorOf(),
-    spent: { ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: 0, ...one.spent },
-    nowMs: one.nowMs ?? NOW,
+    statements: await readingsOf(testCase),
+    policy: testCase.policy === undefined ? policyOf() : testCase.policy,
+    anchor: testCase.anchor ?? anchorOf(),
+    spent: { ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: 0, ...testCase.spent },
+    nowMs: testCase.nowMs ?? NOW,
   });
 }
 

@@ -1,4 +1,4 @@
-// Whatever statements are thrown together, a request is ready only by enough people whom the rule names; and more noes never make a yes.
+// Checks with random statements that a request is ready only with enough valid approvals and no rejection.
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { evaluateRequest } from '../../../src/core/state/trust/evaluate-request.ts';
@@ -48,7 +48,7 @@ const evaluate = (statements: readonly SeenStatement[], more: Partial<EvaluateRe
     ...more,
   });
 
-/** How one statement is made; the flaws are drawn seldom enough that whole ones are common. */
+/** Describes a generated statement. Flaws are rare, so that most statements are valid. */
 interface Draw {
   readonly who: Name;
   readonly type: (typeof STATEMENT_TYPES)[number];
@@ -89,42 +89,42 @@ const draw = (
     datedMs: fc.integer({ min: -300, max: -60 }).map((minutes) => NOW + minutes * 60_000),
   });
 
-function objectOf({ who, type, flaw, isSecondKey, datedMs }: Draw): RawGitObject {
+function buildStatement({ who, type, flaw, isSecondKey, datedMs }: Draw): RawGitObject {
   const key = isSecondKey && (who === 'anna' || who === 'bert') ? { key: secondKeys[who] } : {};
   return say(who, type, subject, policy.sha256, { datedMs, ...key, ...FLAWS[flaw] });
 }
 
-const judged = (draws: readonly Draw[]) =>
+const verifyDraws = (draws: readonly Draw[]) =>
   readingsOf({
     policy,
-    objects: draws.map(objectOf),
+    objects: draws.map(buildStatement),
     seenMs: draws.length === 0 ? [null] : draws.map(({ seenMs }) => seenMs),
   });
 
-describe('no combination of statements', () => {
-  it('by people who may not approve is ever ready', async () => {
+describe('any combination of statements', () => {
+  it('is never ready without an approver', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(draw(['anna', 'dora', 'mallory', 'emil']), { maxLength: 8 }), async (draws) => {
-        expect(evaluate(await judged(draws)).state).not.toBe('ready');
+        expect(evaluate(await verifyDraws(draws)).state).not.toBe('ready');
       }),
       { numRuns: 150 },
     );
   });
 
-  it('by one approver alone, with whoever else, is ever ready', async () => {
+  it('is never ready with only one approver', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(draw(['anna', 'dora', 'mallory', 'bert']), { maxLength: 8 }), async (draws) => {
-        expect(evaluate(await judged(draws)).state).not.toBe('ready');
+        expect(evaluate(await verifyDraws(draws)).state).not.toBe('ready');
       }),
       { numRuns: 150 },
     );
   });
 
-  it('is ready without a whole request and a whole approval by each of two approvers, and none is with a rejection', async () => {
+  it('is ready only with a valid request, two valid approvals and no rejection', async () => {
     let ready = 0;
     await fc.assert(
       fc.asyncProperty(
-        // The core of an honest request, each part of it flawed now and then, so that some are ready in every run.
+        // Start from an occasionally flawed but complete request, so that every run has ready cases.
         fc
           .tuple(
             draw(['anna'], ['request']),
@@ -136,21 +136,23 @@ describe('no combination of statements', () => {
           )
           .map(([asked, first, second, more]) => [asked, first, second, ...more]),
         async (draws) => {
-          const statements = await judged(draws);
-          const found = evaluate(statements);
-          const isWhole = ({ flaw }: Draw) => ['none', 'tag', 'nonce'].includes(flaw);
+          const statements = await verifyDraws(draws);
+          const evaluation = evaluate(statements);
+          const isValid = ({ flaw }: Draw) => ['none', 'tag', 'nonce'].includes(flaw);
           const by = (type: Draw['type']) =>
-            new Set(draws.filter((one) => one.type === type && isWhole(one)).map(({ who }) => who));
-          if (found.state !== 'ready') return;
+            new Set(draws.filter((one) => one.type === type && isValid(one)).map(({ who }) => who));
+          if (evaluation.state !== 'ready') return;
           ready += 1;
           expect(by('request').has('anna') || by('request').has('dora')).toBe(true);
           expect(by('approve').has('bert') && by('approve').has('cleo')).toBe(true);
-          expect(new Set(found.approvals.map(({ principal }) => principal)).size).toBe(found.approvals.length);
-          expect(new Set(found.nonces).size).toBe(found.nonces.length);
-          const [no] = await judged([
+          expect(new Set(evaluation.approvals.map(({ principal }) => principal)).size).toBe(
+            evaluation.approvals.length,
+          );
+          expect(new Set(evaluation.nonces).size).toBe(evaluation.nonces.length);
+          const [rejection] = await verifyDraws([
             { who: 'cleo', type: 'reject', flaw: 'none', isSecondKey: false, seenMs: NOW, datedMs: NOW - HOUR },
           ]);
-          expect(evaluate([...statements, no!]).state).toBe('rejected');
+          expect(evaluate([...statements, rejection!]).state).toBe('rejected');
           expect(evaluate(statements, { policy: null }).state).toBe('refused');
           expect(
             evaluate(statements, {
@@ -160,7 +162,7 @@ describe('no combination of statements', () => {
           const spent = {
             ids: new Set<string>(),
             subjects: new Set<string>(),
-            nonces: new Set(found.nonces),
+            nonces: new Set(evaluation.nonces),
             sinceMs: 0,
           };
           expect(evaluate(statements, { spent }).nonces.filter((one) => spent.nonces.has(one))).toEqual([]);
@@ -171,18 +173,18 @@ describe('no combination of statements', () => {
     expect(ready).toBeGreaterThan(0);
   });
 
-  it('is judged otherwise in another order', async () => {
+  it('gives the same result in any order', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(draw(['anna', 'bert', 'cleo', 'dora', 'mallory']), { maxLength: 8 }),
         fc.infiniteStream(fc.nat()),
         async (draws, noise) => {
-          const statements = await judged(draws);
+          const statements = await verifyDraws(draws);
           const shuffled = statements
             .map((one) => ({ one, rank: noise.next().value as number }))
             .sort((a, b) => a.rank - b.rank)
             .map(({ one }) => one);
-          const words = ({
+          const summarize = ({
             state,
             reason,
             missing,
@@ -199,7 +201,7 @@ describe('no combination of statements', () => {
             approvals,
             nonces,
           });
-          expect(words(evaluate(shuffled))).toEqual(words(evaluate(statements)));
+          expect(summarize(evaluate(shuffled))).toEqual(summarize(evaluate(statements)));
         },
       ),
       { numRuns: 100 },
@@ -207,7 +209,7 @@ describe('no combination of statements', () => {
   });
 });
 
-it('readings of any shape end in a standing that is never ready', () => {
+it('malformed statement readings never make a request ready', () => {
   const statement = fc.record(
     {
       type: fc.constantFrom('request', 'approve', 'reject', 'withdraw', 'policy', 'force'),
@@ -244,8 +246,8 @@ it('readings of any shape end in a standing that is never ready', () => {
   fc.assert(
     fc.property(fc.array(seen, { maxLength: 8 }), (statements) => {
       // None of them names the policy in effect, so none can count.
-      const found = evaluate(statements as unknown as readonly SeenStatement[]);
-      expect(found.state).not.toBe('ready');
+      const evaluation = evaluate(statements as unknown as readonly SeenStatement[]);
+      expect(evaluation.state).not.toBe('ready');
     }),
   );
 });

@@ -1,4 +1,4 @@
-// OpenPGP keys and signatures that gpg would not write, each with its verdict; gpgv is asked too where it is right.
+// Tests the verdicts for crafted OpenPGP keys and signatures, and cross-checks them with gpgv where it agrees.
 
 import { afterAll, describe, expect, it } from 'vitest';
 import { judge } from '../../../src/core/state/trust/judge.ts';
@@ -40,7 +40,8 @@ const plain = ring(key, certifyUser(key));
 const now = AT.getTime() / 1000;
 const DAY = 86_400;
 
-const signed = (bent: PgpSignature = {}, type = 0, by = key): Buffer => packet(2, pgpSign(by, type, payload, bent));
+const signed = (overrides: PgpSignature = {}, type = 0, by = key): Buffer =>
+  packet(2, pgpSign(by, type, payload, overrides));
 const bySubkey = (): Buffer => signed({}, 0, subkey);
 const withSubkey = (...signatures: readonly Buffer[]): Buffer =>
   ring(key, certifyUser(key), bound(subkey, ...signatures));
@@ -53,15 +54,15 @@ type Row = readonly [
 ];
 
 const SIGNATURES: readonly Row[] = [
-  ['a signature by hand', 'ok', () => ({ signature: signed(), gpgv: 'good' })],
+  ['a valid signature', 'ok', () => ({ signature: signed(), gpgv: 'good' })],
   ['SHA-512', 'ok', () => ({ signature: signed({ hash: 'sha512' }), gpgv: 'good' })],
   ['SHA-1', 'hash-refused', () => ({ signature: signed({ hash: 'sha1' }) })],
   ['a text signature', 'not-binary-signature', () => ({ signature: signed({}, 1) })],
   ['a certification in its place', 'not-binary-signature', () => ({ signature: certifyUser(key) })],
   ['version 3', 'signature-version', () => ({ signature: signed({ version: 3 }) })],
   ['version 6', 'signature-version', () => ({ signature: signed({ version: 6 }) })],
-  ['the number of DSA', 'weak-key', () => ({ signature: signed({ algorithm: 17 }) })],
-  ['the number of an encryption key', 'key-type-refused', () => ({ signature: signed({ algorithm: 18 }) })],
+  ['the DSA algorithm ID', 'weak-key', () => ({ signature: signed({ algorithm: 17 }) })],
+  ['an encryption algorithm ID', 'key-type-refused', () => ({ signature: signed({ algorithm: 18 }) })],
   ['no creation time', 'no-signature-date', () => ({ signature: signed({ only: [issuer(key)] }) })],
   [
     'a creation time that is not signed',
@@ -92,8 +93,8 @@ const SIGNATURES: readonly Row[] = [
     'critical-subpacket',
     () => ({ signature: signed({ unhashed: [sub(101, [1], true)] }) }),
   ],
-  ['an expiry ahead', 'ok', () => ({ signature: signed({ hashed: [expiresAfter(1000 * DAY)] }) })],
-  ['an expiry since', 'signature-expired-since', () => ({ signature: signed({ hashed: [expiresAfter(DAY)] }) })],
+  ['a future expiry', 'ok', () => ({ signature: signed({ hashed: [expiresAfter(1000 * DAY)] }) })],
+  ['a past expiry', 'signature-expired-since', () => ({ signature: signed({ hashed: [expiresAfter(DAY)] }) })],
   [
     'an expiry before the date of the commit',
     'signature-expired',
@@ -193,7 +194,7 @@ const KEYS: readonly Row[] = [
     }),
   ],
   [
-    'a subkey bound by a stranger',
+    'a subkey bound by another key',
     'key-not-bound',
     () => ({
       signature: bySubkey(),
@@ -240,7 +241,7 @@ const KEYS: readonly Row[] = [
   ['an RSA key bound with SHA-1', 'weak-self-signature', weaklyBound],
   ['a key without a user id', 'key-not-bound', () => ({ signature: signed(), keyring: packet(6, key.body) })],
   [
-    'a user id that only a stranger certified',
+    'a user ID certified only by another key',
     'key-not-bound',
     () => ({ signature: signed(), keyring: ring(key, certifyUser(key, {}, 0x13, other)) }),
   ],
@@ -294,7 +295,7 @@ const KEYS: readonly Row[] = [
     }),
   ],
   [
-    'a living subkey of a key expired since',
+    'an unexpired subkey of an expired key',
     'key-expired-since',
     () => ({
       signature: bySubkey(),
@@ -318,7 +319,7 @@ const KEYS: readonly Row[] = [
     }),
   ],
   [
-    'an expiry extended after the time of judging',
+    'an expiry extended after the verification time',
     'key-expired-since',
     () => ({
       signature: signed(),
@@ -349,14 +350,14 @@ const KEYS: readonly Row[] = [
 ];
 
 function weaklyBound() {
-  const made = ['--cert-digest-algo', 'SHA1', '--faked-system-time', '20240101T000000!'];
-  m.gpg([...made, '--quick-gen-key', 'Old <old@example.com>', 'rsa2048', 'sign', 'never']);
+  const options = ['--cert-digest-algo', 'SHA1', '--faked-system-time', '20240101T000000!'];
+  m.gpg([...options, '--quick-gen-key', 'Old <old@example.com>', 'rsa2048', 'sign', 'never']);
   const text = m.gpgSign('Old <old@example.com>', payload);
   return { signature: unarmor(text), keyring: m.gpg(['--export', 'Old <old@example.com>']) };
 }
 
-const revoke = (bent: PgpSignature = {}, by = key): Buffer =>
-  signKey(key, 0x20, { created: DATED + 1000, ...bent }, by);
+const revoke = (overrides: PgpSignature = {}, by = key): Buffer =>
+  signKey(key, 0x20, { created: DATED + 1000, ...overrides }, by);
 const REVOCATIONS: readonly Row[] = [
   [
     'a revocation without a reason',
@@ -409,12 +410,12 @@ const REVOCATIONS: readonly Row[] = [
     () => ({ signature: signed(), keyring: Buffer.concat([revoke({ hashed: [sub(101, [1], true)] }), plain]) }),
   ],
   [
-    'a revocation by a stranger',
+    'a revocation by another key',
     'ok',
     () => ({ signature: signed(), keyring: Buffer.concat([plain, revoke({}, other)]) }),
   ],
   [
-    'a revocation that a stranger forged in the name of the key',
+    'a revocation with a forged issuer',
     'ok',
     () => ({
       signature: signed(),
@@ -512,28 +513,28 @@ const REVOCATIONS: readonly Row[] = [
 ];
 
 describe.each([
-  ['OpenPGP signatures by hand', SIGNATURES],
-  ['OpenPGP keys by hand', KEYS],
-  ['OpenPGP revocations by hand', REVOCATIONS],
+  ['crafted OpenPGP signatures', SIGNATURES],
+  ['crafted OpenPGP keys', KEYS],
+  ['crafted OpenPGP revocations', REVOCATIONS],
 ])('%s', (_title, rows) => {
   it.each(rows)('%s: %s', async (_name, reason, make) => {
     const { signature, keyring = plain, gpgv } = make();
     const roots = await parseTrustRoots({ keyring });
     expect(roots.refusal).toBeNull();
     const bytes = insertSignature(payload, pgpArmor(signature));
-    const judgement = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT);
-    expect(`${judgement.reason} ${judgement.detail}`).toMatch(new RegExp(`^${reason} `));
-    expect(judgement.verdict).toBe(REASONS[reason].verdict);
-    if (judgement.verdict !== 'invalid') {
+    const verification = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT);
+    expect(`${verification.reason} ${verification.detail}`).toMatch(new RegExp(`^${reason} `));
+    expect(verification.verdict).toBe(REASONS[reason].verdict);
+    if (verification.verdict !== 'invalid') {
       const signer = [key, other].map(({ fingerprint }) => fingerprint.toUpperCase());
-      expect(signer).toContain(judgement.fingerprint);
+      expect(signer).toContain(verification.fingerprint);
     }
-    if (gpgv) expect(askGpgv(keyring, signature), 'what gpgv says').toBe(gpgv);
+    if (gpgv) expect(verifyWithGpgv(keyring, signature), 'gpgv verdict').toBe(gpgv);
   });
 });
 
 /** Only an unqualified GOODSIG is good: gpgv also exits 0 for expired and revoked keys. */
-function askGpgv(keyring: Buffer, signature: Buffer): 'good' | 'bad' {
+function verifyWithGpgv(keyring: Buffer, signature: Buffer): 'good' | 'bad' {
   const files = [m.write('ring.gpg', keyring), m.write('detached.sig', signature), m.write('payload', payload)];
   const { text } = m.attempt('gpgv', ['--status-fd', '1', '--keyring', ...files]);
   return /^\[GNUPG:\] GOODSIG /m.test(text) ? 'good' : 'bad';

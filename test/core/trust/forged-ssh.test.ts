@@ -1,5 +1,5 @@
-// SSH signatures, keys, certificates and revocation lists bent field by field, each with its verdict; ssh-keygen is
-// asked too where it is right.
+// Tests the verdicts for crafted SSH signatures, certificates and KRLs, and cross-checks with ssh-keygen where it
+// agrees.
 
 import { afterAll, describe, expect, it } from 'vitest';
 import { type JudgeOptions, judge } from '../../../src/core/state/trust/judge.ts';
@@ -51,11 +51,11 @@ type Row = readonly [
   name: string,
   reason: ReasonCode,
   make: () => { readonly armor: string; readonly options?: JudgeOptions; readonly revoked?: Buffer },
-  /** What ssh-keygen says of it, at the date of the commit. */
+  /** The verdict of ssh-keygen at the date of the commit. */
   sshKeygen?: 'good' | 'bad',
 ];
 
-const by = (key: HandKey, bent?: HandSignature) => ({ armor: handSign(key, payload, bent) });
+const signWith = (key: HandKey, overrides?: HandSignature) => ({ armor: handSign(key, payload, overrides) });
 const flip = (raw: Buffer): Buffer => Buffer.concat([Buffer.of(raw[0]! ^ 1), raw.subarray(1)]);
 
 const P256_ORDER = BigInt('0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551');
@@ -91,83 +91,90 @@ function ecdsaBlob(curve: string, point: Buffer, type = 'ecdsa-sha2-nistp256'): 
 
 const point = p256.blob.subarray(-65);
 const SIGNATURES: readonly Row[] = [
-  ['Ed25519', 'ok', () => by(ed), 'good'],
-  ['ECDSA P-256', 'ok', () => by(p256), 'good'],
-  ['ECDSA P-384', 'ok', () => by(p384), 'good'],
-  ['ECDSA P-521', 'ok', () => by(p521), 'good'],
-  ['RSA', 'ok', () => by(rsa), 'good'],
-  ['Ed25519 on a token', 'ok', () => by(touch), 'good'],
-  ['ECDSA on a token', 'ok', () => by(touch256), 'good'],
-  ['s negated (ECDSA is malleable)', 'ok', () => by(p256, { bend: negated }), 'good'],
-  ['s unreduced in Ed25519', 'bad-signature', () => by(ed, { bend: unreduced })],
-  ['a flipped bit in Ed25519', 'bad-signature', () => by(ed, { bend: flip }), 'bad'],
-  ['a flipped bit in ECDSA', 'bad-signature', () => by(p256, { bend: flip }), 'bad'],
-  ['a flipped bit in RSA', 'bad-signature', () => by(rsa, { bend: flip }), 'bad'],
-  ['Ed25519 of 63 bytes', 'malformed-ssh-signature', () => by(ed, { bend: (raw) => raw.subarray(1) }), 'bad'],
+  ['Ed25519', 'ok', () => signWith(ed), 'good'],
+  ['ECDSA P-256', 'ok', () => signWith(p256), 'good'],
+  ['ECDSA P-384', 'ok', () => signWith(p384), 'good'],
+  ['ECDSA P-521', 'ok', () => signWith(p521), 'good'],
+  ['RSA', 'ok', () => signWith(rsa), 'good'],
+  ['Ed25519 on a token', 'ok', () => signWith(touch), 'good'],
+  ['ECDSA on a token', 'ok', () => signWith(touch256), 'good'],
+  ['s negated (ECDSA is malleable)', 'ok', () => signWith(p256, { bend: negated }), 'good'],
+  ['s unreduced in Ed25519', 'bad-signature', () => signWith(ed, { bend: unreduced })],
+  ['a flipped bit in Ed25519', 'bad-signature', () => signWith(ed, { bend: flip }), 'bad'],
+  ['a flipped bit in ECDSA', 'bad-signature', () => signWith(p256, { bend: flip }), 'bad'],
+  ['a flipped bit in RSA', 'bad-signature', () => signWith(rsa, { bend: flip }), 'bad'],
+  ['Ed25519 of 63 bytes', 'malformed-ssh-signature', () => signWith(ed, { bend: (raw) => raw.subarray(1) }), 'bad'],
   [
     'Ed25519 of 65 bytes',
     'malformed-ssh-signature',
-    () => by(ed, { bend: (raw) => Buffer.concat([raw, Buffer.of(0)]) }),
+    () => signWith(ed, { bend: (raw) => Buffer.concat([raw, Buffer.of(0)]) }),
     'bad',
   ],
   [
     'RSA with a zero in front',
     'malformed-ssh-signature',
-    () => by(rsa, { bend: (raw) => Buffer.concat([Buffer.of(0), raw]) }),
+    () => signWith(rsa, { bend: (raw) => Buffer.concat([Buffer.of(0), raw]) }),
     'bad',
   ],
-  // Cut at its end: OpenSSH takes one without its leading zeros, and one in 256 has some.
-  ['RSA that is short', 'malformed-ssh-signature', () => by(rsa, { bend: (raw) => raw.subarray(0, -1) }), 'bad'],
-  ['RSA over SHA-256 named SHA-512', 'bad-signature', () => by(rsa, { digest: 'sha256' }), 'bad'],
+  // Truncate the end: OpenSSH accepts a signature without leading zeros, and one in 256 starts with a zero.
+  ['RSA that is short', 'malformed-ssh-signature', () => signWith(rsa, { bend: (raw) => raw.subarray(0, -1) }), 'bad'],
+  ['RSA over SHA-256 named SHA-512', 'bad-signature', () => signWith(rsa, { digest: 'sha256' }), 'bad'],
   [
     'ECDSA with needless zeros',
     'malformed-ssh-signature',
-    () => by(p256, { encoded: () => Buffer.concat([wire(Buffer.of(0, 1)), wire(Buffer.of(1))]) }),
+    () => signWith(p256, { encoded: () => Buffer.concat([wire(Buffer.of(0, 1)), wire(Buffer.of(1))]) }),
   ],
   [
     'ECDSA with a negative number',
     'malformed-ssh-signature',
-    () => by(p256, { encoded: () => Buffer.concat([wire(Buffer.of(0x80)), wire(Buffer.of(1))]) }),
+    () => signWith(p256, { encoded: () => Buffer.concat([wire(Buffer.of(0x80)), wire(Buffer.of(1))]) }),
     'bad',
   ],
   [
     'ECDSA with r = 0',
     'malformed-ssh-signature',
-    () => by(p256, { encoded: () => Buffer.concat([wire(''), wire(Buffer.of(1))]) }),
+    () => signWith(p256, { encoded: () => Buffer.concat([wire(''), wire(Buffer.of(1))]) }),
     'bad',
   ],
   [
     'ECDSA with r beyond the order',
     'bad-signature',
-    () => by(p256, { bend: (raw) => Buffer.concat([Buffer.alloc(32, 255), raw.subarray(32)]) }),
+    () => signWith(p256, { bend: (raw) => Buffer.concat([Buffer.alloc(32, 255), raw.subarray(32)]) }),
     'bad',
   ],
   [
     'ECDSA with a number too long',
     'malformed-ssh-signature',
-    () => by(p256, { encoded: (raw) => Buffer.concat([mpint(Buffer.alloc(33, 1)), raw]) }),
+    () => signWith(p256, { encoded: (raw) => Buffer.concat([mpint(Buffer.alloc(33, 1)), raw]) }),
     'bad',
   ],
   [
     'a third number in ECDSA',
     'malformed-ssh-signature',
-    () => by(p256, { encoded: (raw) => Buffer.concat([raw, mpint(Buffer.of(1))]) }),
+    () => signWith(p256, { encoded: (raw) => Buffer.concat([raw, mpint(Buffer.of(1))]) }),
     'bad',
   ],
-  ['a curve of another name', 'malformed-key', () => by(p256, { keyBlob: ecdsaBlob('nistp384', point) }), 'bad'],
+  ['a curve of another name', 'malformed-key', () => signWith(p256, { keyBlob: ecdsaBlob('nistp384', point) }), 'bad'],
   [
     'a point off the curve',
     'malformed-key',
     () =>
-      by(p256, { keyBlob: ecdsaBlob('nistp256', Buffer.concat([point.subarray(0, 64), Buffer.of(point[64]! ^ 1)])) }),
+      signWith(p256, {
+        keyBlob: ecdsaBlob('nistp256', Buffer.concat([point.subarray(0, 64), Buffer.of(point[64]! ^ 1)])),
+      }),
     'bad',
   ],
-  ['the point at infinity', 'malformed-key', () => by(p256, { keyBlob: ecdsaBlob('nistp256', Buffer.of(0)) }), 'bad'],
+  [
+    'the point at infinity',
+    'malformed-key',
+    () => signWith(p256, { keyBlob: ecdsaBlob('nistp256', Buffer.of(0)) }),
+    'bad',
+  ],
   [
     'a compressed point',
     'malformed-key',
     () =>
-      by(p256, {
+      signWith(p256, {
         keyBlob: ecdsaBlob('nistp256', Buffer.concat([Buffer.of(2 + (point[64]! & 1)), point.subarray(1, 33)])),
       }),
   ],
@@ -175,7 +182,7 @@ const SIGNATURES: readonly Row[] = [
     'an RSA key with needless zeros',
     'malformed-key',
     () =>
-      by(rsa, {
+      signWith(rsa, {
         keyBlob: Buffer.concat([
           wire('ssh-rsa'),
           wire(Buffer.of(0, 1, 0, 1)),
@@ -183,51 +190,61 @@ const SIGNATURES: readonly Row[] = [
         ]),
       }),
   ],
-  ['RSA of 1024 bits', 'weak-key', () => by(weak), 'good'],
-  ['RSA with the exponent 1', 'weak-key', () => by(unsound, { bend: () => paddedDigest(payload) })],
-  ['a DSA key', 'key-type-refused', () => by(ed, { keyBlob: Buffer.concat([wire('ssh-dss'), wire('x')]) }), 'bad'],
-  ['an unknown key type', 'key-type-refused', () => by(ed, { keyBlob: wire('ssh-ed448') }), 'bad'],
-  ['an empty key', 'key-type-refused', () => by(ed, { keyBlob: wire('') }), 'bad'],
-  ['a cut key', 'malformed-key', () => by(ed, { keyBlob: ed.blob.subarray(0, -1) }), 'bad'],
-  ['a token that was not touched', 'no-user-presence', () => by(touch256, { flags: 0 }), 'good'],
-  ['a token with verification only', 'no-user-presence', () => by(touch, { flags: 4 })],
+  ['RSA of 1024 bits', 'weak-key', () => signWith(weak), 'good'],
+  ['RSA with the exponent 1', 'weak-key', () => signWith(unsound, { bend: () => paddedDigest(payload) })],
+  [
+    'a DSA key',
+    'key-type-refused',
+    () => signWith(ed, { keyBlob: Buffer.concat([wire('ssh-dss'), wire('x')]) }),
+    'bad',
+  ],
+  ['an unknown key type', 'key-type-refused', () => signWith(ed, { keyBlob: wire('ssh-ed448') }), 'bad'],
+  ['an empty key', 'key-type-refused', () => signWith(ed, { keyBlob: wire('') }), 'bad'],
+  ['a cut key', 'malformed-key', () => signWith(ed, { keyBlob: ed.blob.subarray(0, -1) }), 'bad'],
+  ['a token that was not touched', 'no-user-presence', () => signWith(touch256, { flags: 0 }), 'good'],
+  ['a token with verification only', 'no-user-presence', () => signWith(touch, { flags: 4 })],
   [
     'a token with PIN where it is demanded',
     'ok',
-    () => ({ ...by(touch, { flags: 5 }), options: { requireUserVerification: true } }),
+    () => ({ ...signWith(touch, { flags: 5 }), options: { requireUserVerification: true } }),
   ],
   [
     'a touch written in afterwards',
     'bad-signature',
-    () => by(touch, { flags: 0, writtenFlags: Buffer.from([1, 0, 0, 0, 7]) }),
+    () => signWith(touch, { flags: 0, writtenFlags: Buffer.from([1, 0, 0, 0, 7]) }),
     'bad',
   ],
   [
     'another counter written in',
     'bad-signature',
-    () => by(touch256, { writtenFlags: Buffer.from([1, 0, 0, 0, 8]) }),
+    () => signWith(touch256, { writtenFlags: Buffer.from([1, 0, 0, 0, 8]) }),
     'bad',
   ],
-  ['a token signature for a web site', 'bad-signature', () => by(touch, { application: 'https://x' }), 'bad'],
+  ['a token signature for a web site', 'bad-signature', () => signWith(touch, { application: 'https://x' }), 'bad'],
   [
     'a token signature without its flags',
     'malformed-ssh-signature',
-    () => by(touch, { writtenFlags: Buffer.alloc(0) }),
+    () => signWith(touch, { writtenFlags: Buffer.alloc(0) }),
     'bad',
   ],
   [
     'a WebAuthn signature',
     'algorithm-mismatch',
-    () => by(touch256, { algorithm: 'webauthn-sk-ecdsa-sha2-nistp256@openssh.com' }),
+    () => signWith(touch256, { algorithm: 'webauthn-sk-ecdsa-sha2-nistp256@openssh.com' }),
     'bad',
   ],
-  ['a token signature of a plain key', 'algorithm-mismatch', () => by(ed, { algorithm: touch.type }), 'bad'],
-  ['a plain signature of a token', 'algorithm-mismatch', () => by(touch, { algorithm: 'ssh-ed25519' }), 'bad'],
-  ['an algorithm that is no name', 'malformed-ssh-signature', () => by(ed, { algorithm: 'ssh-ed25519\n' }), 'bad'],
-  ['an empty algorithm', 'algorithm-mismatch', () => by(ed, { algorithm: '' }), 'bad'],
-  ['the namespace git with a NUL', 'wrong-namespace', () => by(ed, { namespace: 'git\0' }), 'bad'],
-  ['an empty namespace', 'wrong-namespace', () => by(ed, { namespace: '' }), 'bad'],
-  ['the namespace GIT', 'wrong-namespace', () => by(ed, { namespace: 'GIT' }), 'bad'],
+  ['a token signature of a plain key', 'algorithm-mismatch', () => signWith(ed, { algorithm: touch.type }), 'bad'],
+  ['a plain signature of a token', 'algorithm-mismatch', () => signWith(touch, { algorithm: 'ssh-ed25519' }), 'bad'],
+  [
+    'an algorithm that is no name',
+    'malformed-ssh-signature',
+    () => signWith(ed, { algorithm: 'ssh-ed25519\n' }),
+    'bad',
+  ],
+  ['an empty algorithm', 'algorithm-mismatch', () => signWith(ed, { algorithm: '' }), 'bad'],
+  ['the namespace git with a NUL', 'wrong-namespace', () => signWith(ed, { namespace: 'git\0' }), 'bad'],
+  ['an empty namespace', 'wrong-namespace', () => signWith(ed, { namespace: '' }), 'bad'],
+  ['the namespace GIT', 'wrong-namespace', () => signWith(ed, { namespace: 'GIT' }), 'bad'],
 ];
 
 /** EMSA-PKCS1-v1_5 of the SSHSIG over SHA-512, to 2048 bits. */
@@ -240,14 +257,14 @@ function paddedDigest(message: Buffer): Buffer {
 }
 
 /** A commit signed by `subject` under a certificate. */
-function certified(bent: HandCertificate = {}, ca = authority, subject = ed, how: HandSignature = {}) {
-  return by(subject, { ...how, keyBlob: handCertify(ca, subject, bent) });
+function certified(overrides: HandCertificate = {}, ca = authority, subject = ed, how: HandSignature = {}) {
+  return signWith(subject, { ...how, keyBlob: handCertify(ca, subject, overrides) });
 }
 
 const option = (name: string, value = ''): Buffer => Buffer.concat([wire(name), wire(value)]);
 const seconds = BigInt(AT.getTime() / 1000);
 const CERTIFICATES: readonly Row[] = [
-  ['a certificate by hand', 'ok', () => certified(), 'good'],
+  ['a valid certificate', 'ok', () => certified(), 'good'],
   ['a certificate of an ECDSA key', 'ok', () => certified({}, authority, p256), 'good'],
   ['a certificate of an RSA key', 'ok', () => certified({}, authority, rsa), 'good'],
   ['a certificate of a token', 'ok', () => certified({}, authority, touch), 'good'],
@@ -321,8 +338,13 @@ const CERTIFICATES: readonly Row[] = [
   ['valid until this second', 'certificate-expired-since', () => certified({ validBefore: seconds })],
   ['valid until the next second', 'ok', () => certified({ validBefore: seconds + 1n })],
   ['expired in the second of the commit', 'key-expired', () => certified({ validBefore: BigInt(DATED) }), 'bad'],
-  ['a life upside down', 'not-yet-valid', () => certified({ validAfter: seconds, validBefore: 1n }), 'bad'],
-  ['a life without end', 'ok', () => certified({ validAfter: 0n, validBefore: 2n ** 64n - 1n }), 'good'],
+  [
+    'a validity period that ends before it starts',
+    'not-yet-valid',
+    () => certified({ validAfter: seconds, validBefore: 1n }),
+    'bad',
+  ],
+  ['an unlimited validity period', 'ok', () => certified({ validAfter: 0n, validBefore: 2n ** 64n - 1n }), 'good'],
 ];
 
 const u32 = (value: number): Buffer =>
@@ -360,7 +382,7 @@ const LISTS: readonly Row[] = [
     () => list(certificates('', section(0x21, Buffer.concat([u64(40n), u64(41n)])))),
   ],
   [
-    'a range upside down',
+    'an inverted range',
     'bad-revocation-list',
     () => list(certificates('', section(0x21, Buffer.concat([u64(42n), u64(40n)])))),
   ],
@@ -404,9 +426,9 @@ const LISTS: readonly Row[] = [
 ];
 
 const TABLE = {
-  'SSH signatures by hand': SIGNATURES,
-  'SSH certificates by hand': CERTIFICATES,
-  'revocation lists by hand': LISTS,
+  'crafted SSH signatures': SIGNATURES,
+  'crafted SSH certificates': CERTIFICATES,
+  'crafted revocation lists': LISTS,
 };
 
 for (const [title, rows] of Object.entries(TABLE))
@@ -416,15 +438,15 @@ for (const [title, rows] of Object.entries(TABLE))
         const { armor, options, revoked } = make();
         const roots = await parseTrustRoots({ allowedSigners: signerLines, ...(revoked ? { revoked } : {}) });
         const bytes = insertSignature(payload, armor);
-        const judgement = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT, options);
-        expect(`${judgement.reason} ${judgement.detail}`).toMatch(new RegExp(`^${reason} `));
-        expect(judgement.verdict).toBe(REASONS[reason].verdict);
-        if (sshKeygen) expect(askSshKeygen(armor), 'what ssh-keygen says').toBe(sshKeygen);
+        const verification = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT, options);
+        expect(`${verification.reason} ${verification.detail}`).toMatch(new RegExp(`^${reason} `));
+        expect(verification.verdict).toBe(REASONS[reason].verdict);
+        if (sshKeygen) expect(verifyWithSshKeygen(armor), 'ssh-keygen verdict').toBe(sshKeygen);
       });
   });
 
-/** As git asks it: find the principals at the date of the commit, then verify for the first. */
-function askSshKeygen(armor: string): 'good' | 'bad' {
+/** Calls ssh-keygen as git does: it finds the principals at the commit date, then verifies for the first one. */
+function verifyWithSshKeygen(armor: string): 'good' | 'bad' {
   const signature = m.write('sig', armor);
   const signers = m.write('signers', `${signerLines}\n`);
   const time = `-Overify-time=${new Date(DATED * 1000).toISOString().replace(/[-:T]|\.\d+Z/g, '')}Z`;

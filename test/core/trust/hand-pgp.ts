@@ -72,7 +72,7 @@ export const issuerId = (key: PgpKey): Buffer => sub(16, Buffer.from(key.fingerp
 
 export interface PgpSignature {
   readonly created?: number;
-  /** Instead of creation time and issuer. */
+  /** Replaces the default creation time and issuer subpackets. */
   readonly only?: readonly Buffer[];
   readonly hashed?: readonly Buffer[];
   readonly unhashed?: readonly Buffer[];
@@ -82,15 +82,15 @@ export interface PgpSignature {
 }
 
 /** The body of a signature packet over `data`. */
-export function pgpSign(key: PgpKey, type: number, data: Buffer, bent: PgpSignature = {}): Buffer {
-  const hash = bent.hash ?? 'sha256';
+export function pgpSign(key: PgpKey, type: number, data: Buffer, overrides: PgpSignature = {}): Buffer {
+  const hash = overrides.hash ?? 'sha256';
   const hashed = Buffer.concat([
-    ...(bent.only ?? [createdAt(bent.created ?? DATED), issuer(key)]),
-    ...(bent.hashed ?? []),
+    ...(overrides.only ?? [createdAt(overrides.created ?? DATED), issuer(key)]),
+    ...(overrides.hashed ?? []),
   ]);
-  const unhashed = Buffer.concat(bent.unhashed ?? (bent.only ? [] : [issuerId(key)])); // gpg wants the short id
+  const unhashed = Buffer.concat(overrides.unhashed ?? (overrides.only ? [] : [issuerId(key)])); // gpg wants the short id
   const head = Buffer.concat([
-    Buffer.of(bent.version ?? 4, type, bent.algorithm ?? 22, HASH[hash]),
+    Buffer.of(overrides.version ?? 4, type, overrides.algorithm ?? 22, HASH[hash]),
     u16(hashed.length),
     hashed,
   ]);
@@ -115,26 +115,29 @@ export const SIGN = 0x02;
 export const CERTIFY = 0x01;
 export const USER = 'Hand <hand@example.com>';
 
-export function certifyUser(key: PgpKey, bent: PgpSignature = {}, type = 0x13, by = key): Buffer {
+export function certifyUser(key: PgpKey, overrides: PgpSignature = {}, type = 0x13, by = key): Buffer {
   const id = Buffer.from(USER);
   const data = Buffer.concat([keyData(key.body), Buffer.of(0xb4), u32(id.length), id]);
-  return packet(2, pgpSign(by, type, data, { created: DATED - 900_000, hashed: [flags(SIGN | CERTIFY)], ...bent }));
+  return packet(
+    2,
+    pgpSign(by, type, data, { created: DATED - 900_000, hashed: [flags(SIGN | CERTIFY)], ...overrides }),
+  );
 }
 
 /** Key-level signatures: direct (0x1f) and revocation (0x20). */
-export function signKey(key: PgpKey, type: number, bent: PgpSignature = {}, by = key): Buffer {
-  return packet(2, pgpSign(by, type, keyData(key.body), bent));
+export function signKey(key: PgpKey, type: number, overrides: PgpSignature = {}, by = key): Buffer {
+  return packet(2, pgpSign(by, type, keyData(key.body), overrides));
 }
 
-export function signBack(key: PgpKey, subkey: PgpKey, bent: PgpSignature = {}): Buffer {
+export function signBack(key: PgpKey, subkey: PgpKey, overrides: PgpSignature = {}): Buffer {
   const data = Buffer.concat([keyData(key.body), keyData(subkey.body)]);
-  return sub(32, pgpSign(subkey, 0x19, data, { created: DATED - 900_000, ...bent }));
+  return sub(32, pgpSign(subkey, 0x19, data, { created: DATED - 900_000, ...overrides }));
 }
 
 /** A binding (0x18) or revocation (0x28) of a subkey. */
-export function signSubkey(key: PgpKey, subkey: PgpKey, bent: PgpSignature = {}, type = 0x18, by = key): Buffer {
+export function signSubkey(key: PgpKey, subkey: PgpKey, overrides: PgpSignature = {}, type = 0x18, by = key): Buffer {
   const data = Buffer.concat([keyData(key.body), keyData(subkey.body)]);
-  return packet(2, pgpSign(by, type, data, { created: DATED - 900_000, ...bent }));
+  return packet(2, pgpSign(by, type, data, { created: DATED - 900_000, ...overrides }));
 }
 
 /** The key, its user id and what follows, ready for a keyring. */

@@ -1,5 +1,5 @@
-// Material: keys, signatures and git objects for the trust tests, made with ssh-keygen, gpg and by hand.
-// Everything lives in one temporary folder; `close` ends the agents that gpg started and removes it.
+// Builds keys, signatures and git objects for the trust tests. `close` stops gpg's agents and removes the temporary
+// files.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 
-/** 2024-05-29T16:26:40Z: the date of every commit that says no other. */
+/** The default commit date, 2024-05-29T16:26:40Z. */
 export const DATED = 1_717_000_000;
-/** The time of judging, two days later. */
+/** The verification time, two days later. */
 export const AT = new Date('2024-06-01T00:00:00Z');
 export const TREE = '4b825dc642cb6eb9a060e54bf8d69288fbee4904';
 const PARENT = '1111111111111111111111111111111111111111';
@@ -100,7 +100,7 @@ export function unarmor(text: string): Buffer {
   return Buffer.from(lines.join(''), 'base64');
 }
 
-/** A key of our own making, for signatures that ssh-keygen refuses to make. */
+/** An in-memory key, for signatures that ssh-keygen refuses to create. */
 export interface HandKey {
   readonly type: string;
   readonly blob: Buffer;
@@ -169,17 +169,17 @@ export interface HandCertificate {
   readonly critical?: Buffer;
   readonly extensions?: Buffer;
   readonly reserved?: string;
-  /** In the place of the authority's blob. */
+  /** Replaces the CA's key blob. */
   readonly authorityBlob?: Buffer;
   readonly algorithm?: string;
   readonly digest?: string;
   readonly trailing?: Buffer;
 }
 
-/** A certificate blob for the subject, with any field bent. */
-export function handCertify(authority: HandKey, subject: HandKey, bent: HandCertificate = {}): Buffer {
+/** Builds a certificate blob in which any field can be overridden. */
+export function handCertify(authority: HandKey, subject: HandKey, overrides: HandCertificate = {}): Buffer {
   const [stem, at] = subject.type.split('@');
-  const type = bent.type ?? `${stem}-cert-v01@openssh.com${at === undefined || at === 'openssh.com' ? '' : at}`;
+  const type = overrides.type ?? `${stem}-cert-v01@openssh.com${at === undefined || at === 'openssh.com' ? '' : at}`;
   const fields = subject.blob.subarray(wire(subject.type).length);
   const u64 = (value: bigint): Buffer => {
     const bytes = Buffer.alloc(8);
@@ -190,16 +190,16 @@ export function handCertify(authority: HandKey, subject: HandKey, bent: HandCert
     wire(type),
     wire(Buffer.alloc(32, 7)),
     fields,
-    u64(bent.serial ?? 42n),
-    Buffer.from([0, 0, 0, bent.kind ?? 1]),
-    wire(bent.keyId ?? 'by hand'),
-    wire(Buffer.concat((bent.principals ?? ['deploy@example.com']).map(wire))),
-    u64(bent.validAfter ?? BigInt(DATED - 1000)),
-    u64(bent.validBefore ?? BigInt(AT.getTime() / 1000 + 1000)),
-    wire(bent.critical ?? ''),
-    wire(bent.extensions ?? ''),
-    wire(bent.reserved ?? ''),
-    wire(bent.authorityBlob ?? authority.blob),
+    u64(overrides.serial ?? 42n),
+    Buffer.from([0, 0, 0, overrides.kind ?? 1]),
+    wire(overrides.keyId ?? 'by hand'),
+    wire(Buffer.concat((overrides.principals ?? ['deploy@example.com']).map(wire))),
+    u64(overrides.validAfter ?? BigInt(DATED - 1000)),
+    u64(overrides.validBefore ?? BigInt(AT.getTime() / 1000 + 1000)),
+    wire(overrides.critical ?? ''),
+    wire(overrides.extensions ?? ''),
+    wire(overrides.reserved ?? ''),
+    wire(overrides.authorityBlob ?? authority.blob),
   ]);
   const isRsa = authority.type === 'ssh-rsa';
   const flags = Buffer.from([1, 0, 0, 0, 9]);
@@ -212,11 +212,11 @@ export function handCertify(authority: HandKey, subject: HandKey, bent: HandCert
           createHash('sha256').update(body).digest(),
         ]);
   const signature = Buffer.concat([
-    wire(bent.algorithm ?? (isRsa ? 'rsa-sha2-512' : authority.type)),
-    wire(signRaw(authority, data, bent.digest ?? (isRsa ? 'sha512' : null))),
+    wire(overrides.algorithm ?? (isRsa ? 'rsa-sha2-512' : authority.type)),
+    wire(signRaw(authority, data, overrides.digest ?? (isRsa ? 'sha512' : null))),
     ...(authority.application === null ? [] : [flags]),
   ]);
-  return Buffer.concat([body, wire(signature), bent.trailing ?? Buffer.alloc(0)]);
+  return Buffer.concat([body, wire(signature), overrides.trailing ?? Buffer.alloc(0)]);
 }
 
 export interface HandSignature {
@@ -228,59 +228,59 @@ export interface HandSignature {
   readonly algorithm?: string;
   readonly digest?: string | null;
   readonly keyBlob?: Buffer;
-  /** Of security keys. */
+  /** The flags of a security key signature. */
   readonly flags?: number;
   /** Written in the place of the signed flags and counter. */
   readonly writtenFlags?: Buffer;
   /** Signs for another application than the key's. */
   readonly application?: string;
-  /** Bends the raw signature before it is encoded. */
+  /** Modifies the raw signature before it is encoded. */
   readonly bend?: (raw: Buffer) => Buffer;
-  /** In the place of the whole encoded signature. */
+  /** Replaces the whole encoded signature. */
   readonly encoded?: (raw: Buffer) => Buffer;
   readonly trailing?: Buffer;
   readonly trailingInside?: Buffer;
 }
 
-/** An SSHSIG with any field bent. */
-export function handSign(key: HandKey, payload: Buffer, bent: HandSignature = {}): string {
-  const namespace = bent.namespace ?? 'git';
-  const hash = bent.hash ?? 'sha512';
+/** Builds an SSHSIG in which any field can be overridden. */
+export function handSign(key: HandKey, payload: Buffer, overrides: HandSignature = {}): string {
+  const namespace = overrides.namespace ?? 'git';
+  const hash = overrides.hash ?? 'sha512';
   const inner = createHash(hash).update(payload).digest();
-  const reserved = bent.reserved ?? '';
+  const reserved = overrides.reserved ?? '';
   const signed = Buffer.concat([Buffer.from('SSHSIG'), wire(namespace), wire(reserved), wire(hash), wire(inner)]);
   const isRsa = key.type === 'ssh-rsa';
-  const digest = bent.digest === undefined ? (isRsa ? 'sha512' : null) : bent.digest;
-  const flags = Buffer.from([bent.flags ?? 1, 0, 0, 0, 7]);
+  const digest = overrides.digest === undefined ? (isRsa ? 'sha512' : null) : overrides.digest;
+  const flags = Buffer.from([overrides.flags ?? 1, 0, 0, 0, 7]);
   const data =
     key.application === null
       ? signed
       : Buffer.concat([
           createHash('sha256')
-            .update(bent.application ?? key.application)
+            .update(overrides.application ?? key.application)
             .digest(),
           flags,
           createHash('sha256').update(signed).digest(),
         ]);
   const signature = Buffer.concat([
-    wire(bent.algorithm ?? (isRsa ? 'rsa-sha2-512' : key.type)),
-    wire((bent.encoded ?? ((raw: Buffer) => raw))(signRaw(key, data, digest, bent.bend))),
-    ...(key.application === null ? [] : [bent.writtenFlags ?? flags]),
-    bent.trailingInside ?? Buffer.alloc(0),
+    wire(overrides.algorithm ?? (isRsa ? 'rsa-sha2-512' : key.type)),
+    wire((overrides.encoded ?? ((raw: Buffer) => raw))(signRaw(key, data, digest, overrides.bend))),
+    ...(key.application === null ? [] : [overrides.writtenFlags ?? flags]),
+    overrides.trailingInside ?? Buffer.alloc(0),
   ]);
   const version = Buffer.alloc(4);
-  version.writeUInt32BE(bent.version ?? 1);
+  version.writeUInt32BE(overrides.version ?? 1);
   return armor(
     'SSH',
     Buffer.concat([
-      Buffer.from(bent.magic ?? 'SSHSIG'),
+      Buffer.from(overrides.magic ?? 'SSHSIG'),
       version,
-      wire(bent.keyBlob ?? key.blob),
+      wire(overrides.keyBlob ?? key.blob),
       wire(namespace),
       wire(reserved),
       wire(hash),
       wire(signature),
-      bent.trailing ?? Buffer.alloc(0),
+      overrides.trailing ?? Buffer.alloc(0),
     ]),
   );
 }
@@ -332,7 +332,7 @@ export class Material {
     return this.file(name);
   }
 
-  /** Makes a key pair; answers `TYPE BASE64`. */
+  /** Generates a key pair and returns `TYPE BASE64`. */
   sshKey(name: string, ...args: readonly string[]): string {
     this.run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', '', '-f', this.file(name), ...args]);
     return readFileSync(this.file(`${name}.pub`), 'utf8').trim();
@@ -360,9 +360,9 @@ export class Material {
     return this.run('gpg', [...quiet, '--no-auto-check-trustdb', '--trust-model', 'always', ...args], input);
   }
 
-  /** Makes a key at `made` (gpg's own time format); answers its fingerprint. */
-  gpgKey(user: string, algorithm: string, usage = 'sign', expires = 'never', made = '20240101T000000'): string {
-    this.gpg(['--faked-system-time', `${made}!`, '--quick-gen-key', user, algorithm, usage, expires]);
+  /** Generates a key dated `createdAt` (in gpg's time format) and returns its fingerprint. */
+  gpgKey(user: string, algorithm: string, usage = 'sign', expires = 'never', createdAt = '20240101T000000'): string {
+    this.gpg(['--faked-system-time', `${createdAt}!`, '--quick-gen-key', user, algorithm, usage, expires]);
     const listed = this.gpg(['--list-keys', '--with-colons', user]).toString();
     return /^fpr:+([0-9A-F]{40}):/m.exec(listed)![1]!;
   }
@@ -379,9 +379,9 @@ export class Material {
   }
 
   /** A revocation certificate: 0 no reason, 1 compromised, 2 superseded, 3 no longer used. */
-  gpgRevocation(key: string, reason: number, made: string): string {
+  gpgRevocation(key: string, reason: number, createdAt: string): string {
     const args = ['--no-tty', '--yes', '--pinentry-mode', 'loopback', '--passphrase', '', '--trust-model', 'always'];
-    const time = ['--faked-system-time', `${made}!`, '--command-fd', '0', '--armor', '--gen-revoke', key];
+    const time = ['--faked-system-time', `${createdAt}!`, '--command-fd', '0', '--armor', '--gen-revoke', key];
     return this.run('gpg', [...args, ...time], `y\n${reason}\n\ny\n`).toString();
   }
 

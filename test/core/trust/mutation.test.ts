@@ -1,5 +1,5 @@
-// Random damage: whatever is done to a signed object, to the roots or to what the reader hands over, judging neither
-// throws nor accepts bytes that were not signed. Also measures many commits; it asserts nothing about time.
+// Checks that verification neither throws nor accepts unsigned bytes when objects or trust roots are randomly
+// corrupted.
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -52,7 +52,7 @@ beforeAll(async () => {
     expect((await judge({ oid: objectId(type, bytes), type, bytes }, roots, AT)).verdict).toBe('valid');
 }, 60_000);
 
-/** Cuts, doubles, replaces or inserts a stretch. */
+/** Deletes, duplicates, replaces or inserts a byte range. */
 const damage = fc.record({
   at: fc.double({ min: 0, max: 1, noNaN: true }),
   length: fc.nat(40),
@@ -84,11 +84,13 @@ describe('random damage', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(3), damages, fc.boolean(), async (which, hits, strict) => {
         const { type, bytes, payload } = samples[which]!;
-        const bent = apply(bytes, hits);
-        const judgement = await judge({ oid: objectId(type, bent), type, bytes: bent }, roots, AT, { strict });
-        expect(judgement.reason).not.toBe('internal-error');
-        if (judgement.verdict === 'invalid') return;
-        const parsed = readGitObject(type, bent, { strict });
+        const corrupted = apply(bytes, hits);
+        const verification = await judge({ oid: objectId(type, corrupted), type, bytes: corrupted }, roots, AT, {
+          strict,
+        });
+        expect(verification.reason).not.toBe('internal-error');
+        if (verification.verdict === 'invalid') return;
+        const parsed = readGitObject(type, corrupted, { strict });
         expect(parsed.kind === 'parsed' && parsed.object.payload.equals(payload)).toBe(true);
       }),
       { numRuns: 1500 },
@@ -100,19 +102,19 @@ describe('random damage', () => {
     const object = { oid: objectId(type, bytes), type, bytes };
     await fc.assert(
       fc.asyncProperty(fc.constantFrom('keyring', 'revoked', 'signers'), damages, async (what, hits) => {
-        const bent = await parseTrustRoots({
+        const corrupted = await parseTrustRoots({
           allowedSigners: what === 'signers' ? apply(Buffer.from(signers), hits).toString() : signers,
           keyring: what === 'keyring' ? apply(keyring, hits) : keyring,
           revoked: what === 'revoked' ? apply(krl, hits) : krl,
         });
-        expect(bent.refusal?.code).not.toBe('internal-error');
-        expect((await judge(object, bent, AT)).reason).not.toBe('internal-error');
+        expect(corrupted.refusal?.code).not.toBe('internal-error');
+        expect((await judge(object, corrupted, AT)).reason).not.toBe('internal-error');
       }),
       { numRuns: 500 },
     );
   });
 
-  it('answers arbitrary bytes and arbitrary values with a refusal', async () => {
+  it('refuses arbitrary bytes and values', async () => {
     const types = fc.constantFrom('commit', 'tag', 'blob', '');
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ maxLength: 300 }), types, async (bytes, type) => {
@@ -130,13 +132,13 @@ describe('random damage', () => {
     expect((await judge(object, roots, new Date(Number.NaN))).reason).toBe('bad-time');
   });
 
-  it('lets no damaged signature of a true payload claim another principal', async () => {
+  it('never attributes a corrupted signature to another principal', async () => {
     await fc.assert(
       fc.asyncProperty(damages, async (hits) => {
         const payload = commitPayload();
         const bytes = insertSignature(payload, apply(Buffer.from(handSign(alice, payload)), hits).toString('latin1'));
-        const judgement = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT);
-        if (judgement.verdict !== 'invalid') expect(judgement.principal).toBe('alice');
+        const verification = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT);
+        if (verification.verdict !== 'invalid') expect(verification.principal).toBe('alice');
       }),
       { numRuns: 500 },
     );
@@ -144,7 +146,7 @@ describe('random damage', () => {
 });
 
 describe('many commits', () => {
-  it('judges 2,000 commits of one repository', async () => {
+  it('verifies 2,000 commits of one repository', async () => {
     m.git('init', '-q', '--bare', 'many');
     const commits = Array.from({ length: 2000 }, (_, n) => {
       const payload = commitPayload({ dated: DATED + n, message: `Change ${n}\n` });
@@ -152,13 +154,10 @@ describe('many commits', () => {
     });
     m.storePack('many', 'commit', commits);
     const revs = commits.map((bytes) => objectId('commit', bytes));
-    const start = performance.now();
     const verdicts = new Map<string, number>();
     const input = { gitDir: m.file('many'), allowedSigners: signers, at: AT, strict: true, revs };
     for await (const { verdict } of verifyRevs({ ...input, readObject: rawObjectSource() }))
       verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
-    const elapsedMs = Math.round(performance.now() - start);
     expect(Object.fromEntries(verdicts)).toEqual({ valid: 2000 });
-    console.log(`2,000 ed25519 commits read and judged in ${elapsedMs} ms`);
   }, 60_000);
 });

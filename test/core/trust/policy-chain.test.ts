@@ -34,7 +34,7 @@ const first = policyBytes();
 const wider = { ...restoreRule, stacks: ['*'] };
 const second = policyBytes({ version: 2, previous: sha256Of(first), rules: [wider] });
 const file = (version: number, bytes: Buffer) => ({ path: policyPath(version), bytes });
-const memory = (version: number, bytes: Buffer, more: Partial<PolicyMemory> = {}): PolicyMemory => ({
+const storedPolicy = (version: number, bytes: Buffer, more: Partial<PolicyMemory> = {}): PolicyMemory => ({
   anchor: anchorOf().policySha256,
   version,
   sha256: sha256Of(bytes),
@@ -55,34 +55,34 @@ const chain = (more: Partial<PolicyChainInput> = {}) =>
     ...more,
   });
 
-/** `VERSION REASON` of what is in effect and what is not. */
-async function told(more: Partial<PolicyChainInput> = {}): Promise<string> {
+/** Formats the version in effect, followed by `VERSION:REASON` of any drift. */
+async function summarize(more: Partial<PolicyChainInput> = {}): Promise<string> {
   const { effective, drift } = await chain(more);
   return `${effective?.version ?? 'none'} ${drift === null ? '-' : `${drift.version}:${drift.reason}`}`;
 }
 
 describe('version 1', () => {
   it('is in effect when it is the one that the anchor names', async () => {
-    expect(await told()).toBe('1 -');
+    expect(await summarize()).toBe('1 -');
   });
 
-  it('is nothing when it is another one, is missing, is not valid or of another fleet', async () => {
-    expect(await told({ files: [file(1, policyBytes({ rules: [wider] }))] })).toBe('none 1:policy-not-anchored');
-    expect(await told({ files: [] })).toBe('none 1:policy-file-absent');
+  it('has no effect if it is modified, missing, invalid or for another fleet', async () => {
+    expect(await summarize({ files: [file(1, policyBytes({ rules: [wider] }))] })).toBe('none 1:policy-not-anchored');
+    expect(await summarize({ files: [] })).toBe('none 1:policy-file-absent');
     const broken = policyBytes({ admins: { members: ['nobody'], threshold: 1 } });
-    expect(await told({ files: [file(1, broken)], anchor: anchorOf({ policySha256: sha256Of(broken) }) })).toBe(
+    expect(await summarize({ files: [file(1, broken)], anchor: anchorOf({ policySha256: sha256Of(broken) }) })).toBe(
       'none 1:policy-invalid',
     );
     const foreign = policyBytes({ fleet: 'fleet-other' });
-    expect(await told({ files: [file(1, foreign)], anchor: anchorOf({ policySha256: sha256Of(foreign) }) })).toBe(
+    expect(await summarize({ files: [file(1, foreign)], anchor: anchorOf({ policySha256: sha256Of(foreign) }) })).toBe(
       'none 1:policy-other-fleet',
     );
   });
 
-  it('says where a version that is not valid is wrong', async () => {
+  it('reports the position of a validation error', async () => {
     const broken = policyBytes({ admins: { members: ['nobody'], threshold: 1 } });
     const { drift } = await chain({ files: [file(1, broken)], anchor: anchorOf({ policySha256: sha256Of(broken) }) });
-    expect(drift?.detail).toMatch(/^trust\/policy\/v0001\.yaml:\d+:\d+: `nobody` is no principal/);
+    expect(drift?.detail).toMatch(/^trust\/policy\/v0001\.yaml:\d+:\d+: .*`nobody`/);
   });
 });
 
@@ -94,7 +94,7 @@ describe('the next version', () => {
     expect([effective?.version, effective?.sha256, drift]).toEqual([2, sha256Of(second), null]);
   });
 
-  it('waits, with who signed and who may', async () => {
+  it('lists its signers and the remaining admins while pending', async () => {
     const { effective, drift } = await chain({ files, objects: [sign('anna', second)] });
     expect(effective?.version).toBe(1);
     expect(drift).toMatchObject({
@@ -110,34 +110,34 @@ describe('the next version', () => {
     ['nobody', () => []],
     ['one admin with two keys', () => [sign('bert', second), sign('bert', second, first, { key: secondKeys.bert })]],
     [
-      'one admin twice, by the same words under two ids',
+      'one admin, with the same statement under two IDs',
       () => {
         const once = sign('anna', second);
         return [once, resigned(once, keys.anna)];
       },
     ],
-    ['one admin and somebody who is none', () => [sign('anna', second), sign('dora', second)]],
-    ['one admin and a stranger', () => [sign('anna', second), sign('mallory', second)]],
+    ['one admin and a non-admin', () => [sign('anna', second), sign('dora', second)]],
+    ['one admin and an unknown key', () => [sign('anna', second), sign('mallory', second)]],
     [
       'one admin, and another one unsigned',
       () => [sign('anna', second), sign('bert', second, first, { isUnsigned: true })],
     ],
-    ['admins of whom one speaks of another file', () => [sign('anna', second), sign('bert', first)]],
+    ['two admins, one for another file', () => [sign('anna', second), sign('bert', first)]],
     [
       'admins of whom one approved it as if it were a request',
       () => [sign('anna', second), say('bert', 'approve', sha256Of(second), sha256Of(first))],
     ],
     ['admins of whom one names another policy before it', () => [sign('anna', second), sign('bert', second, second)]],
     [
-      'admins of whom one speaks to another fleet',
+      'two admins, one for another fleet',
       () => [sign('anna', second), sign('bert', second, first, { fleet: 'fleet-other' })],
     ],
     [
-      'admins of whom one speaks to another ref',
+      'two admins, one for another ref',
       () => [sign('anna', second), sign('bert', second, first, { ref: 'refs/heads/other' })],
     ],
     [
-      'admins of whom one speaks to another environment',
+      'two admins, one for another environment',
       () => [sign('anna', second), sign('bert', second, first, { environment: 'staging' })],
     ],
     ['admins of whom one has expired', () => [sign('anna', second), sign('bert', second, first, { expiresMs: NOW })]],
@@ -149,54 +149,54 @@ describe('the next version', () => {
       'admins of whom one signed a merge',
       () => [sign('anna', second), sign('bert', second, first, { parents: ['1'.repeat(40), '2'.repeat(40)] })],
     ],
-  ])('has no effect by %s', async (_, objects) => {
-    expect(await told({ files, objects: objects() })).toBe('1 2:policy-unsigned');
+  ])('has no effect when signed by %s', async (_, objects) => {
+    expect(await summarize({ files, objects: objects() })).toBe('1 2:policy-unsigned');
   });
 
   it('has no effect by an admin whose key is revoked, or when the revocations cannot be read', async () => {
     const objects = [sign('anna', second), sign('bert', second)];
     const revoked = Buffer.from(`${keys.bert.line}\n`);
-    expect(await told({ files, objects, anchor: anchorOf({ revoked }) })).toBe('1 2:policy-unsigned');
-    expect(await told({ files, objects, anchor: anchorOf({ revoked: null }) })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects, anchor: anchorOf({ revoked }) })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects, anchor: anchorOf({ revoked: null }) })).toBe('1 2:policy-unsigned');
   });
 
-  it('has no effect with a wrong back hash, number, fleet or content', async () => {
-    const bent = async (text: PolicyText) => {
+  it('has no effect with a wrong previous hash, number, fleet or content', async () => {
+    const withOverrides = async (text: PolicyText) => {
       const next = policyBytes({ version: 2, previous: sha256Of(first), ...text });
-      return told({ files: [file(1, first), file(2, next)], objects: [sign('anna', next), sign('bert', next)] });
+      return summarize({ files: [file(1, first), file(2, next)], objects: [sign('anna', next), sign('bert', next)] });
     };
-    expect(await bent({})).toBe('2 -');
-    expect(await bent({ previous: 'f'.repeat(64) })).toBe('1 2:policy-back-hash');
-    expect(await bent({ version: 3 })).toBe('1 2:policy-invalid');
-    expect(await bent({ fleet: 'fleet-other' })).toBe('1 2:policy-other-fleet');
-    expect(await bent({ admins: { members: ['anna'], threshold: 2 } })).toBe('1 2:policy-invalid');
+    expect(await withOverrides({})).toBe('2 -');
+    expect(await withOverrides({ previous: 'f'.repeat(64) })).toBe('1 2:policy-back-hash');
+    expect(await withOverrides({ version: 3 })).toBe('1 2:policy-invalid');
+    expect(await withOverrides({ fleet: 'fleet-other' })).toBe('1 2:policy-other-fleet');
+    expect(await withOverrides({ admins: { members: ['anna'], threshold: 2 } })).toBe('1 2:policy-invalid');
   });
 
   it('has no effect above a gap', async () => {
     const third = policyBytes({ version: 3, previous: sha256Of(second) });
     const objects = [sign('anna', third, second), sign('bert', third, second)];
-    expect(await told({ files: [file(1, first), file(3, third)], objects })).toBe('1 3:policy-gap');
+    expect(await summarize({ files: [file(1, first), file(3, third)], objects })).toBe('1 3:policy-gap');
   });
 
   it('has no effect when two files claim its number', async () => {
     const objects = [sign('anna', second), sign('bert', second)];
     const twice = [file(1, first), file(2, second), file(2, policyBytes({ version: 2, previous: sha256Of(first) }))];
-    expect(await told({ files: twice, objects })).toBe('1 2:policy-altered');
+    expect(await summarize({ files: twice, objects })).toBe('1 2:policy-altered');
   });
 
   it('has no effect when its name is written in another way', async () => {
     const objects = [sign('anna', second), sign('bert', second)];
     const named = { path: 'trust/policy/v00002.yaml', bytes: second };
-    expect(await told({ files: [file(1, first), named], objects })).toBe('1 -');
+    expect(await summarize({ files: [file(1, first), named], objects })).toBe('1 -');
   });
 
-  it('climbs several versions, each signed under the one before', async () => {
+  it('advances through several versions, each signed under its predecessor', async () => {
     const third = policyBytes({ version: 3, previous: sha256Of(second) });
     const both = (next: Buffer, before: Buffer) => [sign('anna', next, before), sign('cleo', next, before)];
     const all = { files: [file(1, first), file(2, second), file(3, third)] };
-    expect(await told({ ...all, objects: [...both(second, first), ...both(third, second)] })).toBe('3 -');
-    expect(await told({ ...all, objects: both(third, second) })).toBe('1 2:policy-unsigned');
-    expect(await told({ ...all, objects: both(second, first) })).toBe('2 3:policy-unsigned');
+    expect(await summarize({ ...all, objects: [...both(second, first), ...both(third, second)] })).toBe('3 -');
+    expect(await summarize({ ...all, objects: both(third, second) })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ ...all, objects: both(second, first) })).toBe('2 3:policy-unsigned');
   });
 });
 
@@ -212,17 +212,19 @@ describe('a change of the admins', () => {
   const old = [sign('anna', handed), sign('bert', handed)];
 
   it('needs the old ones and the new ones', async () => {
-    expect(await told({ files, objects: old })).toBe('1 2:policy-unsigned');
-    expect(await told({ files, objects: [...old, sign('dora', handed)] })).toBe('1 2:policy-unsigned');
-    expect(await told({ files, objects: [sign('dora', handed), sign('emil', handed)] })).toBe('1 2:policy-unsigned');
-    expect(await told({ files, objects: [...old, sign('dora', handed), sign('emil', handed)] })).toBe('2 -');
+    expect(await summarize({ files, objects: old })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects: [...old, sign('dora', handed)] })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects: [sign('dora', handed), sign('emil', handed)] })).toBe(
+      '1 2:policy-unsigned',
+    );
+    expect(await summarize({ files, objects: [...old, sign('dora', handed), sign('emil', handed)] })).toBe('2 -');
   });
 
-  it('is also another threshold, and another key of an admin', async () => {
+  it('includes a changed threshold or admin key', async () => {
     const lower = policyBytes({ version: 2, previous: sha256Of(first), admins: { ...admins, threshold: 1 } });
     const one = [file(1, first), file(2, lower)];
-    expect(await told({ files: one, objects: [sign('anna', lower)] })).toBe('1 2:policy-unsigned');
-    expect(await told({ files: one, objects: [sign('anna', lower), sign('bert', lower)] })).toBe('2 -');
+    expect(await summarize({ files: one, objects: [sign('anna', lower)] })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files: one, objects: [sign('anna', lower), sign('bert', lower)] })).toBe('2 -');
 
     const renewed = policyBytes({
       version: 2,
@@ -232,12 +234,12 @@ describe('a change of the admins', () => {
     const two = [file(1, first), file(2, renewed)];
     const before = [sign('anna', renewed), sign('bert', renewed)];
     // Under the new keys neither of them has signed yet.
-    expect(await told({ files: two, objects: before })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files: two, objects: before })).toBe('1 2:policy-unsigned');
     const after = [
       sign('anna', renewed, first, { key: secondKeys.anna }),
       sign('bert', renewed, first, { key: keys.emil }),
     ];
-    expect(await told({ files: two, objects: [...before, ...after] })).toBe('2 -');
+    expect(await summarize({ files: two, objects: [...before, ...after] })).toBe('2 -');
   });
 });
 
@@ -266,81 +268,83 @@ describe('self-grant', () => {
   });
 });
 
-describe('never back', () => {
+describe('rollback protection', () => {
   const objects = [sign('anna', second), sign('bert', second)];
 
-  it('keeps the version in effect when the tree lacks it', async () => {
-    expect(await told({ last: memory(2, second), objects })).toBe('2 2:policy-rolled-back');
-    expect(await told({ files: [], last: memory(2, second) })).toBe('2 2:policy-rolled-back');
+  it('keeps the version in effect when its file is removed', async () => {
+    expect(await summarize({ last: storedPolicy(2, second), objects })).toBe('2 2:policy-rolled-back');
+    expect(await summarize({ files: [], last: storedPolicy(2, second) })).toBe('2 2:policy-rolled-back');
   });
 
-  it('keeps the version in effect when the tree holds another of its number, however it is signed', async () => {
+  it('keeps the version in effect when its file is replaced, even with signatures', async () => {
     const other = policyBytes({ version: 2, previous: sha256Of(first) });
     const signed = [sign('anna', other), sign('bert', other)];
-    expect(await told({ files: [file(1, first), file(2, other)], last: memory(2, second), objects: signed })).toBe(
-      '2 2:policy-altered',
-    );
+    expect(
+      await summarize({ files: [file(1, first), file(2, other)], last: storedPolicy(2, second), objects: signed }),
+    ).toBe('2 2:policy-altered');
   });
 
-  it('does not climb while the version in effect is missing or altered', async () => {
+  it('does not advance while the version in effect is missing or altered', async () => {
     const third = policyBytes({ version: 3, previous: sha256Of(second) });
     const signed = [sign('anna', third, second), sign('bert', third, second)];
-    expect(await told({ files: [file(1, first), file(3, third)], last: memory(2, second), objects: signed })).toBe(
-      '2 2:policy-rolled-back',
-    );
-    expect(await told({ files: [file(2, second), file(3, third)], last: memory(2, second), objects: signed })).toBe(
-      '3 -',
-    );
+    expect(
+      await summarize({ files: [file(1, first), file(3, third)], last: storedPolicy(2, second), objects: signed }),
+    ).toBe('2 2:policy-rolled-back');
+    expect(
+      await summarize({ files: [file(2, second), file(3, third)], last: storedPolicy(2, second), objects: signed }),
+    ).toBe('3 -');
   });
 
-  it('takes no version for the one in effect behind which one stands whose signatures have expired, where the memory is lost', async () => {
+  it('does not fall back past a version with expired signatures when no policy is stored', async () => {
     const files = [file(1, first), file(2, second)];
     const late = { expiresMs: NOW - HOUR };
     const expired = [sign('anna', second, first, late), sign('bert', second, first, late)];
-    expect(await told({ files, objects: expired })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects: expired })).toBe('1 2:policy-unsigned');
     const lost = { files, refusesExpired: true };
-    expect(await told({ ...lost, objects: expired })).toBe('none 2:policy-signatures-expired');
-    expect(await told({ ...lost, objects: [...expired, sign('anna', second), sign('bert', second)] })).toBe('2 -');
-    // What was never signed by enough, whoever pushed it, takes nothing away.
-    expect(await told({ ...lost, objects: [expired[0]!] })).toBe('1 2:policy-unsigned');
-    expect(await told({ ...lost, objects: [sign('mallory', second), sign('dora', second)] })).toBe(
+    expect(await summarize({ ...lost, objects: expired })).toBe('none 2:policy-signatures-expired');
+    expect(await summarize({ ...lost, objects: [...expired, sign('anna', second), sign('bert', second)] })).toBe('2 -');
+    // A version that never had enough signatures does not invalidate its predecessor.
+    expect(await summarize({ ...lost, objects: [expired[0]!] })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ ...lost, objects: [sign('mallory', second), sign('dora', second)] })).toBe(
       '1 2:policy-unsigned',
     );
   });
 
-  it('goes on from what is remembered, without its signatures', async () => {
-    expect(await told({ files: [file(1, first), file(2, second)], last: memory(2, second) })).toBe('2 -');
+  it('continues from the stored version without its signatures', async () => {
+    expect(await summarize({ files: [file(1, first), file(2, second)], last: storedPolicy(2, second) })).toBe('2 -');
   });
 
-  it('trusts no memory that is damaged, and none of another anchor', async () => {
+  it('does not trust a stored version that is corrupt or belongs to another anchor', async () => {
     const files = [file(1, first), file(2, second)];
-    expect(await told({ files, last: memory(2, second, { sha256: 'f'.repeat(64) }) })).toBe(
+    expect(await summarize({ files, last: storedPolicy(2, second, { sha256: 'f'.repeat(64) }) })).toBe(
       'none 2:policy-memory-damaged',
     );
-    expect(await told({ files, last: memory(3, second) })).toBe('none 3:policy-memory-damaged');
-    expect(await told({ files, last: memory(2, second, { anchor: 'f'.repeat(64) }) })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, last: storedPolicy(3, second) })).toBe('none 3:policy-memory-damaged');
+    expect(await summarize({ files, last: storedPolicy(2, second, { anchor: 'f'.repeat(64) }) })).toBe(
+      '1 2:policy-unsigned',
+    );
     const foreign = policyBytes({ version: 2, previous: sha256Of(first), fleet: 'fleet-other' });
-    expect(await told({ files, last: memory(2, foreign) })).toBe('none 2:policy-other-fleet');
+    expect(await summarize({ files, last: storedPolicy(2, foreign) })).toBe('none 2:policy-other-fleet');
   });
 });
 
-it('whatever goes wrong inside leaves nothing, or what was in effect, in effect', async () => {
-  expect(await told({ files: null as never })).toBe('none 0:policy-error');
+it('an internal error never puts a new version into effect', async () => {
+  expect(await summarize({ files: null as never })).toBe('none 0:policy-error');
   const files = [file(1, first), file(2, second)];
-  expect(await told({ files, objects: null as never })).toBe('1 2:policy-error');
-  expect(await told({ files, objects: [sign('anna', second), sign('bert', second)], now: new Date(Number.NaN) })).toBe(
-    '1 2:policy-unsigned',
-  );
+  expect(await summarize({ files, objects: null as never })).toBe('1 2:policy-error');
+  expect(
+    await summarize({ files, objects: [sign('anna', second), sign('bert', second)], now: new Date(Number.NaN) }),
+  ).toBe('1 2:policy-unsigned');
 });
 
-it('holds RSA keys as well', async () => {
+it('supports RSA keys', async () => {
   const rsa = handRsa(2048);
   const text: PolicyText = { principals: { ...principals, anna: { ssh: [rsa.line] } } };
   const bytes = policyBytes(text);
   const next = policyBytes({ ...text, version: 2, previous: sha256Of(bytes) });
   expect(policyOf(text).version).toBe(1);
   expect(
-    await told({
+    await summarize({
       anchor: anchorOf({ policySha256: sha256Of(bytes) }),
       files: [file(1, bytes), file(2, next)],
       objects: [sign('anna', next, bytes, { key: rsa, expiresMs: NOW + 400 * DAY }), sign('bert', next, bytes)],

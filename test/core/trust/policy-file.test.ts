@@ -1,4 +1,4 @@
-// Policy file: what makes one unusable, told at its place.
+// Tests policy file validation and rule matching.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readPolicy, versionOfPath } from '../../../src/core/state/trust/policy-file.ts';
 import { deploySigners, ruleFor } from '../../../src/core/state/trust/policy-rule.ts';
@@ -20,10 +20,23 @@ import {
 import { commitPayload, handEd25519, handRsa, insertSignature, Material, objectId } from './material.ts';
 
 const path = 'trust/policy/v0001.yaml';
-const problems = (text: PolicyText, at = path) =>
-  readPolicy({ path: at, bytes: policyBytes(text) }).diagnostics.map(
-    ({ severity, summary }) => `${severity === 'warning' ? 'warning: ' : ''}${summary}`,
-  );
+/** Formats each diagnostic with the source line that it points to. */
+const problems = (text: PolicyText, file = path) => {
+  const bytes = policyBytes(text);
+  const lines = bytes.toString().split('\n');
+  return readPolicy({ path: file, bytes }).diagnostics.map(({ severity, code, summary, place }) => ({
+    severity,
+    code,
+    summary,
+    source: lines[place!.line - 1],
+  }));
+};
+const problem = (source: string, phrase: string, severity = 'error') => ({
+  severity,
+  code: 'POLICY_INVALID',
+  source: expect.stringContaining(source),
+  summary: expect.stringContaining(phrase),
+});
 
 describe('a policy file', () => {
   it('is read with its digest', () => {
@@ -31,102 +44,90 @@ describe('a policy file', () => {
     expect(policyOf().sha256).toMatch(/^[0-9a-f]{64}$/);
   });
 
-  it.each<readonly [string, PolicyText, string]>([
-    [
-      'an admin who is no principal',
-      { admins: { members: ['ana'], threshold: 1 } },
-      '`ana` is no principal of this policy',
-    ],
-    [
-      'a requester who is none',
-      { rules: [{ ...restoreRule, requesters: ['zoe'] }] },
-      '`zoe` is no principal of this policy',
-    ],
-    [
-      'an approver who is none',
-      { rules: [{ ...restoreRule, approvers: ['bert', 'zoe'] }] },
-      '`zoe` is no principal of this policy',
-    ],
-    [
-      'a threshold above the admins',
-      { admins: { ...admins, threshold: 4 } },
-      'the threshold of the admins can never be met',
-    ],
+  it.each<readonly [string, PolicyText, ReturnType<typeof problem>]>([
+    ['an unknown admin', { admins: { members: ['ana'], threshold: 1 } }, problem('"ana"', '`ana`')],
+    ['an unknown requester', { rules: [{ ...restoreRule, requesters: ['zoe'] }] }, problem('"zoe"', '`zoe`')],
+    ['an unknown approver', { rules: [{ ...restoreRule, approvers: ['bert', 'zoe'] }] }, problem('"zoe"', '`zoe`')],
+    ['a threshold above the admins', { admins: { ...admins, threshold: 4 } }, problem('"threshold": 4', 'admin')],
     [
       'a threshold above the approvers',
       { rules: [{ ...restoreRule, threshold: 4 }] },
-      'the threshold can never be met',
+      problem('"threshold": 4', 'never be met'),
     ],
     [
-      'a threshold that counts whoever asks',
+      'a threshold that would need self-approval',
       { rules: [{ ...restoreRule, requesters: ['anna'], threshold: 3 }] },
-      'the threshold can never be met',
+      problem('"threshold": 3', 'never be met'),
     ],
     [
-      'a threshold that some can never meet',
+      'a threshold that some requesters can never meet',
       { rules: [{ ...restoreRule, threshold: 3 }] },
-      'warning: the threshold can never be met when anna ask',
+      problem('"threshold": 3', 'anna', 'warning'),
     ],
     [
       'a rule without approvers',
       { rules: [{ operation: 'purge', stacks: ['*'], requesters: ['anna'], threshold: 1 }] },
-      '`approvers` is missing in the rule for purge',
+      problem('{', '`approvers`'),
     ],
     [
       'a rule without a threshold',
       { rules: [{ operation: 'purge', stacks: ['*'], requesters: ['anna'], approvers: ['bert'] }] },
-      '`threshold` is missing in the rule for purge',
+      problem('{', '`threshold`'),
     ],
     [
       'a deploy rule with approvers',
       { rules: [{ operation: 'deploy', stacks: ['*'], requesters: ['anna'], approvers: ['bert'] }] },
-      '`approvers` means nothing for deploy',
+      problem('"approvers"', 'deploy'),
     ],
-    ['a rule with exclusions only', { rules: [{ ...restoreRule, stacks: ['!shop'] }] }, 'the rule names no stack'],
+    [
+      'a rule with exclusions only',
+      { rules: [{ ...restoreRule, stacks: ['!shop'] }] },
+      problem('"stacks"', 'no stack'),
+    ],
     [
       'one key under two names',
       { principals: { ...principals, dora: { ssh: [`${keys.anna.line} me`] } } },
-      'a key of `dora` is also a key of `anna`',
+      problem(' me"', '`anna`'),
     ],
     [
-      'a key that is none',
+      'a malformed key',
       { principals: { ...principals, dora: { ssh: ['ssh-ed25519 AAAAAAAAAAAAAAAAAAAAAAAA'] } } },
-      'a key that cannot be used',
+      problem('AAAAAAAAAAAAAAAAAAAAAAAA', 'invalid'),
     ],
-    ['a weak key', { principals: { ...principals, dora: { ssh: [handRsa(1024).line] } } }, 'a key that is too weak'],
-    ['a version 1 with one before it', { previous: 'f'.repeat(64) }, 'version 1 has no version before it'],
-    ['a version without the one before', { version: 2 }, 'version 2 does not name the version before it'],
-  ])('is told of %s', (_, text, expected) => {
+    ['a weak key', { principals: { ...principals, dora: { ssh: [handRsa(1024).line] } } }, problem('ssh-rsa', 'weak')],
+    ['version 1 with `previous`', { previous: 'f'.repeat(64) }, problem('"previous"', 'version 1')],
+    ['version 2 without `previous`', { version: 2 }, problem('"version": 2', '`previous`')],
+  ])('reports %s', (_, text, expected) => {
     expect(problems(text, text.version === 2 ? 'trust/policy/v0002.yaml' : path)).toEqual([expected]);
   });
 
   it.each<readonly [string, PolicyText]>([
     ['no threshold', { admins: { members: ['anna'], threshold: 0 } }],
     ['no members', { admins: { members: [], threshold: 1 } }],
-    ['a rule threshold of none', { rules: [{ ...restoreRule, threshold: 0 }] }],
+    ['a rule threshold of 0', { rules: [{ ...restoreRule, threshold: 0 }] }],
     ['no requesters', { rules: [{ ...restoreRule, requesters: [] }] }],
     ['no approvers', { rules: [{ ...restoreRule, approvers: [] }] }],
     ['an unknown operation', { rules: [{ ...restoreRule, operation: 'destroy' as never }] }],
-    ['an unknown word', { rules: [{ ...restoreRule, autoApprove: true } as never] }],
+    ['an unknown field', { rules: [{ ...restoreRule, autoApprove: true } as never] }],
     ['a person without keys', { principals: { ...principals, dora: {} } }],
     ['a name that is a pattern', { principals: { ...principals, '*': { ssh: [keys.dora.line] } } }],
     ['a name of two words', { principals: { ...principals, 'a b': { ssh: [handEd25519().line] } } }],
-    ['a name of the language', JSON.parse(`{"principals": {"__proto__": {"ssh": ["${keys.dora.line}"]}}}`)],
+    ['the name __proto__', JSON.parse(`{"principals": {"__proto__": {"ssh": ["${keys.dora.line}"]}}}`)],
     ['a key with options', { principals: { ...principals, dora: { ssh: [`cert-authority ${keys.dora.line}`] } } }],
   ])('is refused by its schema with %s', (_, text) => {
     expect(readPolicy({ path, bytes: policyBytes(text) }).version).toBeNull();
   });
 
-  it('is told at the line and column of the mistake', () => {
+  it('reports the line and column of an error', () => {
     const bytes = policyBytes({ admins: { members: ['anna', 'ber'], threshold: 1 } });
     const lines = bytes.toString().split('\n');
     const [diagnostic] = readPolicy({ path, bytes }).diagnostics;
-    expect(diagnostic?.help).toBe('did you mean `bert`?');
+    expect(diagnostic?.help).toContain('`bert`');
     const line = lines.findIndex((text) => text.includes('"ber"')) + 1;
     expect(diagnostic?.place).toEqual({ file: path, line, column: lines[line - 1]!.indexOf('"ber"') + 1 });
   });
 
-  it('has the number of its name, in one form only', () => {
+  it('must have the canonical file name for its version', () => {
     expect(readPolicy({ path: 'trust/policy/v0003.yaml', bytes: policyBytes() }).version).toBeNull();
     expect(['v0001', 'v0012', 'v12345'].map((name) => versionOfPath(`trust/policy/${name}.yaml`))).toEqual([
       1, 12, 12345,
@@ -135,7 +136,7 @@ describe('a policy file', () => {
       expect(versionOfPath(`trust/policy/${name}.yaml`)).toBeNull();
   });
 
-  it('is refused when it is no text, or too much of it', () => {
+  it('is refused if it is binary, oversized or malformed', () => {
     for (const bytes of [Buffer.from([0xff, 0xfe]), Buffer.alloc(1024 * 1024 + 1, 32), Buffer.from('a: [')])
       expect(readPolicy({ path, bytes }).version).toBeNull();
   });
@@ -176,17 +177,17 @@ describe('OpenPGP keys of a policy', () => {
     });
   });
 
-  it('are one key in each entry, with the fingerprint that is said, and under one name', () => {
-    expect(problems(withKeys([`${armored}\n${other}`]))).toEqual(['an OpenPGP entry without exactly one key']);
+  it('must be one per entry, match their fingerprint and have one owner', () => {
+    expect(problems(withKeys([`${armored}\n${other}`]))).toEqual([problem('BEGIN PGP', 'exactly one')]);
     expect(problems(withKeys([{ fingerprint: 'F'.repeat(40), key: armored }]))).toEqual([
-      'the fingerprint is not that of the key',
+      problem('"fingerprint"', 'does not match'),
     ]);
     expect(
       problems({ principals: { ...principals, anna: { openpgp: [armored] }, dora: { openpgp: [armored] } } }),
-    ).toEqual(['a key of `dora` is also a key of `anna`']);
+    ).toEqual([problem('BEGIN PGP', '`dora`')]);
     expect(
       problems(withKeys(['-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nAAAA\n-----END PGP PUBLIC KEY BLOCK-----\n'])),
-    ).toEqual(['a key that cannot be used']);
+    ).toEqual([problem('BEGIN PGP', 'invalid')]);
   });
 });
 
@@ -199,13 +200,13 @@ describe('a rule', () => {
     ],
   }).policy;
 
-  it('is the first that names operation and stack', () => {
+  it('is the first that matches the operation and stack', () => {
     expect(ruleFor(policy, 'restore', 'shop')?.index).toBe(2);
     expect(ruleFor(policy, 'restore', 'other')).toBeNull();
     expect(ruleFor(policy, 'purge', 'shop')).toBeNull();
   });
 
-  it('says who may sign deploys, and nobody when none holds', () => {
+  it('lists the deploy signers, and none without a match', () => {
     expect(deploySigners(policy, 'db-main')).toEqual(['cleo']);
     expect(deploySigners(policy, 'shop')).toEqual(['anna', 'bert']);
     expect(deploySigners(policy, 'vault')).toEqual([]);

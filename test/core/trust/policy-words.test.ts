@@ -1,4 +1,4 @@
-// What people are told of policies: rules as sentences, differences between versions, and the texts that versions begin with.
+// Tests how rules and policy changes are displayed, and the generated policy and anchor files.
 import { describe, expect, it } from 'vitest';
 import { formatAnchorBlock, formatAnchorHint, readAnchorHint } from '../../../src/core/state/trust/anchor-hint.ts';
 import { nextPolicy } from '../../../src/core/state/trust/next-policy.ts';
@@ -8,16 +8,16 @@ import { rulesFor } from '../../../src/core/state/trust/request-rules.ts';
 import { publicKeyOf, starterPolicy } from '../../../src/core/state/trust/starter-policy.ts';
 import { DAY, keys, type PolicyText, policyOf, principals, restoreRule, secondKeys } from './court.ts';
 
-const words = (before: PolicyText, after: PolicyText) =>
+const describeChanges = (before: PolicyText, after: PolicyText) =>
   policyChanges(policyOf(before).policy, policyOf(after).policy).map(({ sign, text }) => `${sign} ${text}`);
 const admins = { members: ['anna', 'bert', 'cleo'], threshold: 2 };
 const deploy = { operation: 'deploy', stacks: ['*'], requesters: ['anna'] } as const;
 
-describe('a rule in words', () => {
-  it('says who asks, how many of whom approve, how long it lives and when it runs', () => {
+describe('a rule description', () => {
+  it('shows requesters, approvers, lifetime and delay', () => {
     expect(
       ruleInWords({ ...restoreRule, stacks: ['shop'], requesters: ['anna'], approvers: ['bert'], threshold: 1 }),
-    ).toBe('restore of shop: asked for by anna; 1 of bert approve');
+    ).toBe('restore of shop: requested by anna; approved by 1 of bert');
     expect(
       ruleInWords({
         ...{
@@ -30,7 +30,7 @@ describe('a rule in words', () => {
         ...{ requesterMayApprove: true, maxLifetime: '7d', minDelay: '1h' },
       } as Parameters<typeof ruleInWords>[0]),
     ).toBe(
-      'purge of *, !db: asked for by anna; 2 of anna, bert approve, whoever asks included; lives at most 7d; runs 1h after the last approval',
+      'purge of *, !db: requested by anna; approved by 2 of anna, bert, self-approval allowed; valid for at most 7d; runs 1h after the last approval',
     );
     expect(ruleInWords({ ...deploy, stacks: ['*'], requesters: ['anna', 'bert'] })).toBe(
       'deploy of *: signed by one of anna, bert',
@@ -39,30 +39,25 @@ describe('a rule in words', () => {
 });
 
 describe('the difference of two policies', () => {
-  it('is nothing for the same content', () => {
-    expect(words({}, {})).toEqual([]);
+  it('is empty for the same content', () => {
+    expect(describeChanges({}, {})).toEqual([]);
   });
 
   it.each<[string, PolicyText, PolicyText, readonly (string | RegExp)[]]>([
     [
-      'a new person',
+      'a new principal',
       { principals: { ...principals } },
       { principals: { ...principals, emil: { ssh: [keys.emil.line] } } },
       [/^\+ principal emil with ssh SHA256:/],
     ],
     [
-      'a new key and a lost one',
+      'a replaced key',
       {},
       { principals: { ...principals, cleo: { ssh: [secondKeys.cleo.line] } } },
       [/^\+ key of cleo: ssh SHA256:/, /^- key of cleo: ssh SHA256:/],
     ],
-    [
-      'another threshold',
-      { admins },
-      { admins: { ...admins, threshold: 3 } },
-      ['~ admins who must sign a version: 2 → 3'],
-    ],
-    ['an admin who goes', { admins }, { admins: { members: ['anna', 'bert'], threshold: 2 } }, ['- admin cleo']],
+    ['another threshold', { admins }, { admins: { ...admins, threshold: 3 } }, ['~ admin threshold: 2 → 3']],
+    ['a removed admin', { admins }, { admins: { members: ['anna', 'bert'], threshold: 2 } }, ['- admin cleo']],
     [
       'a new rule',
       { rules: [restoreRule] },
@@ -73,10 +68,10 @@ describe('the difference of two policies', () => {
       'another order',
       { rules: [restoreRule, deploy] },
       { rules: [deploy, restoreRule] },
-      ['~ the order of the rules: the first that fits holds'],
+      ['~ rule order (the first matching rule applies)'],
     ],
-  ])('tells %s', (_, before, after, lines) => {
-    const found = words(before, after);
+  ])('shows %s', (_, before, after, lines) => {
+    const found = describeChanges(before, after);
     expect(found).toHaveLength(lines.length);
     for (const [index, line] of lines.entries())
       if (typeof line === 'string') expect(found[index]).toBe(line);
@@ -96,7 +91,7 @@ describe('the first policy', () => {
     const lines = Object.values(keys).map((key) => key.line);
     const text = starterPolicy({
       fleet: 'fleet-1234',
-      admins: names.map((name, at) => admin(name, lines[at]!)),
+      admins: names.map((name, index) => admin(name, lines[index]!)),
       threshold,
     });
     const { version, diagnostics } = readPolicy({ path: policyPath(1), bytes: Buffer.from(text) });
@@ -115,9 +110,9 @@ describe('a key file', () => {
     ['-----BEGIN OPENSSH PRIVATE KEY-----\nx\n', /secret key/],
     [`${keys.anna.line}\n${keys.bert.line}\n`, /2 lines/],
     ['-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nAAAA\n-----END PGP PUBLIC KEY BLOCK-----\n', /\S/],
-  ])('%j is refused', (text, wrong) => {
+  ])('%j is refused', (text, expected) => {
     const read = publicKeyOf(text);
-    expect('wrong' in read ? read.wrong : 'taken').toMatch(wrong);
+    expect('wrong' in read ? read.wrong : 'taken').toMatch(expected);
     expect('wrong' in read).toBe(true);
   });
 
@@ -137,26 +132,26 @@ describe('the anchor hint', () => {
     policy: 'b'.repeat(64),
   };
 
-  it('reads as it was written', () => {
+  it('round-trips', () => {
     expect(readAnchorHint(Buffer.from(formatAnchorHint(hint)))).toEqual({ hint });
     expect(formatAnchorBlock(hint)).toContain('trust:\n  deploy: none\n  anchor:\n    fleet: "fleet-1234"\n');
   });
 
   it.each([
     ['', /\S/],
-    ['kind: Policy\n', /no kind: TrustAnchor/],
-    [formatAnchorHint({ ...hint, genesis: 'main' }), /`genesis` is missing or malformed/],
-    [formatAnchorHint({ ...hint, ref: 'refs/heads/a b' }), /`ref` is missing or malformed/],
-  ])('is refused as %j', (text, wrong) => {
+    ['kind: Policy\n', /kind: TrustAnchor/],
+    [formatAnchorHint({ ...hint, genesis: 'main' }), /`genesis`/],
+    [formatAnchorHint({ ...hint, ref: 'refs/heads/a b' }), /`ref`/],
+  ])('is refused as %j', (text, expected) => {
     const read = readAnchorHint(Buffer.from(text));
-    expect('wrong' in read ? read.wrong : '').toMatch(wrong);
+    expect('wrong' in read ? read.wrong : '').toMatch(expected);
   });
 });
 
 describe('the rules for a request', () => {
-  const life = { reason: 'x', expires: '2026-12-01T00:00:00Z', apiVersion: 'windlass/v1' } as const;
+  const common = { reason: 'x', expires: '2026-12-01T00:00:00Z', apiVersion: 'windlass/v1' } as const;
 
-  it('are those of every stack that it touches, and only whom all of them let ask may ask', () => {
+  it('cover every affected stack, and allow only requesters common to all', () => {
     const policy = policyOf({
       rules: [
         { ...restoreRule, stacks: ['shop'], requesters: ['anna', 'dora'], maxLifetime: '2h' },
@@ -164,14 +159,9 @@ describe('the rules for a request', () => {
       ],
     });
     const archive = 'c'.repeat(64);
-    const rules = rulesFor({ ...life, kind: 'Restore', stack: 'shop', target: 'db-1', archive }, policy, DAY);
-    expect(rules).toMatchObject({
-      requesters: ['dora'],
-      approvers: ['anna', 'bert', 'cleo'],
-      threshold: 2,
-      mostMs: 7_200_000,
-      without: [],
-    });
-    expect(rulesFor({ ...life, kind: 'Restore', stack: 'other', archive }, policy, DAY).without).toEqual(['other']);
+    const rules = rulesFor({ ...common, kind: 'Restore', stack: 'shop', target: 'db-1', archive }, policy, DAY);
+    expect(rules).toMatchObject({ requesters: ['dora'], approvers: ['anna', 'bert', 'cleo'], threshold: 2 });
+    expect([rules.mostMs, rules.without]).toEqual([7_200_000, []]);
+    expect(rulesFor({ ...common, kind: 'Restore', stack: 'other', archive }, policy, DAY).without).toEqual(['other']);
   });
 });

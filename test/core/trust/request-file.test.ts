@@ -1,4 +1,4 @@
-// Request file: what makes one unusable, told at its place; and which stacks it touches.
+// Tests request file validation and the stacks that a request affects.
 import { describe, expect, it } from 'vitest';
 import { parseInstant, touchedStacks } from '../../../src/core/spec/request.ts';
 import { idOfPath, isMisnamed, readRequest } from '../../../src/core/state/trust/request-file.ts';
@@ -8,9 +8,8 @@ const archive = 'a'.repeat(64);
 const head = (kind: string, rest: string) =>
   `apiVersion: windlass/v1\nkind: ${kind}\nreason: because\nexpires: 2026-12-01T00:00:00Z\n${rest}`;
 const read = (kind: string, rest: string) => readRequest(path, Buffer.from(head(kind, rest)));
-const told = (kind: string, rest: string) => read(kind, rest).diagnostics.map(({ summary }) => summary);
 
-describe('a file that nobody reads as a request', () => {
+describe('a misnamed request file', () => {
   it.each([
     'requests/two\nlines.yaml',
     'requests/\n.yaml',
@@ -19,7 +18,7 @@ describe('a file that nobody reads as a request', () => {
     'requests/old/one.yaml',
     'requests/One.yaml',
     'requests/one.json',
-  ])('is seen by its path: %j', (odd) => {
+  ])('is detected by its path: %j', (odd) => {
     expect([idOfPath(odd), isMisnamed(odd)]).toEqual([null, true]);
   });
   it.each(['requests/one.yaml', 'requests/README.md', 'stacks/requests/One.yaml'])('is not %j', (other) => {
@@ -52,77 +51,93 @@ describe('a request file', () => {
     expect(touchedStacks(file!.request)).toEqual(stacks);
   });
 
-  it.each<readonly [string, string, string, string]>([
-    ['a short archive id', 'Restore', 'stack: shop\narchive: abcdef12\n', 'wrong value for `archive`'],
-    ['a moving archive', 'Restore', 'stack: shop\narchive: latest\n', 'wrong value for `archive`'],
+  it.each<readonly [name: string, kind: string, fields: string, code: string, line: number, phrase: string]>([
+    ['a short archive ID', 'Restore', 'stack: shop\narchive: abcdef12\n', 'SPEC_INVALID', 6, '`archive`'],
+    ['a symbolic archive', 'Restore', 'stack: shop\narchive: latest\n', 'SPEC_INVALID', 6, '`archive`'],
+    ['a prefixed archive ID', 'Restore', `stack: shop\narchive: sha256:${archive}\n`, 'SPEC_INVALID', 6, '`archive`'],
+    ['no archive', 'Restore', 'stack: shop\n', 'SPEC_INVALID', 1, '`archive`'],
     [
-      'an archive with its algorithm',
+      'a field of another kind',
       'Restore',
-      `stack: shop\narchive: sha256:${archive}\n`,
-      'wrong value for `archive`',
+      `stack: shop\narchive: ${archive}\nrename: {a: b}\n`,
+      'SPEC_INVALID',
+      7,
+      '`rename`',
     ],
-    ['no archive', 'Restore', 'stack: shop\n', '`archive` is missing'],
-    ['a word of another kind', 'Restore', `stack: shop\narchive: ${archive}\nrename: {a: b}\n`, 'unknown key `rename`'],
-    ['no volumes', 'Purge', 'stack: shop\n', '`volumes` is missing'],
-    ['an empty list of volumes', 'Purge', 'stack: shop\nvolumes: []\n', 'wrong size of `volumes`'],
-    ['a clone onto itself', 'Clone', 'stack: shop\ntarget: shop\n', 'a stack cannot be cloned onto itself'],
-    ['a move to nowhere', 'Move', 'stack: shop\n', 'the move says neither where to nor under which name'],
-    ['a move onto itself', 'Move', 'stack: shop\ntarget: shop\n', 'a stack cannot be moved onto itself'],
+    ['no volumes', 'Purge', 'stack: shop\n', 'SPEC_INVALID', 1, '`volumes`'],
+    ['an empty list of volumes', 'Purge', 'stack: shop\nvolumes: []\n', 'SPEC_INVALID', 6, '`volumes`'],
+    ['a clone onto itself', 'Clone', 'stack: shop\ntarget: shop\n', 'REQUEST_INVALID', 6, 'itself'],
+    ['a move without a destination', 'Move', 'stack: shop\n', 'REQUEST_INVALID', 5, 'destination'],
+    ['a move onto itself', 'Move', 'stack: shop\ntarget: shop\n', 'REQUEST_INVALID', 6, 'itself'],
     [
-      'a new name for a stack that is not there',
+      'a rename of an unlisted stack',
       'Recover',
       `stacks: [a]\narchive: ${archive}\nrename: {b: c}\n`,
-      '`b` is not recovered',
+      'REQUEST_INVALID',
+      7,
+      '`b`',
     ],
     [
-      'ports for a stack that is not there',
+      'ports for an unlisted stack',
       'Recover',
       `stacks: [a]\narchive: ${archive}\nports: {b: {web: ["8081"]}}\n`,
-      '`b` is not recovered',
+      'REQUEST_INVALID',
+      7,
+      '`b`',
     ],
     [
-      'two stacks of one new name',
+      'a name collision',
       'Recover',
       `stacks: [a, b]\narchive: ${archive}\nrename: {a: b}\n`,
-      'two stacks would be named `b`',
+      'REQUEST_INVALID',
+      5,
+      '`b`',
     ],
     [
-      'a life of nothing',
+      'notBefore at the expiry',
       'Purge',
       'stack: shop\nvolumes: all\nnotBefore: 2026-12-01T00:00:00Z\n',
-      'the request expires before it may run',
+      'REQUEST_INVALID',
+      7,
+      'expires',
     ],
     [
-      'a time that does not exist',
+      'a nonexistent date',
       'Purge',
       'stack: shop\nvolumes: all\nnotBefore: 2026-02-30T00:00:00Z\n',
-      'a time that does not exist',
+      'REQUEST_INVALID',
+      7,
+      '`notBefore`',
     ],
     [
-      'a time of another form',
+      'a malformed time',
       'Purge',
       'stack: shop\nvolumes: all\nnotBefore: 2026-11-01\n',
-      'wrong value for `notBefore`',
+      'SPEC_INVALID',
+      7,
+      '`notBefore`',
     ],
-    ['a kind that is none', 'Destroy', 'stack: shop\n', '`Destroy` is no kind of request'],
-    ['a key twice', 'Purge', 'stack: shop\nstack: other\nvolumes: all\n', 'the key `stack` is given twice'],
-  ])('is told of %s', (_, kind, rest, summary) => {
-    expect(told(kind, rest)).toEqual([summary]);
-    expect(read(kind, rest).file).toBeNull();
+    ['an unknown kind', 'Destroy', 'stack: shop\n', 'REQUEST_INVALID', 2, '`Destroy`'],
+    ['a duplicate key', 'Purge', 'stack: shop\nstack: other\nvolumes: all\n', 'YAML_DUPLICATE_KEY', 6, '`stack`'],
+  ])('reports %s', (_, kind, fields, code, line, phrase) => {
+    expect(read(kind, fields)).toMatchObject({
+      file: null,
+      diagnostics: [{ code, place: { line }, summary: expect.stringContaining(phrase) }],
+    });
   });
 
-  it('must say when it expires and why', () => {
+  it('requires `expires` and `reason`', () => {
     const text = 'apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: all\n';
     expect(
       readRequest(path, Buffer.from(text))
         .diagnostics.map(({ summary }) => summary)
         .sort(),
-    ).toEqual(['`expires` is missing', '`reason` is missing']);
+    ).toEqual([expect.stringContaining('`expires`'), expect.stringContaining('`reason`')]);
   });
 
-  it('is told at the line and column of the mistake, with what was meant', () => {
+  it('reports the line and column of an error, with a suggestion', () => {
     expect(read('Restor', 'stack: shop\n').diagnostics[0]).toMatchObject({
-      help: 'did you mean `Restore`?',
+      help: expect.stringContaining('`Restore`'),
       place: { file: path, line: 2, column: 7 },
     });
     expect(read('Clone', 'stack: shop\ntarget: shop\n').diagnostics[0]?.place).toEqual({
@@ -132,7 +147,7 @@ describe('a request file', () => {
     });
   });
 
-  it('has its id in its path and nowhere else', () => {
+  it('takes its ID from its path', () => {
     expect(idOfPath('requests/a-1_b.yaml')).toBe('a-1_b');
     for (const other of [
       'requests/a.yml',
@@ -159,7 +174,7 @@ describe('a request file', () => {
     ['a second document', `${plain}---\n${plain}`, 'YAML_SEVERAL_DOCUMENTS'],
     ['text behind the end of the document', `${plain}...\nstack: bank\n`, 'YAML_SEVERAL_DOCUMENTS'],
     ['a key that is a list', `${plain}? [a]\n: b\n`, 'YAML_INVALID'],
-    ['the key that all objects share', `${plain}__proto__: { stack: bank }\n`, 'SPEC_INVALID'],
+    ['the key __proto__', `${plain}__proto__: { stack: bank }\n`, 'SPEC_INVALID'],
     [
       'another line break in the middle of a value',
       plain.replace('reason: x', 'reason: x\u2028stack: bank'),
@@ -173,16 +188,16 @@ describe('a request file', () => {
   });
 
   it.each<readonly [string, string, string]>([
-    ['line ends of Windows', plain.replaceAll('\n', '\r\n'), 'shop'],
-    ['a mark of the order of bytes', `\ufeff${plain}`, 'shop'],
+    ['Windows line ends', plain.replaceAll('\n', '\r\n'), 'shop'],
+    ['a byte order mark', `\ufeff${plain}`, 'shop'],
     ['an alias', plain.replace('shop', '&a shop').replace('reason: x', 'reason: *a'), 'shop'],
-    ['a merge key, under what the map says itself', `<<: { stack: bank }\n${plain}`, 'shop'],
-    ['a merge key that says what the map does not', plain.replace('stack: shop', '<<: { stack: bank }'), 'bank'],
-  ])('may have %s, and is what it then says', (_, text, stack) => {
+    ['an overridden merge key', `<<: { stack: bank }\n${plain}`, 'shop'],
+    ['a merge key that adds a field', plain.replace('stack: shop', '<<: { stack: bank }'), 'bank'],
+  ])('may have %s', (_, text, stack) => {
     expect(readRequest(path, Buffer.from(text)).file?.request).toMatchObject({ kind: 'Purge', stack, volumes: 'all' });
   });
 
-  it('is refused when it is no text, or too much of it', () => {
+  it('is refused if it is binary, oversized, empty or not a map', () => {
     for (const bytes of [
       Buffer.from([0xc3, 0x28]),
       Buffer.alloc(1024 * 1024 + 1, 32),
@@ -193,7 +208,7 @@ describe('a request file', () => {
   });
 });
 
-it('a time has one form and exists', () => {
+it('a time must be a real date in the canonical format', () => {
   expect(parseInstant('2024-02-29T23:59:59Z')).toBe(Date.UTC(2024, 1, 29, 23, 59, 59));
   for (const text of [
     '2023-02-29T00:00:00Z',

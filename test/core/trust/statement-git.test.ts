@@ -1,4 +1,4 @@
-// Statements that git itself makes, with the signing set-up of its user: read from its own store, and lost by what loses signatures.
+// Tests statements created by the real git client, and the git operations that drop their signatures.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ let claims: StatementClaims;
 
 const git = (...args: readonly string[]): string =>
   m.git('-C', repository, '-c', 'user.name=A', '-c', 'user.email=a@example.com', ...args);
-/** Of git, for one person's key. */
+/** Returns the git options for signing with a key. */
 const signing = (key: string) => ['-c', 'gpg.format=ssh', '-c', `user.signingkey=${m.file(key)}`] as const;
 
 beforeAll(async () => {
@@ -79,21 +79,21 @@ it('an empty commit, and an annotated tag, approve', async () => {
   expect(await verify('approval-1')).toBe('bert approve');
 });
 
-it('a cherry-pick, an amended commit and a squash lose the signature, and say so', async () => {
+it('a cherry-pick, an amend and a squash drop the original signature', async () => {
   const statement = git('rev-parse', 'HEAD^');
   git('checkout', '-q', '-b', 'other', `${statement}^`);
   git('commit', '-q', '--allow-empty', '-m', 'Go on');
   git('cherry-pick', statement);
   expect(await verify('HEAD')).toBe('no-signature');
   git(...signing('bert'), 'commit', '-q', '--amend', '-S', '--no-edit');
-  // Whoever signs it anew asks for it: the identity is that of the key.
+  // The key determines the identity, so the new signer becomes the requester.
   expect(await verify('HEAD')).toBe('bert request');
   const squashed = `Restore shop (#12)\n\n* ${formatStatement({ ...claims, title: 'Ask' })}\nCo-authored-by: A <a@example.com>\n`;
   git('commit', '-q', '--allow-empty', '-m', squashed);
   expect(await verify('HEAD')).toBe('trailers-not-last');
 });
 
-it('a true merge keeps the statements that it brings, and is none itself', async () => {
+it('a merge commit preserves the merged statements but is not a statement itself', async () => {
   git('checkout', '-q', 'main');
   git(...signing('anna'), 'merge', '-q', '-S', '-X', 'ours', '--no-ff', '-F', m.file('message'), 'other');
   expect(await verify('HEAD')).toBe('not-single-parent');

@@ -1,4 +1,4 @@
-// Statement: the eight trailers, their one place and their one form; and who is proved to have signed.
+// Tests the format and position of statement trailers, and signer verification.
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { AUTHORITY, helpOf } from '../../../src/core/state/trust/authority.ts';
@@ -29,13 +29,13 @@ const claims: StatementClaims = {
 };
 const message = formatStatement({ ...claims, title: 'Approve the restore of shop' });
 const trailers = message.split('\n\n')[1]!;
-const told = (text: string | Buffer): string => {
+const parseOutcome = (text: string | Buffer): string => {
   const parsed = parseTrailers(Buffer.from(text as string));
   return parsed.kind === 'refused' ? parsed.reason : parsed.kind;
 };
 
 describe('the message of a statement', () => {
-  it('is written and read alike', () => {
+  it('round-trips', () => {
     expect(message).toBe(`Approve the restore of shop
 
 Windlass-Type: approve
@@ -52,11 +52,13 @@ Windlass-Nonce: ${'c'.repeat(32)}
 
   it('may have a body, and trailers of other tools beside its own', () => {
     const long = formatStatement({ ...claims, title: 'Approve', body: 'I looked at the plan.\n\nTwice.\n' });
-    expect(told(long)).toBe('claims');
-    expect(told(message.replace(/\n$/, '\nSigned-off-by: Anna <anna@example.com>\nChange-Id: I123\n'))).toBe('claims');
+    expect(parseOutcome(long)).toBe('claims');
+    expect(parseOutcome(message.replace(/\n$/, '\nSigned-off-by: Anna <anna@example.com>\nChange-Id: I123\n'))).toBe(
+      'claims',
+    );
   });
 
-  it('is none of ours without such a trailer', () => {
+  it('is ignored without a Windlass trailer', () => {
     for (const text of [
       '',
       'Fix a typo\n',
@@ -64,8 +66,8 @@ Windlass-Nonce: ${'c'.repeat(32)}
       'windlass-fleet\n',
       'T\n\nSigned-off-by: A <a@b.c>\n',
     ])
-      expect(told(text)).toBe('none');
-    expect(told(Buffer.from([0xff, 0x0a]))).toBe('none');
+      expect(parseOutcome(text)).toBe('none');
+    expect(parseOutcome(Buffer.from([0xff, 0x0a]))).toBe('none');
   });
 
   const swap = (from: string | RegExp, to: string) => message.replace(from, () => to);
@@ -106,7 +108,7 @@ Windlass-Nonce: ${'c'.repeat(32)}
     ['a day that does not exist', swap('2026-11-02', '2026-02-30'), 'trailer-malformed'],
     ['a short nonce', swap('c'.repeat(32), 'c'.repeat(31)), 'trailer-malformed'],
     ['no line break at the end', message.slice(0, -1), 'message-form'],
-    ['line breaks of another system', message.replaceAll('\n', '\r\n'), 'message-form'],
+    ['CRLF line ends', message.replaceAll('\n', '\r\n'), 'message-form'],
     ['a trailer hidden behind a carriage return', swap('shop\n', 'shop\rWindlass-Type: reject\n'), 'message-form'],
     ['a trailer hidden behind a line separator', swap('shop\n', 'shop\u2028Windlass-Type: reject\n'), 'message-form'],
     ['text that runs backwards', swap('shop', '\u202eshop'), 'message-form'],
@@ -124,15 +126,15 @@ Windlass-Nonce: ${'c'.repeat(32)}
       ],
     ),
   ])('is refused with %s', (_, text, reason) => {
-    expect(told(text)).toBe(reason);
+    expect(parseOutcome(text)).toBe(reason);
   });
 
-  it('is refused when it is no UTF-8', () => {
-    expect(told(Buffer.concat([Buffer.from([0xff]), Buffer.from(message)]))).toBe('message-form');
+  it('is refused if it is not UTF-8', () => {
+    expect(parseOutcome(Buffer.concat([Buffer.from([0xff]), Buffer.from(message)]))).toBe('message-form');
   });
 
-  it('is never written in a form that would not be read alike', () => {
-    for (const bent of [
+  it('cannot be formatted with values that would not round-trip', () => {
+    for (const overrides of [
       { title: '' },
       { title: 'two\nlines' },
       { title: 'Windlass-Type: reject' },
@@ -145,17 +147,17 @@ Windlass-Nonce: ${'c'.repeat(32)}
       { expiresMs: NOW + 1 },
       { expiresMs: Number.NaN },
     ])
-      expect(() => formatStatement({ ...claims, title: 'Approve', ...bent }), JSON.stringify(bent)).toThrow();
+      expect(() => formatStatement({ ...claims, title: 'Approve', ...overrides }), JSON.stringify(overrides)).toThrow();
   });
 
-  it('is read or refused whatever it is, and only whole sets are read', () => {
+  it('is accepted only with each trailer exactly once', () => {
     const line = fc.constantFrom(...message.split('\n'), '', 'Signed-off-by: x', '> Windlass-Type: reject', ' ');
     fc.assert(
       fc.property(fc.array(line, { maxLength: 16 }), (lines) => {
         const parsed = parseTrailers(Buffer.from(`${lines.join('\n')}\n`));
         if (parsed.kind === 'claims')
-          for (const one of trailers.trimEnd().split('\n'))
-            expect(lines.filter((text) => text === one)).toHaveLength(1);
+          for (const trailer of trailers.trimEnd().split('\n'))
+            expect(lines.filter((text) => text === trailer)).toHaveLength(1);
       }),
     );
   });
@@ -175,7 +177,7 @@ describe('an object', () => {
   };
   const anna = (more: SaidMore = {}) => say('anna', 'approve', 'a'.repeat(64), 'b'.repeat(64), more);
 
-  it('is a statement of whose key signed it, whatever its author lines say', async () => {
+  it('is attributed to the key owner, regardless of its author', async () => {
     expect(await verify(anna())).toBe('anna approve');
     expect(await verify(anna({ key: keys.cleo }))).toBe('cleo approve');
     expect(await verify(anna({ asTag: true }))).toBe('anna approve');
@@ -196,7 +198,7 @@ describe('an object', () => {
   it.each<readonly [string, string, () => RawGitObject]>([
     ['unsigned', 'no-signature', () => anna({ isUnsigned: true })],
     ['unsigned tag', 'no-signature', () => anna({ isUnsigned: true, asTag: true })],
-    ['of a stranger', 'unknown-key', () => anna({ key: keys.mallory })],
+    ['signed with an unknown key', 'unknown-key', () => anna({ key: keys.mallory })],
     ['a merge', 'not-single-parent', () => anna({ parents: ['1'.repeat(40), '2'.repeat(40)] })],
     ['a root', 'not-single-parent', () => anna({ parents: [] })],
     ['a merge without trailers', 'none', () => anna({ parents: [], message: 'Merge windlass-branch\n' })],
@@ -238,7 +240,7 @@ describe('an object', () => {
       },
     ],
     [
-      'whose trailers stand in a header',
+      'with its trailers in a header',
       'none',
       () => {
         const payload = commitPayload({
@@ -254,7 +256,7 @@ describe('an object', () => {
     expect(await verify(make())).toBe(expected);
   });
 
-  it('keeps what an unsigned one would say, to explain with', async () => {
+  it('keeps its trailers for diagnostics if it is unsigned', async () => {
     const reading = await verifyStatement(anna({ isUnsigned: true }), signers, new Date(NOW), SKEW);
     expect(reading).toMatchObject({
       kind: 'refused',
@@ -263,7 +265,7 @@ describe('an object', () => {
     });
   });
 
-  it('is refused, never thrown at, whatever it is', async () => {
+  it('is refused without throwing if it is corrupt', async () => {
     expect(await verifyStatement({ oid: 1, type: 'commit', bytes: null } as never, signers, AT, SKEW)).toMatchObject({
       kind: 'refused',
       reason: 'internal-error',
@@ -274,10 +276,10 @@ describe('an object', () => {
     });
     const genuine = Buffer.from(anna().bytes);
     await fc.assert(
-      fc.asyncProperty(fc.nat(genuine.length - 1), fc.nat(255), async (at, byte) => {
+      fc.asyncProperty(fc.nat(genuine.length - 1), fc.nat(255), async (offset, byte) => {
         const bytes = Buffer.from(genuine);
-        if (bytes[at] === byte) return;
-        bytes[at] = byte;
+        if (bytes[offset] === byte) return;
+        bytes[offset] = byte;
         const reading = await verifyStatement(
           { oid: objectId('commit', bytes), type: 'commit', bytes },
           signers,
@@ -290,9 +292,12 @@ describe('an object', () => {
     );
   });
 
-  it('needs signers that are whole', async () => {
-    const hollow = { policy: { ...policy.policy, principals: { anna: { ssh: ['no key'] } } }, sha256: policy.sha256 };
-    const none = await signersOf(hollow, new Uint8Array());
+  it('is refused if the policy has a malformed key', async () => {
+    const malformed = {
+      policy: { ...policy.policy, principals: { anna: { ssh: ['no key'] } } },
+      sha256: policy.sha256,
+    };
+    const none = await signersOf(malformed, new Uint8Array());
     expect(await verifyStatement(anna(), none, new Date(NOW), SKEW)).toMatchObject({
       kind: 'refused',
       reason: 'bad-allowed-signers',
@@ -301,25 +306,25 @@ describe('an object', () => {
 });
 
 describe('the reason that a signer gives', () => {
-  const said = (reason: string): string | null => {
+  const extractReason = (reason: string): string | null => {
     const body = `Reason: ${reason}`;
     const bytes = commitPayload({ message: formatStatement({ ...claims, title: 'Approve', body }) });
     return reasonOf({ type: 'commit', bytes });
   };
 
-  it('is told on one line', () => {
-    expect(said('not yet,\n  the audit \n\truns')).toBe('not yet, the audit runs');
-    expect(said('')).toBe('');
+  it('is returned as one line', () => {
+    expect(extractReason('not yet,\n  the audit \n\truns')).toBe('not yet, the audit runs');
+    expect(extractReason('')).toBe('');
   });
 
-  it('is found at once, however many blanks stand in it', () => {
+  it('is extracted quickly from a long run of spaces', () => {
     const startedAtMs = Date.now();
-    expect(said(`a${' '.repeat(900_000)}b`)).toBe(`a${' '.repeat(499)}…`);
+    expect(extractReason(`a${' '.repeat(900_000)}b`)).toBe(`a${' '.repeat(499)}…`);
     expect(Date.now() - startedAtMs).toBeLessThan(2_000);
   });
 });
 
-describe('the table of authority', () => {
+describe('the authorisation code table', () => {
   it('has one sentence of help for each code, and shares none with the table of signatures', () => {
     for (const [code, { help }] of Object.entries(AUTHORITY)) {
       expect([code, help.endsWith('.') && help.length > 20]).toEqual([code, true]);

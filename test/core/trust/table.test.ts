@@ -1,5 +1,4 @@
-// The table of verdicts: commits and tags, honest and hostile, each with the verdict and reason that `judge` must give.
-// Some rows are asked of ssh-keygen or git too, where those are known to agree.
+// Tests the verdict and reason for valid and tampered commits and tags, and cross-checks with git where it agrees.
 
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -33,9 +32,9 @@ const m = new Material();
 const pub: Record<string, string> = {};
 /** OpenPGP fingerprints by name. */
 const gpg: Record<string, string> = {};
-const hand: Record<string, HandKey> = {};
+const craftedKeys: Record<string, HandKey> = {};
 let keyring = '';
-/** A genuine signed commit that many rows bend. */
+/** A valid signed commit that many rows modify. */
 let genuine: Buffer;
 let genuineArmor = '';
 let pgpCommit: Buffer;
@@ -62,9 +61,9 @@ const ssh = (key: string, payload: Buffer, ...more: readonly string[]): Buffer =
   insertSignature(payload, m.sshSign(key, payload, ...more));
 const pgp = (key: string, payload: Buffer, dated = DATED, ...options: readonly string[]): Buffer =>
   insertSignature(payload, m.gpgSign(key, payload, dated, ...options));
-const byHand = (key: string, bent: Parameters<typeof handSign>[2] = {}): Sample => {
+const crafted = (key: string, overrides: Parameters<typeof handSign>[2] = {}): Sample => {
   const payload = commitPayload();
-  return { bytes: insertSignature(payload, handSign(hand[key]!, payload, bent)) };
+  return { bytes: insertSignature(payload, handSign(craftedKeys[key]!, payload, overrides)) };
 };
 const withArmor = (change: (text: string) => string): Sample => ({
   bytes: insertSignature(commitPayload(), change(genuineArmor)),
@@ -87,7 +86,7 @@ function defaultRoots(): TrustRootsInput {
       `p521@example.com ${pub['p521']}`,
       `weak@example.com ${pub['weak']}`,
       `deploy@example.com cert-authority ${pub['ca']}`,
-      ...Object.entries(hand).map(([name, key]) => `${name}@example.com ${key.line}`),
+      ...Object.entries(craftedKeys).map(([name, key]) => `${name}@example.com ${key.line}`),
       '',
     ].join('\n'),
     keyring: Buffer.from(keyring),
@@ -99,9 +98,9 @@ beforeAll(() => {
   pub['rsa'] = m.sshKey('rsa', '-t', 'rsa', '-b', '2048');
   pub['weak'] = m.sshKey('weak', '-t', 'rsa', '-b', '1024');
   for (const bits of ['256', '384', '521']) pub[`p${bits}`] = m.sshKey(`p${bits}`, '-t', 'ecdsa', '-b', bits);
-  hand['hand'] = handEd25519();
-  hand['touch'] = handEd25519('ssh:');
-  hand['handRsa'] = handRsa(2048);
+  craftedKeys['hand'] = handEd25519();
+  craftedKeys['touch'] = handEd25519('ssh:');
+  craftedKeys['handRsa'] = handRsa(2048);
   genuineArmor = m.sshSign('alice', commitPayload());
   genuine = insertSignature(commitPayload(), genuineArmor);
 
@@ -138,12 +137,12 @@ const SSH: readonly Row[] = [
   ['an ECDSA P-384 signature', 'ok', () => ({ bytes: ssh('p384', commitPayload()) }), { git: 'good' }],
   ['an ECDSA P-521 signature', 'ok', () => ({ bytes: ssh('p521', commitPayload()) }), { git: 'good' }],
   ['a signature over SHA-256', 'ok', () => ({ bytes: ssh('alice', commitPayload(), 'git', '-O', 'hashalg=sha256') })],
-  ['a key touched on a token', 'ok', () => byHand('touch'), { principal: 'touch@example.com' }],
-  ['a token key without a touch', 'no-user-presence', () => byHand('touch', { flags: 0 })],
+  ['a key touched on a token', 'ok', () => crafted('touch'), { principal: 'touch@example.com' }],
+  ['a token key without a touch', 'no-user-presence', () => crafted('touch', { flags: 0 })],
   [
     'a token key without a PIN where one is demanded',
     'no-user-verification',
-    () => ({ ...byHand('touch'), options: { requireUserVerification: true } }),
+    () => ({ ...crafted('touch'), options: { requireUserVerification: true } }),
   ],
   ['no signature', 'no-signature', () => ({ bytes: commitPayload() }), { git: 'bad' }],
   ['a key that nobody listed', 'unknown-key', () => ({ bytes: ssh('stranger', commitPayload()) })],
@@ -162,30 +161,30 @@ const SSH: readonly Row[] = [
   ],
   ['another namespace', 'wrong-namespace', () => ({ bytes: ssh('alice', commitPayload(), 'file') }), { git: 'bad' }],
   ['RSA of 1024 bits', 'weak-key', () => ({ bytes: ssh('weak', commitPayload()) })],
-  ['RSA with SHA-1', 'sha1-signature', () => byHand('handRsa', { algorithm: 'ssh-rsa', digest: 'sha1' })],
-  ['RSA with SHA-256', 'ok', () => byHand('handRsa', { algorithm: 'rsa-sha2-256', digest: 'sha256' })],
-  ['an algorithm of another key type', 'algorithm-mismatch', () => byHand('hand', { algorithm: 'rsa-sha2-512' })],
-  ['a signature made by hand', 'ok', () => byHand('hand')],
-  ['another magic', 'malformed-ssh-signature', () => byHand('hand', { magic: 'SSHSIX' })],
-  ['version 2', 'ssh-signature-version', () => byHand('hand', { version: 2 })],
-  ['a reserved field with content', 'reserved-not-empty', () => byHand('hand', { reserved: 'x' })],
-  ['hash sha1', 'hash-refused', () => byHand('hand', { hash: 'sha1' })],
-  ['hash sha384', 'hash-refused', () => byHand('hand', { hash: 'sha384' })],
-  ['bytes after the signature blob', 'malformed-ssh-signature', () => byHand('hand', { trailing: Buffer.of(0) })],
+  ['RSA with SHA-1', 'sha1-signature', () => crafted('handRsa', { algorithm: 'ssh-rsa', digest: 'sha1' })],
+  ['RSA with SHA-256', 'ok', () => crafted('handRsa', { algorithm: 'rsa-sha2-256', digest: 'sha256' })],
+  ['an algorithm of another key type', 'algorithm-mismatch', () => crafted('hand', { algorithm: 'rsa-sha2-512' })],
+  ['a crafted valid signature', 'ok', () => crafted('hand')],
+  ['another magic', 'malformed-ssh-signature', () => crafted('hand', { magic: 'SSHSIX' })],
+  ['version 2', 'ssh-signature-version', () => crafted('hand', { version: 2 })],
+  ['a reserved field with content', 'reserved-not-empty', () => crafted('hand', { reserved: 'x' })],
+  ['hash sha1', 'hash-refused', () => crafted('hand', { hash: 'sha1' })],
+  ['hash sha384', 'hash-refused', () => crafted('hand', { hash: 'sha384' })],
+  ['bytes after the signature blob', 'malformed-ssh-signature', () => crafted('hand', { trailing: Buffer.of(0) })],
   [
     'bytes inside the inner signature',
     'malformed-ssh-signature',
-    () => byHand('hand', { trailingInside: Buffer.of(0) }),
+    () => crafted('hand', { trailingInside: Buffer.of(0) }),
   ],
   [
     'bytes after the key',
     'malformed-key',
-    () => byHand('hand', { keyBlob: Buffer.concat([hand['hand']!.blob, Buffer.of(0)]) }),
+    () => crafted('hand', { keyBlob: Buffer.concat([craftedKeys['hand']!.blob, Buffer.of(0)]) }),
   ],
   [
     'the key of somebody else',
     'bad-signature',
-    () => byHand('hand', { keyBlob: Buffer.from(pub['alice']!.split(' ')[1]!, 'base64') }),
+    () => crafted('hand', { keyBlob: Buffer.from(pub['alice']!.split(' ')[1]!, 'base64') }),
   ],
   [
     'a future date',
@@ -197,7 +196,7 @@ const SSH: readonly Row[] = [
     'ok',
     () => ({ bytes: ssh('alice', commitPayload({ dated: AT.getTime() / 1000 + 299 })) }),
   ],
-  ['a time that is no date', 'bad-time', () => ({ bytes: genuine, at: new Date(Number.NaN) })],
+  ['an invalid verification time', 'bad-time', () => ({ bytes: genuine, at: new Date(Number.NaN) })],
 ];
 
 const OBJECTS: readonly Row[] = [
@@ -361,9 +360,9 @@ function looseBits(text: string): string {
   const padded = Buffer.concat([bytes, Buffer.alloc((4 - (bytes.length % 3)) % 3 || 1)]);
   const encoded = padded.toString('base64');
   const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
-  const at = encoded.replace(/=+$/, '').length - 1;
-  const bent = alphabet[alphabet.indexOf(encoded[at]!) + 1]!;
-  return `-----BEGIN SSH SIGNATURE-----\n${encoded.slice(0, at)}${bent}${encoded.slice(at + 1)}\n-----END SSH SIGNATURE-----\n`;
+  const offset = encoded.replace(/=+$/, '').length - 1;
+  const corrupted = alphabet[alphabet.indexOf(encoded[offset]!) + 1]!;
+  return `-----BEGIN SSH SIGNATURE-----\n${encoded.slice(0, offset)}${corrupted}${encoded.slice(offset + 1)}\n-----END SSH SIGNATURE-----\n`;
 }
 
 const by = (line: string): Sample => ({ bytes: genuine, roots: signers(line) });
@@ -372,7 +371,7 @@ const ROOTS: readonly Row[] = [
   ['a quoted principal', 'ok', () => by(`"first@x,second@x" ${pub['alice']}`), { principal: 'first@x' }],
   ['a pattern before a name', 'ok', () => by(`*@x,second@x ${pub['alice']}`), { principal: 'second@x' }],
   ['only a pattern', 'wildcard-principal', () => by(`*@example.com ${pub['alice']}`)],
-  ['the pattern of everybody', 'wildcard-principal', () => by(`* ${pub['alice']}`)],
+  ['a match-all pattern', 'wildcard-principal', () => by(`* ${pub['alice']}`)],
   ['a name that is negated', 'wildcard-principal', () => by(`!alice@x,alice@x ${pub['alice']}`)],
   ['the namespace git', 'ok', () => by(`alice namespaces="file,git" ${pub['alice']}`), { principal: 'alice' }],
   ['a namespace pattern', 'ok', () => by(`alice namespaces="g*" ${pub['alice']}`)],
@@ -396,7 +395,7 @@ const ROOTS: readonly Row[] = [
     { principal: 'new' },
   ],
   [
-    'times upside down',
+    'an inverted validity period',
     'bad-signer-line',
     () => by(`alice valid-after="20250101",valid-before="20240101" ${pub['alice']}`),
   ],
@@ -407,7 +406,7 @@ const ROOTS: readonly Row[] = [
   ['bytes that are not UTF-8 in a name', 'bad-signer-line', () => by(`al\ufffdce ${pub['alice']}`)],
   ['a bad line beside a good one', 'ok', () => by(`alice no-such-option ${pub['alice']}\nalice ${pub['alice']}`)],
   [
-    'a bad line where those refuse all',
+    'a malformed line with refuseBadLines',
     'bad-allowed-signers',
     () => ({ bytes: genuine, roots: { ...signers('x nonsense', `alice ${pub['alice']}`), refuseBadLines: true } }),
   ],
@@ -652,15 +651,15 @@ const OPENPGP: readonly Row[] = [
   ['no keyring', 'unknown-key', () => ({ bytes: pgpCommit, roots: {} })],
 ];
 
-/** Signed first; afterwards the key is given an end that lies before the signature. */
+/** Signs first, then sets the key's expiry to a date before the signature. */
 function expiredBefore(): Sample {
   const bytes = pgp(gpg['late']!, commitPayload());
   m.gpg(['--faked-system-time', '20240301T000000!', '--quick-set-expire', gpg['late']!, '20240401T000000']);
   return { bytes, roots: { keyring: Buffer.from(m.gpgExport(gpg['late']!)) } };
 }
 
-function revokedRing(key: string, reason: number, made: string): Sample {
-  const revocation = m.gpgRevocation(gpg[key]!, reason, made);
+function revokedRing(key: string, reason: number, revokedAt: string): Sample {
+  const revocation = m.gpgRevocation(gpg[key]!, reason, revokedAt);
   return { bytes: pgp(gpg[key]!, commitPayload()), roots: { keyring: Buffer.from(`${keyring}\n${revocation}`) } };
 }
 
@@ -704,15 +703,15 @@ const STRICT: readonly Row[] = [
   ['the blank line of a forge', 'trailing-armor', () => strictly(insertSignature(commitPayload(), `${pgpArmor}\n`))],
 ];
 
-async function judgeSample(sample: Sample): Promise<Judgement> {
+async function verifySample(sample: Sample): Promise<Judgement> {
   const type = sample.type ?? 'commit';
   const oid = sample.oid ?? objectId(type, sample.bytes);
   const roots = await parseTrustRoots(sample.roots ?? defaultRoots());
   return judge({ oid, type, bytes: sample.bytes }, roots, sample.at ?? AT, sample.options);
 }
 
-/** What git says of the same object with the same roots. */
-function askGit(sample: Sample): 'good' | 'bad' {
+/** Returns git's verdict on the same object with the same trust roots. */
+function verifyWithGit(sample: Sample): 'good' | 'bad' {
   const type = sample.type ?? 'commit';
   const oid = m
     .run('git', ['-C', 'repo', 'hash-object', '-t', type, '-w', '--stdin', '--literally'], sample.bytes)
@@ -740,12 +739,12 @@ for (const [title, rows] of Object.entries(TABLE))
     for (const [name, reason, make, more = {}] of rows)
       it(`${name}: ${reason}`, async () => {
         const sample = make();
-        const judgement = await judgeSample(sample);
-        expect(`${judgement.reason} ${judgement.detail}`).toMatch(new RegExp(`^${reason} `));
-        expect(judgement.verdict).toBe(REASONS[reason].verdict);
-        if (more.principal !== undefined) expect(judgement.principal).toBe(more.principal);
-        if (judgement.verdict === 'invalid') expect(judgement.principal).toBeNull();
-        if (more.git) expect(askGit(sample), 'what git says').toBe(more.git);
+        const verification = await verifySample(sample);
+        expect(`${verification.reason} ${verification.detail}`).toMatch(new RegExp(`^${reason} `));
+        expect(verification.verdict).toBe(REASONS[reason].verdict);
+        if (more.principal !== undefined) expect(verification.principal).toBe(more.principal);
+        if (verification.verdict === 'invalid') expect(verification.principal).toBeNull();
+        if (more.git) expect(verifyWithGit(sample), 'git verdict').toBe(more.git);
       });
   });
 
@@ -782,7 +781,7 @@ describe('windlass trust verify', () => {
     write(pgpCommit);
   });
 
-  it('writes one line of JSON a rev, in order, and exits 0 when all are valid', () => {
+  it('prints one JSON line per revision, in order, and exits 0 if all are valid', () => {
     const pgpId = objectId('commit', pgpCommit);
     const { status, stdout, stderr } = verify(...common, '--json', 'good', 'v1', pgpId.slice(0, 10));
     expect(stderr).toBe('');
@@ -816,7 +815,7 @@ describe('windlass trust verify', () => {
     expect(verify(...common, '-o', 'json', 'good', 'v1', pgpId.slice(0, 10)).stdout).toBe(stdout);
   });
 
-  it('judges the rest when one rev is bad, and exits 5', () => {
+  it('verifies the other revisions if one is invalid, and exits 5', () => {
     const { status, stdout } = verify(...common, '--json', 'nowhere', 'bare', 'good', 'good^{tree}');
     const lines = stdout
       .trimEnd()
@@ -826,7 +825,7 @@ describe('windlass trust verify', () => {
     expect(status).toBe(5);
   });
 
-  it('exits 5 for what proves history only', () => {
+  it('exits 5 for valid-history-only', () => {
     m.write('old', `alice valid-before="20240530" ${pub['alice']}\n`);
     const args = [
       '--git-dir',
@@ -850,7 +849,7 @@ describe('windlass trust verify', () => {
     expect(status).toBe(5);
   });
 
-  it('says a readable line without --json, and warns of lines that grant nothing', () => {
+  it('prints text without --json, and warns about malformed lines', () => {
     m.write('mixed', `bob nonsense\nalice ${pub['alice']}\n`);
     const { status, stdout, stderr } = verify(
       '--git-dir',
@@ -866,7 +865,7 @@ describe('windlass trust verify', () => {
     expect(status).toBe(0);
   });
 
-  it('waits for no pipe and reads no device, neither as a root nor in the repository', () => {
+  it('does not read pipes or devices, as trust roots or in the repository', () => {
     m.run('mkfifo', ['pipe']);
     for (const [flag, file] of [
       ['--allowed-signers', 'pipe'],
@@ -874,7 +873,7 @@ describe('windlass trust verify', () => {
     ] as const)
       expect(verify('--git-dir', 'repo', flag, file, 'good')).toMatchObject({
         status: 3,
-        stderr: expect.stringMatching(/cannot be read: it is no regular file/),
+        stderr: expect.stringMatching(`${file}.*regular file`),
       });
     expect(verify(...common, '--revoked', 'pipe', 'good').status).toBe(5);
     const odd = 'ab'.repeat(20);
@@ -890,7 +889,7 @@ describe('windlass trust verify', () => {
     rmSync(join(m.dir, 'repo/.git/refs/heads/pipe'));
   });
 
-  it('takes unreadable roots, a bad time and no rev as usage errors', () => {
+  it('treats unreadable roots, an invalid time and a missing revision as usage errors', () => {
     for (const args of [
       ['--allowed-signers', 'nowhere', 'good'],
       ['--keyring', 'repo', 'good'],
@@ -919,19 +918,19 @@ describe('windlass trust verify', () => {
     expect(stdout.match(/"verdict":"valid"/g)).toHaveLength(3);
   });
 
-  it('refuses directories that are no repository', () => {
+  it('refuses a directory that is not a repository', () => {
     const { status, stdout } = verify('--git-dir', 'nowhere', '--json', 'good');
     expect(JSON.parse(stdout)).toMatchObject({ oid: null, reason: 'unreadable-repository' });
     expect(status).toBe(5);
   });
 });
 
-describe('judge', () => {
-  it('answers for whatever is given to it', async () => {
+describe('signature verification', () => {
+  it('returns a verdict for any input', async () => {
     const roots = await parseTrustRoots(defaultRoots());
     for (const nonsense of [null, undefined, {}, { oid: 1, type: 'commit', bytes: null }, { oid: '', type: 'tag' }]) {
-      const judgement = await judge(nonsense as never, roots, AT);
-      expect(judgement.verdict).toBe('invalid');
+      const verification = await judge(nonsense as never, roots, AT);
+      expect(verification.verdict).toBe('invalid');
     }
     expect(
       await judge({ oid: objectId('commit', genuine), type: 'commit', bytes: genuine }, null as never, AT),
@@ -941,12 +940,17 @@ describe('judge', () => {
   it('accepts no single flipped byte of a signed commit', async () => {
     const roots = await parseTrustRoots(defaultRoots());
     for (const bytes of [genuine, pgpCommit])
-      for (let at = 0; at < bytes.length; at++) {
-        const bent = Buffer.from(bytes);
-        bent[at]! ^= 1 << (at % 8);
-        const judgement = await judge({ oid: objectId('commit', bent), type: 'commit', bytes: bent }, roots, AT);
-        if (judgement.verdict !== 'invalid') accepted.push(`${at}: ${bent.toString('latin1', at - 8, at + 8)}`);
-        expect(judgement.reason, `byte ${at}`).not.toBe('internal-error');
+      for (let offset = 0; offset < bytes.length; offset++) {
+        const corrupted = Buffer.from(bytes);
+        corrupted[offset]! ^= 1 << (offset % 8);
+        const verification = await judge(
+          { oid: objectId('commit', corrupted), type: 'commit', bytes: corrupted },
+          roots,
+          AT,
+        );
+        if (verification.verdict !== 'invalid')
+          accepted.push(`${offset}: ${corrupted.toString('latin1', offset - 8, offset + 8)}`);
+        expect(verification.reason, `byte ${offset}`).not.toBe('internal-error');
       }
     expect(accepted).toEqual([]);
   });

@@ -1,5 +1,4 @@
-// Revs of real repositories: what is found under which name, and what cannot change a verdict: replace refs, grafts,
-// damaged objects, other object formats.
+// Tests revision lookup in real repositories, including replace refs, grafts, corrupt objects and other object formats.
 
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -24,7 +23,7 @@ function store(repository: string, type: string, bytes: Buffer): string {
   return m.run('git', args, bytes).toString().trim();
 }
 
-/** Puts bytes under an id that need not be theirs. */
+/** Writes a loose object file under an arbitrary ID. */
 function plant(repository: string, id: string, content: Buffer): void {
   const file = m.file(join(repository, '.git/objects', id.slice(0, 2), id.slice(2)));
   mkdirSync(dirname(file), { recursive: true });
@@ -34,13 +33,13 @@ function plant(repository: string, id: string, content: Buffer): void {
 async function verify(revs: readonly string[], more: Partial<VerifyRevsInput> = {}) {
   const lines = [];
   const input = { gitDir: m.file('repo/.git'), allowedSigners: signers, at: AT, revs, readObject: rawObjectSource() };
-  for await (const judgement of verifyRevs({ ...input, ...more })) lines.push(judgement);
+  for await (const verification of verifyRevs({ ...input, ...more })) lines.push(verification);
   return lines;
 }
 
 async function reasonOf(rev: string, more: Partial<VerifyRevsInput> = {}): Promise<string> {
-  const [judgement] = await verify([rev], more);
-  return judgement!.reason;
+  const [verification] = await verify([rev], more);
+  return verification!.reason;
 }
 
 beforeAll(() => {
@@ -70,14 +69,14 @@ beforeAll(() => {
 describe('revs', () => {
   it('finds full ids, short ids, HEAD, branches, tags, full refs and steps back', async () => {
     const revs = [tip['three']!, tip['three']!.slice(0, 12), 'HEAD', '@', 'main', 'refs/heads/main', 'heads/main'];
-    for (const judgement of await verify(revs))
-      expect(judgement).toMatchObject({ oid: tip['three'], verdict: 'valid' });
+    for (const verification of await verify(revs))
+      expect(verification).toMatchObject({ oid: tip['three'], verdict: 'valid' });
     for (const rev of ['light', 'HEAD~2', 'main~~', 'v1~2', 'HEAD^^', 'v1^{}~1^1', 'v1^0~2'])
       expect((await verify([rev]))[0]!.oid, rev).toBe(m.git('-C', 'repo', 'rev-parse', rev));
     expect((await verify(['feature/x']))[0]).toMatchObject({ oid, reason: 'ok' });
   });
 
-  it('judges an annotated tag as a tag, and its commit when asked to peel', async () => {
+  it('verifies an annotated tag itself, and its commit when peeled', async () => {
     const tag = m.git('-C', 'repo', 'rev-parse', 'v1');
     const [asTag, peeled] = await verify(['v1', 'v1^{commit}']);
     expect(asTag).toMatchObject({ oid: tag, verdict: 'valid', principal: 'alice@example.com' });
@@ -94,8 +93,8 @@ describe('revs', () => {
     m.git('clone', '-q', '--bare', 'repo', 'bare.git');
     m.git('-C', 'bare.git', 'gc', '-q');
     m.git('-C', 'bare.git', 'pack-refs', '--all');
-    for (const judgement of await verify(['main', 'v1', 'feature/x'], { gitDir: m.file('bare.git') }))
-      expect(judgement.verdict).toBe('valid');
+    for (const verification of await verify(['main', 'v1', 'feature/x'], { gitDir: m.file('bare.git') }))
+      expect(verification.verdict).toBe('valid');
   });
 
   it('reads deltas of both kinds, and short ids in packs', async () => {
@@ -123,8 +122,8 @@ describe('revs', () => {
     expect((await verify(['HEAD'], { gitDir: m.file('repo') }))[0]!.oid).toBe(tip['three']);
     expect((await verify(['HEAD'], { gitDir: m.file('linked') }))[0]!.oid).toBe(tip['one']);
     expect((await verify(['main'], { gitDir: m.file('linked/.git') }))[0]!.verdict).toBe('valid');
-    for (const judgement of await verify(['main', tip['two']!.slice(0, 10)], { gitDir: m.file('shared.git') }))
-      expect(judgement.verdict).toBe('valid');
+    for (const verification of await verify(['main', tip['two']!.slice(0, 10)], { gitDir: m.file('shared.git') }))
+      expect(verification.verdict).toBe('valid');
   });
 
   it.each([
@@ -152,7 +151,7 @@ describe('revs', () => {
     expect(await verify([rev])).toMatchObject([{ rev, verdict: 'invalid', reason: 'unknown-rev' }]);
   });
 
-  it('refuses a short id that fits several objects', async () => {
+  it('refuses an ambiguous short ID', async () => {
     const prefix = (bytes: Buffer): string => objectId('blob', bytes).slice(0, 4);
     const seen = new Map<string, Buffer>();
     for (let n = 0; ; n++) {
@@ -160,7 +159,7 @@ describe('revs', () => {
       const known = seen.get(prefix(bytes));
       seen.set(prefix(bytes), bytes);
       if (!known) continue;
-      for (const one of [known, bytes]) store('repo', 'blob', one);
+      for (const blob of [known, bytes]) store('repo', 'blob', blob);
       expect(await reasonOf(prefix(bytes))).toBe('ambiguous-rev');
       return;
     }
@@ -173,7 +172,7 @@ describe('revs', () => {
 });
 
 describe('repositories', () => {
-  it('gives replace refs and grafts no effect', async () => {
+  it('ignores replace refs and grafts', async () => {
     const unsigned = store('repo', 'commit', commitPayload({ message: 'Forged\n' }));
     m.git('-C', 'repo', 'update-ref', `refs/replace/${oid}`, unsigned);
     m.git('-C', 'repo', 'update-ref', `refs/replace/${unsigned}`, oid);
@@ -195,12 +194,12 @@ describe('repositories', () => {
     expect(await reasonOf('a'.repeat(64))).toBe('sha256-repository');
   });
 
-  it('refuses what is no repository', async () => {
+  it('refuses a directory that is not a repository', async () => {
     for (const gitDir of ['nowhere', '.'].map((name) => m.file(name)))
       expect(await reasonOf('HEAD', { gitDir })).toBe('unreadable-repository');
   });
 
-  it('refuses objects whose bytes are not those of their id', async () => {
+  it('refuses an object whose content does not match its ID', async () => {
     plant('repo', 'a'.repeat(40), deflateSync(Buffer.concat([Buffer.from(`commit ${signed.length}\0`), signed])));
     expect(await reasonOf('a'.repeat(40))).toBe('oid-mismatch');
   });
@@ -216,18 +215,18 @@ describe('repositories', () => {
     expect(await reasonOf('b'.repeat(40))).toBe('unreadable-object');
   });
 
-  it('refuses a loose object that unfolds beyond the limit', async () => {
+  it('refuses a loose object that inflates beyond the limit', async () => {
     const size = 80 * 1024 * 1024;
     plant('repo', 'c'.repeat(40), deflateSync(Buffer.concat([Buffer.from(`commit ${size}\0`), Buffer.alloc(size)])));
     expect(await reasonOf('c'.repeat(40))).toBe('object-too-large');
   });
 
-  it('judges a long message like a short one', async () => {
+  it('verifies a commit with a long message', async () => {
     const payload = commitPayload({ message: 'long line\n'.repeat(500_000) });
     expect(await reasonOf(store('repo', 'commit', insertSignature(payload, m.sshSign('alice', payload))))).toBe('ok');
   });
 
-  it('reads no ref through a link in a circle', async () => {
+  it('refuses circular symlinks and symbolic refs', async () => {
     symlinkSync(m.file('repo/.git/refs/heads/loop'), m.file('repo/.git/refs/heads/loop'));
     writeFileSync(m.file('repo/.git/refs/heads/round'), 'ref: refs/heads/round\n');
     expect(await reasonOf('loop')).toBe('unknown-rev');
@@ -238,10 +237,10 @@ describe('repositories', () => {
 
 describe('verifyRevs', () => {
   it('writes the seven fields of the contract, in order', async () => {
-    const [judgement] = await verify([oid]);
+    const [verification] = await verify([oid]);
     const fields = ['rev', 'oid', 'verdict', 'format', 'principal', 'fingerprint', 'reason'];
-    expect(Object.keys(JSON.parse(formatRevJudgement(judgement!)))).toEqual(fields);
-    expect(judgement!.fingerprint).toBe(
+    expect(Object.keys(JSON.parse(formatRevJudgement(verification!)))).toEqual(fields);
+    expect(verification!.fingerprint).toBe(
       m
         .run('ssh-keygen', ['-lf', m.file('alice.pub')])
         .toString()
@@ -249,14 +248,14 @@ describe('verifyRevs', () => {
     );
   });
 
-  it('answers every rev, in order, when reading fails', async () => {
+  it('returns a result for every revision, in order, when a read fails', async () => {
     const readObject = (_dir: string, rev: string) =>
       rev === 'b' ? Promise.reject(new Error('gone')) : openRawObjects(m.file('repo')).read(rev);
     const all = await verify([oid, 'b', oid], { readObject });
     expect(all.map(({ reason }) => reason)).toEqual(['ok', 'internal-error', 'ok']);
   });
 
-  it('refuses when the reader throws at once or answers nonsense', async () => {
+  it('refuses when the reader throws or returns invalid data', async () => {
     const throwing = () => {
       throw new Error('at once');
     };
@@ -272,11 +271,11 @@ describe('verifyRevs', () => {
     expect(reasons).toEqual(['bad-revocation-list', 'bad-revocation-list']);
   });
 
-  it('tells once what the roots hold that grants nothing', async () => {
-    const told: unknown[] = [];
+  it('reports problems in the trust roots once', async () => {
+    const reported: unknown[] = [];
     const allowedSigners = `${signers}bob no-such-option ssh-ed25519 AAAA\n`;
-    await verify([oid, oid], { allowedSigners, onRoots: ({ problems }) => told.push(...problems) });
-    expect(told).toMatchObject([{ place: 'allowed_signers:2' }]);
+    await verify([oid, oid], { allowedSigners, onRoots: ({ problems }) => reported.push(...problems) });
+    expect(reported).toMatchObject([{ place: 'allowed_signers:2' }]);
   });
 });
 
@@ -301,7 +300,7 @@ describe('readGitObject', () => {
     expect(['+0530', '-0330', '+0000'].map(offset)).toEqual([330, -210, 0]);
   });
 
-  it('answers a refusal instead of throwing', () => {
+  it('returns a refusal instead of throwing', () => {
     expect(readGitObject('commit', Buffer.from('x'), { strict: true })).toMatchObject({ kind: 'refused' });
     expect(readGitObject('tag', tagPayload({ tagger: null }), { strict: true })).toMatchObject({ reason: 'no-date' });
   });
