@@ -29,7 +29,7 @@ const MAY: Record<string, readonly string[]> = {
 /** Libraries that only one room may know. */
 const CONFINED: Record<string, readonly string[]> = {
   execa: ['adapters/process'],
-  xstate: ['hooks'],
+  xstate: ['hooks', 'core/request'],
   'isomorphic-git': ['adapters/git'],
   chokidar: ['controller/watch'],
   ajv: ['core/spec', 'core/archive'],
@@ -155,7 +155,7 @@ describe('the house', () => {
     const breaches: string[] = [];
     for (const file of FILES.filter((path) => roomOf(path) === 'core')) {
       // OpenPGP.js answers with promises; its one file says so in its header.
-      const asynchronous = /core\/state\/trust\/(openpgp|judge|verify)[\w-]*\.ts$/.test(file);
+      const asynchronous = /\/openpgp[\w-]*\.ts$/.test(file);
       TEXTS.get(file)!
         .split('\n')
         .forEach((line, index) => {

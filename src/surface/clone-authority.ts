@@ -65,7 +65,7 @@ export async function readTrustAtCommit(
       `${ANCHOR_PATH} not found in HEAD; create it with: windlass trust init --admin NAME=KEY`,
     );
   const parsed = readAnchorHint(file.bytes);
-  if ('wrong' in parsed) throw new Fault('CLONE_REFUSED', `${ANCHOR_PATH}: ${parsed.wrong}`);
+  if ('error' in parsed) throw new Fault('CLONE_REFUSED', `${ANCHOR_PATH}: ${parsed.error}`);
   const { hint } = parsed;
   const anchor: TrustAnchor = {
     fleetId: hint.fleet,

@@ -94,8 +94,8 @@ async function setUpEmptyHost() {
         },
       ],
       misnamed: [],
-      passedOver: 0,
-      there: new Set(['back']),
+      skippedCount: 0,
+      presentIds: new Set(['back']),
       objects: new Map(),
       chain: { effective: { sha256: 'p', bytes: new Uint8Array() } },
       ledger,
@@ -308,7 +308,7 @@ describe('a request that restores data', () => {
       const evaluation = { ...original?.evaluation, request, subject: `s${nth}`, nonces: [`n${nth}`] };
       return { ...original, id: `back-${stack}`, evaluation };
     });
-    trustMock.load = () => ({ ...more, requests: both, there: new Set(both.map(({ id }) => id)) });
+    trustMock.load = () => ({ ...more, requests: both, presentIds: new Set(both.map(({ id }) => id)) });
     const log: string[] = [];
     const states = () => both.map(({ id }) => ledger.snapshot(id ?? '')?.state);
     const record = (line: string): void => {

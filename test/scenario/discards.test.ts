@@ -64,8 +64,8 @@ describe('a request', () => {
     trustMock.load = () => ({
       requests: [{ id: 'back', path: 'requests/back.yaml', bytes: new Uint8Array(), evaluation }],
       misnamed: [],
-      passedOver: 0,
-      there: new Set(['back']),
+      skippedCount: 0,
+      presentIds: new Set(['back']),
       objects: new Map(),
       chain: { effective: null },
       ledger,

@@ -127,9 +127,9 @@ async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
       throw new UsageError(`${file} cannot be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`);
     }
     const parsed = publicKeyOf(text);
-    if ('wrong' in parsed)
+    if ('error' in parsed)
       throw new UsageError(
-        `${file} is not a public key: ${parsed.wrong}\n  help     SSH: the .pub file; OpenPGP: gpg --armor --export FINGERPRINT > ${name}.asc`,
+        `${file} is not a public key: ${parsed.error}\n  help     SSH: the .pub file; OpenPGP: gpg --armor --export FINGERPRINT > ${name}.asc`,
       );
     admins.set(name, { name, keys: [...(admins.get(name)?.keys ?? []), parsed.key] });
   }

@@ -12,7 +12,7 @@ import type { RequestLog } from './request-status.ts';
  */
 export function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLook, report: RequestLog): void {
   const { store, clock, redact } = deps;
-  const { ledger, there: presentIds, tip, requests } = trust;
+  const { ledger, presentIds, tip, requests } = trust;
   const removed = ledger.snapshots().filter(({ id, state }) => !presentIds.has(id) && isReachable(state, 'scheduled'));
   const claimed = new Map(removed.length === 0 ? [] : ledger.claims().map((claim) => [claim.subject, claim.id]));
   for (const previous of removed) {
@@ -51,7 +51,7 @@ export function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLo
 /** Warns about skipped, misnamed and reused request files. A warning repeats only when its files change. */
 export function reportIgnoredFiles({ house: deps }: Workbench, trust: TrustLook, report: RequestLog): void {
   const { store, clock, source, redact } = deps;
-  const { passedOver: skippedCount, misnamed, tip, requests, ledger } = trust;
+  const { skippedCount, misnamed, tip, requests, ledger } = trust;
   const claimed = new Map(ledger.claims().map((claim) => [claim.id, claim.subject]));
   const rewritten = requests.filter(
     ({ id, evaluation }) => claimed.has(id) && evaluation.subject !== null && evaluation.subject !== claimed.get(id),

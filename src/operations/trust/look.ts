@@ -36,9 +36,9 @@ export interface TrustLook extends PolicyLook {
   /** The files that look like requests but have an invalid name. Their path serves as their ID. */
   readonly misnamed: readonly RequestAt[];
   /** The number of request files that were skipped because of the limits. */
-  readonly passedOver: number;
+  readonly skippedCount: number;
   /** The IDs of all request files at the tip, including skipped ones. */
-  readonly there: ReadonlySet<string>;
+  readonly presentIds: ReadonlySet<string>;
 }
 
 /**
@@ -55,7 +55,7 @@ export async function lookAtTrust(
   // An incomplete scan could miss a rejection.
   if (scan.incomplete) throw scan.incomplete;
   const { effective } = chain;
-  const { files, passedOver: skippedCount, there: presentIds } = await readRequestFiles(deps, policySnapshot);
+  const { files, skippedCount, presentIds } = await readRequestFiles(deps, policySnapshot);
   const subjects = new Set(files.map(({ bytes }) => sha256Of(bytes)));
   const storedCancellations = ledger.stops();
   const objects = new Map(await readWords(deps, selectStatements(scan.words, subjects)));
@@ -125,7 +125,7 @@ export async function lookAtTrust(
     .filter(({ path }) => isMisnamed(path))
     .slice(0, MAX_MISNAMED)
     .map(({ path }) => ({ id: path, path, bytes: emptyFile, evaluation: evaluate(path, emptyFile, true) }));
-  return { ...policySnapshot, objects, requests, misnamed, passedOver: skippedCount, there: presentIds };
+  return { ...policySnapshot, objects, requests, misnamed, skippedCount, presentIds };
 }
 
 /** Returns true if the statement refers only to files other than these. */
@@ -153,7 +153,7 @@ const isRegular = (mode: string): boolean => mode === '100644' || mode === '1007
 async function readRequestFiles(
   deps: House,
   { ledger, tip }: PolicyLook,
-): Promise<Pick<TrustLook, 'passedOver' | 'there'> & { readonly files: readonly LoadedRequestFile[] }> {
+): Promise<Pick<TrustLook, 'skippedCount' | 'presentIds'> & { readonly files: readonly LoadedRequestFile[] }> {
   const states = new Map(ledger.snapshots().map(({ id, state }) => [id, state]));
   const rank = ({ id }: { readonly id: string }): number => {
     const state = states.get(id) ?? 'observed';
@@ -180,8 +180,8 @@ async function readRequestFiles(
   }
   return {
     files,
-    passedOver: requestEntries.length - files.length,
-    there: new Set(requestEntries.map(({ id }) => id)),
+    skippedCount: requestEntries.length - files.length,
+    presentIds: new Set(requestEntries.map(({ id }) => id)),
   };
 }
 

@@ -112,8 +112,8 @@ describe('a key file', () => {
     ['-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nAAAA\n-----END PGP PUBLIC KEY BLOCK-----\n', /\S/],
   ])('%j is refused', (text, expected) => {
     const read = publicKeyOf(text);
-    expect('wrong' in read ? read.wrong : 'taken').toMatch(expected);
-    expect('wrong' in read).toBe(true);
+    expect('error' in read ? read.error : 'taken').toMatch(expected);
+    expect('error' in read).toBe(true);
   });
 
   it('may have comments and Windows line ends', () => {
@@ -144,7 +144,7 @@ describe('the anchor hint', () => {
     [formatAnchorHint({ ...hint, ref: 'refs/heads/a b' }), /`ref`/],
   ])('is refused as %j', (text, expected) => {
     const read = readAnchorHint(Buffer.from(text));
-    expect('wrong' in read ? read.wrong : '').toMatch(expected);
+    expect('error' in read ? read.error : '').toMatch(expected);
   });
 });
 

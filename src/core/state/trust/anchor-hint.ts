@@ -27,19 +27,19 @@ export const ANCHOR_FORM: Readonly<Record<keyof AnchorHint, RegExp>> = {
 };
 
 /** Returns the parsed hint or a validation error. */
-export function readAnchorHint(bytes: Uint8Array): { readonly hint: AnchorHint } | { readonly wrong: string } {
+export function readAnchorHint(bytes: Uint8Array): { readonly hint: AnchorHint } | { readonly error: string } {
   const text = decodeUtf8(bytes);
-  if (text === null) return { wrong: 'the file is not valid UTF-8' };
+  if (text === null) return { error: 'the file is not valid UTF-8' };
   const { parsed, diagnostics } = parseDocument(ANCHOR_PATH, text);
-  if (parsed === null) return { wrong: diagnostics[0]?.summary ?? 'the file is not valid YAML' };
+  if (parsed === null) return { error: diagnostics[0]?.summary ?? 'the file is not valid YAML' };
   const value = parsed.value as Readonly<Record<string, unknown>> | null;
   if (typeof value !== 'object' || value === null || value['kind'] !== 'TrustAnchor')
-    return { wrong: 'expected `kind: TrustAnchor`' };
+    return { error: 'expected `kind: TrustAnchor`' };
   const invalidKey = KEYS.find((key) => {
     const field = value[key];
     return typeof field !== 'string' || !ANCHOR_FORM[key].test(field);
   });
-  if (invalidKey !== undefined) return { wrong: `\`${invalidKey}\` is missing or malformed` };
+  if (invalidKey !== undefined) return { error: `\`${invalidKey}\` is missing or malformed` };
   const getField = (key: keyof AnchorHint): string => value[key] as string;
   return {
     hint: {

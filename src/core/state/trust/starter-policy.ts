@@ -16,14 +16,14 @@ export interface StarterAdmin {
 const ARMOR = /-----BEGIN PGP PUBLIC KEY BLOCK-----[\s\S]*?-----END PGP PUBLIC KEY BLOCK-----/;
 
 /** Returns the single public key in a file, or a validation error. */
-export function publicKeyOf(text: string): { readonly key: PublicKey } | { readonly wrong: string } {
-  if (/PRIVATE KEY/.test(text)) return { wrong: 'the file contains a secret key; use the public key instead' };
+export function publicKeyOf(text: string): { readonly key: PublicKey } | { readonly error: string } {
+  if (/PRIVATE KEY/.test(text)) return { error: 'the file contains a secret key; use the public key instead' };
   try {
     const armored = ARMOR.exec(text)?.[0];
     if (armored !== undefined) {
       const clean = `${armored.replace(/[ \t\r]+$/gm, '')}\n`;
       const count = readKeyring(Buffer.from(text, 'utf8')).blocks.length;
-      if (count !== 1) return { wrong: `the file contains ${count} OpenPGP keys; export one: gpg --armor --export ID` };
+      if (count !== 1) return { error: `the file contains ${count} OpenPGP keys; export one: gpg --armor --export ID` };
       return { key: { kind: 'openpgp', armored: clean } };
     }
     const lines = text
@@ -31,13 +31,13 @@ export function publicKeyOf(text: string): { readonly key: PublicKey } | { reado
       .map((line) => line.trim())
       .filter((line) => line !== '' && !line.startsWith('#'));
     const [line = ''] = lines;
-    if (lines.length !== 1) return { wrong: `expected one SSH public key, found ${lines.length} lines` };
+    if (lines.length !== 1) return { error: `expected one SSH public key, found ${lines.length} lines` };
     parseKeyLine(line);
     const [type = '', blob = '', ...comment] = line.split(/[ \t]+/);
     return { key: { kind: 'ssh', line: [type, blob, ...comment].join(' ').slice(0, 12_000) } };
   } catch (error) {
     return {
-      wrong: error instanceof Refusal ? error.message : 'expected an SSH or armored OpenPGP public key',
+      error: error instanceof Refusal ? error.message : 'expected an SSH or armored OpenPGP public key',
     };
   }
 }
