@@ -64,7 +64,7 @@ secrets: { password: { environment: PASSWORD } }
   it('is planned, rendered, validated and compared without a vault and without a key', async () => {
     const planned = await fleet.windlass('plan', '--steps', '--out', plan());
     expect(planned.code, planned.err).toBe(0);
-    expect(planned.out).toMatch(/mint PASSWORD of stack\/wlt-secrets/);
+    expect(planned.out).toMatch(/mint-secrets .*PASSWORD of stack\/wlt-secrets/);
     for (const verb of [['validate'], ['render', STACK], ['diff', STACK], ['get']]) {
       const { out, err } = await fleet.windlass(...verb);
       expect(out + err).not.toMatch(/WLREF|from-the/);

@@ -300,7 +300,9 @@ describe('the mounted files of a stack', () => {
     expect([readFileSync(hostPath('data/db'), 'utf8'), conf()]).toEqual(['seed 2 and rows', '1']);
     expect(() => readFileSync(hostPath('data/x'))).toThrow(/ENOENT/);
     const events = sim.house.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'FilesAhead');
-    expect(events.map(({ message }) => message)).toEqual([expect.stringMatching(/^some .*stacks.shop.data.db/)]);
+    expect(events.map(({ message }) => message)).toEqual([
+      expect.stringMatching(/some files.*stacks.shop.data.db.*in git/),
+    ]);
     push({ 'stack.yaml': HOOK.replace(/hooks.*/, '') });
     expect(codes(await sim.apply())).toEqual([]);
     expect(['data/db', 'data/x', 'conf/c'].map((path) => readFileSync(hostPath(path), 'utf8'))).toEqual([

@@ -107,7 +107,7 @@ describe('a read-only command', () => {
 
   it('lists the secrets that a deploy would generate', async () => {
     const { run } = setUp();
-    expect((await run('plan --steps')).out).toMatch(/mint password of stack\/pg/);
+    expect((await run('plan --steps')).out).toMatch(/mint-secrets .*password of stack\/pg/);
   });
 
   it('never prints a secret token', async () => {
@@ -407,7 +407,7 @@ describe('secrets from env, file and SOPS references', () => {
   it('a file of the controller reaches the container, and its change is deployed', async () => {
     const { run, models, sim } = withProviders(stackWith('ref+file://smtp'));
     const { out } = await run('plan');
-    expect(out).toMatch(/VAULT_SECRET_MISSING[\s\S]*ref\+file:\/\/smtp/);
+    expect(out).toMatch(/\bSECRET_MISSING[\s\S]*ref\+file:\/\/smtp/);
     // The help must point to the reference, because a file secret cannot be set in the vault.
     expect(out).toMatch(/help.*reference/);
     expect(out).not.toMatch(/vault set/);

@@ -29,7 +29,7 @@ export type Reloaded = Readonly<Record<string, readonly Pick<MountedContent, 'ta
 
 /** This is only a warning, because another stack may create the resource before this one is deployed. */
 export const formatMissingExternal = (kind: 'network' | 'volume', name: string): string =>
-  `external ${kind} ${name} does not exist; create it before deploying: docker ${kind} create ${name}`;
+  `external ${kind} ${name} does not exist; unless another stack creates it, run: docker ${kind} create ${name}`;
 
 export type AddChange = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }) => void;
 

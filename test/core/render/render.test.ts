@@ -7,7 +7,7 @@ import { encodeToken, findTokens, replaceTokens } from '../../../src/core/render
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
 import { type Files, filesOf, loadFiles } from '../spec/commit.ts';
 
-const root = join(import.meta.dirname, '..', '..', '..');
+const root = join(import.meta.dirname, '../../..');
 const app = (body: string): string => `apiVersion: windlass/v1\nkind: App\nversion: "1"\n${body}`;
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;
 

@@ -4,7 +4,7 @@ import type { Place } from '../../../src/core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
 import { type Content, type Files, filesOf, loadFiles, words } from './commit.ts';
 
-const root = join(import.meta.dirname, '..', '..', '..');
+const root = join(import.meta.dirname, '../../..');
 const compose = 'services:\n  web:\n    image: web\n';
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;
 const app = (body: string): string => `apiVersion: windlass/v1\nkind: App\nversion: "1"\n${body}`;

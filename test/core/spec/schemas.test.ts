@@ -6,7 +6,7 @@ import { checkText } from '../../../src/core/spec/check.ts';
 import { KINDS, type Kind, schemaFile, schemaOf } from '../../../src/core/spec/kind.ts';
 import { filesOf } from './commit.ts';
 
-const root = join(import.meta.dirname, '..', '..', '..');
+const root = join(import.meta.dirname, '../../..');
 const kinds = Object.keys(KINDS) as Kind[];
 
 it.each(kinds)('the published schema of %s matches the code', (kind) => {
