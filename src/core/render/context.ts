@@ -42,7 +42,7 @@ export function closeText(
   tokenizer: Closing,
 ): string | null {
   const mint = parseMint(text);
-  if (mint && !('wrong' in mint)) {
+  if (mint && !('error' in mint)) {
     const ref = `ref+vault://stack/${owner.name}/${name}`;
     tokenizer.secrets.set(ref, {
       ref,

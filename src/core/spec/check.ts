@@ -76,12 +76,12 @@ function checkRefs(parsed: Parsed): Diagnostic[] {
         place: parsed.place(path),
       });
     const mint = parseMint(text);
-    if (mint && 'wrong' in mint)
+    if (mint && 'error' in mint)
       problems.push({
         severity: 'error',
         code: 'SECRET_INVALID',
         summary: `invalid secret marker ${shown(text)}`,
-        detail: mint.wrong,
+        detail: mint.error,
         place: parsed.place(path),
       });
   });

@@ -62,13 +62,13 @@ export interface MintPolicy {
 const ALPHABETS = ['alnum', 'hex', 'ascii'] as const;
 
 /** Parses `@secret!` or `@secret(32,alnum)!`. Returns null for other text, and an error for a malformed marker. */
-export function parseMint(text: string): MintPolicy | { readonly wrong: string } | null {
+export function parseMint(text: string): MintPolicy | { readonly error: string } | null {
   if (!/^@secret\b/.test(text)) return null;
   const match = /^@secret(?:\(\s*(\d{1,4})\s*(?:,\s*([a-z]+)\s*)?\))?!$/.exec(text);
-  if (!match) return { wrong: 'expected `@secret!` or `@secret(LENGTH,ALPHABET)!`, for example `@secret(32,alnum)!`' };
+  if (!match) return { error: 'expected `@secret!` or `@secret(LENGTH,ALPHABET)!`, for example `@secret(32,alnum)!`' };
   const length = match[1] === undefined ? 32 : Number(match[1]);
   const alphabet = ALPHABETS.find((candidate) => candidate === (match[2] ?? 'alnum'));
-  if (!alphabet) return { wrong: `expected the alphabet ${ALPHABETS.join(', ')}, found \`${match[2]}\`` };
-  if (length < 8 || length > 1024) return { wrong: `expected a length from 8 to 1024, found ${length}` };
+  if (!alphabet) return { error: `expected the alphabet ${ALPHABETS.join(', ')}, found \`${match[2]}\`` };
+  if (length < 8 || length > 1024) return { error: `expected a length from 8 to 1024, found ${length}` };
   return { length, alphabet };
 }

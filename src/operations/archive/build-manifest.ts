@@ -203,7 +203,7 @@ async function archiveApp(
 function toManifestVar(stack: LoadedStack, name: string, value: unknown): ManifestVar {
   if (typeof value !== 'string') return { kind: 'plain', value };
   const mint = parseMint(value);
-  if (mint && !('wrong' in mint)) return { kind: 'secret', scope: `stack/${stack.name}`, key: name };
+  if (mint && !('error' in mint)) return { kind: 'secret', scope: `stack/${stack.name}`, key: name };
   const ref = parseRef(value);
   if (!ref || !isSecretScheme(ref.scheme)) return { kind: 'plain', value };
   return { kind: 'ref', ref: value };
