@@ -3,12 +3,13 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { Programs, StreamedChild } from '../process/run.ts';
+import type { ProgramInput, Programs, StreamedChild } from '../process/run.ts';
 import { gitEnvironment, mirrorArguments } from './git-command.ts';
 import {
   checkedObject,
   damagedObject,
   type GitObject,
+  isOid,
   missingObject,
   type ObjectReader,
   requireOid,
@@ -37,16 +38,18 @@ interface Session {
 }
 
 export class CatFileReader implements ObjectReader {
-  readonly #mirrorDir: string;
-  readonly #programs: Pick<Programs, 'spawnStream'>;
+  readonly #gitDir: string;
+  readonly #programs: Programs;
+  readonly #idleMs: number;
   #session: Session | null = null;
   #waiting: PendingRead[] = [];
   #idleTimer: NodeJS.Timeout | undefined;
   #responseTimer: NodeJS.Timeout | undefined;
   #closed = false;
 
-  constructor(mirrorDir: string, programs: Pick<Programs, 'spawnStream'>) {
-    this.#mirrorDir = mirrorDir;
+  constructor(gitDir: string, programs: Programs, idleMs = IDLE_MS) {
+    this.#idleMs = idleMs;
+    this.#gitDir = gitDir;
     this.#programs = programs;
   }
 
@@ -54,6 +57,13 @@ export class CatFileReader implements ObjectReader {
     requireOid(oid);
     if (this.#closed) return Promise.reject(new Error('the reader is closed'));
     return new Promise((resolve, reject) => this.#send({ oid, maxBytes, resolve, reject, attempts: 0 }));
+  }
+
+  async findByPrefix(prefix: string): Promise<readonly string[]> {
+    const command = this.#buildCommand(['rev-parse', `--disambiguate=${prefix}`]);
+    const { exitCode, stdout, stderr } = await this.#programs.run({ ...command, deadlineMs: RESPONSE_TIMEOUT_MS });
+    if (exitCode !== 0) throw new Fault('GIT_UNREACHABLE', `cannot expand the object ID ${prefix}: ${stderr}`);
+    return stdout.split('\n').filter(isOid);
   }
 
   async close(): Promise<void> {
@@ -89,7 +99,7 @@ export class CatFileReader implements ObjectReader {
       request.reject(
         new Fault(
           'GIT_UNREACHABLE',
-          `git exited repeatedly while reading object ${oid} from the mirror ${this.#mirrorDir}; unless another process is killing git, the mirror is damaged: stop Windlass and remove that folder to fetch it again`,
+          `git exited repeatedly while reading object ${oid} from the mirror ${this.#gitDir}; unless another process is killing git, the mirror is damaged: stop Windlass and remove that folder to fetch it again`,
         ),
       );
     else {
@@ -113,14 +123,24 @@ export class CatFileReader implements ObjectReader {
     return session;
   }
 
-  async #spawn(parser: BatchParser): Promise<StreamedChild> {
-    const child = await this.#programs.spawnStream({
+  #buildCommand(args: readonly string[]): ProgramInput {
+    return {
       program: 'git',
-      args: [...mirrorArguments(this.#mirrorDir), 'cat-file', '--batch'],
-      cwd: this.#mirrorDir,
-      env: gitEnvironment(this.#mirrorDir),
+      args: [...mirrorArguments(this.#gitDir), ...args],
+      cwd: this.#gitDir,
+      // `trust verify` reads untrusted repositories, which must not supply global settings or trigger a fetch.
+      env: {
+        ...gitEnvironment(this.#gitDir),
+        HOME: '/dev/null',
+        GIT_CONFIG_GLOBAL: '/dev/null',
+        GIT_ALLOW_PROTOCOL: '',
+      },
       graceMs: 500,
-    });
+    };
+  }
+
+  async #spawn(parser: BatchParser): Promise<StreamedChild> {
+    const child = await this.#programs.spawnStream(this.#buildCommand(['cat-file', '--batch']));
     child.stdout.on('data', (chunk: Buffer) => parser.write(chunk));
     child.stdout.resume();
     return child;
@@ -142,7 +162,7 @@ export class CatFileReader implements ObjectReader {
 
   /** Git also reports an object as missing when its loose file exists but is unreadable. */
   #isLoose(oid: string): boolean {
-    return existsSync(join(this.#mirrorDir, 'objects', oid.slice(0, 2), oid.slice(2)));
+    return existsSync(join(this.#gitDir, 'objects', oid.slice(0, 2), oid.slice(2)));
   }
 
   /** Starts the response timer if reads are pending, and the idle timer otherwise. */
@@ -151,7 +171,7 @@ export class CatFileReader implements ObjectReader {
     clearTimeout(this.#idleTimer);
     if (this.#waiting.length > 0)
       this.#responseTimer = setTimeout(() => void this.#stop(), RESPONSE_TIMEOUT_MS).unref();
-    else this.#idleTimer = setTimeout(() => void this.#stop(), IDLE_MS).unref();
+    else this.#idleTimer = setTimeout(() => void this.#stop(), this.#idleMs).unref();
   }
 
   async #stop(): Promise<void> {

@@ -7,6 +7,21 @@ export interface GitObject {
   readonly bytes: Uint8Array;
 }
 
+export interface UnverifiedObject {
+  readonly type: string;
+  readonly bytes: Uint8Array;
+}
+
+/** The cause of a Fault for an object with a wrong hash or an unknown type. It keeps the content for diagnosis. */
+export class InvalidObjectError extends Error {
+  readonly object: UnverifiedObject;
+
+  constructor(message: string, object: UnverifiedObject) {
+    super(message);
+    this.object = object;
+  }
+}
+
 export interface ObjectReader {
   /** Throws GIT_OBJECT_MISSING, GIT_TOO_LARGE above `maxBytes`, or GIT_UNREACHABLE for a transient read failure. */
   read(oid: string, maxBytes: number): Promise<GitObject>;
@@ -43,9 +58,9 @@ export function tooLargeObject(oid: string, sizeBytes: number, maxBytes: number)
 /** Throws GIT_OBJECT_MISSING if the content does not hash to `oid`. */
 export function checkedObject(oid: string, type: string, bytes: Uint8Array): GitObject {
   if (type !== 'commit' && type !== 'tree' && type !== 'blob' && type !== 'tag') {
-    throw new Fault('GIT_OBJECT_MISSING', `object ${oid} has an unknown type`, { data: { damaged: oid } });
+    throw damagedObject(oid, new InvalidObjectError('unknown object type', { type, bytes }));
   }
   const actual = createHash('sha1').update(`${type} ${bytes.length}\0`).update(bytes).digest('hex');
-  if (actual !== oid) throw damagedObject(oid);
+  if (actual !== oid) throw damagedObject(oid, new InvalidObjectError('hash mismatch', { type, bytes }));
   return { type, bytes };
 }

@@ -2,7 +2,11 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { RawStore, StoreError } from './raw-packs.ts';
+import { Fault } from '../../core/fault.ts';
+import { ProcessError } from '../process/process-error.ts';
+import { type FallbackReader, InProcessReader } from './in-process-reader.ts';
+import { InvalidObjectError } from './object-reader.ts';
+import { loadIsomorphicGit } from './packed-objects.ts';
 import { readRegular } from './regular-file.ts';
 
 export interface RawObject {
@@ -33,6 +37,10 @@ export interface RawObjectReader {
 }
 
 const MAX_OBJECT_BYTES = 64 * 1024 * 1024;
+/** The budget is larger than a mirror's, because verification is short-lived and should rarely need git installed. */
+const MAX_PACK_BYTES = 256 * 1024 * 1024;
+/** An idle git process would keep the command from exiting. */
+const CLIENT_IDLE_MS = 200;
 const MAX_TEXT_BYTES = 1024 * 1024;
 const OID = /^[0-9a-f]{40}$/;
 
@@ -41,12 +49,8 @@ interface Repository {
   readonly gitDir: string;
   /** The directory that contains the objects, refs and config. */
   readonly commonDir: string;
-  /** The common object folder first, then its alternates. */
-  readonly stores: readonly RawStore[];
+  readonly objects: InProcessReader;
 }
-
-/** Loaded on first use: it is large, and full ids need no refs. */
-const library = () => import('isomorphic-git');
 
 class RevisionError extends Error {
   readonly reason: RawObjectRefusal['reason'];
@@ -68,11 +72,11 @@ export function openRawObjects(directory: string): RawObjectReader {
         repository ??= openRepository(directory);
         if (repository instanceof RevisionError) throw repository;
         const oid = await resolveRev(repository, rev);
-        return readRaw(repository, oid);
+        return await readRaw(repository, oid);
       } catch (error) {
         if (error instanceof RevisionError)
           return { kind: 'refused', reason: error.reason, detail: error.message, oid: error.oid };
-        const detail = error instanceof Error ? error.message : String(error);
+        const detail = describeError(error);
         return { kind: 'refused', reason: 'unreadable-object', detail, oid: null };
       }
     },
@@ -102,23 +106,16 @@ function openRepository(directory: string): Repository | RevisionError {
     const commonDir = fs.existsSync(commonFile) ? path.resolve(gitDir, readText(commonFile).trim()) : gitDir;
     const format = readObjectFormat(path.join(commonDir, 'config'));
     if (format !== 'sha1') return new RevisionError('sha256-repository', `object format ${format}`);
-    return { gitDir, commonDir, stores: storesOf(commonDir) };
+    const objects = new InProcessReader(commonDir, { maxPackBytes: MAX_PACK_BYTES, open: () => openClient(commonDir) });
+    return { gitDir, commonDir, objects };
   } catch (error) {
     return new RevisionError('unreadable-repository', error instanceof Error ? error.message : String(error));
   }
 }
 
-function storesOf(commonDir: string): RawStore[] {
-  const folders = [path.join(commonDir, 'objects')];
-  for (let at = 0; at < folders.length && folders.length < 16; at++) {
-    const list = path.join(folders[at]!, 'info', 'alternates');
-    if (!fs.existsSync(list)) continue;
-    for (const line of readText(list).split('\n')) {
-      const folder = line === '' || line.startsWith('#') ? null : path.resolve(folders[at]!, line);
-      if (folder && !folders.includes(folder)) folders.push(folder);
-    }
-  }
-  return folders.map((folder) => new RawStore(folder, MAX_OBJECT_BYTES));
+async function openClient(gitDir: string): Promise<FallbackReader> {
+  const { CatFileReader } = await import('./cat-file-reader.ts');
+  return new CatFileReader(gitDir, await import('../process/run.ts'), CLIENT_IDLE_MS);
 }
 
 function findGitDir(directory: string): string | null {
@@ -159,10 +156,10 @@ async function resolveRev(repository: Repository, rev: string): Promise<string> 
   for (const [step] of split[2]!.matchAll(/~[0-9]*|\^\{(?:commit)?\}|\^[0-9]*/g)) {
     const isPeel = step.startsWith('^{');
     const count = step.length === 1 || isPeel ? 1 : Number(step.slice(1));
-    oid = peelTags(repository, oid);
+    oid = await peelTags(repository, oid);
     if (isPeel || (step[0] === '^' && count === 0)) continue;
-    if (step[0] === '^') oid = readParent(repository, oid, count);
-    else for (let back = 0; back < count; back++) oid = readParent(repository, oid, 1);
+    if (step[0] === '^') oid = await readParent(repository, oid, count);
+    else for (let back = 0; back < count; back++) oid = await readParent(repository, oid, 1);
   }
   return oid;
 }
@@ -207,7 +204,7 @@ async function resolveRefName(repository: Repository, name: string): Promise<str
         `refs/remotes/${ref}`,
         `refs/remotes/${ref}/HEAD`,
       ];
-  const { resolveRef } = await library();
+  const { resolveRef } = await loadIsomorphicGit();
   const isSpecialFile = (name: string): boolean => {
     const stats = fs.statSync(path.join(repository.commonDir, name), { throwIfNoEntry: false });
     return stats !== undefined && !stats.isFile() && !stats.isDirectory();
@@ -225,31 +222,37 @@ async function resolveRefName(repository: Repository, name: string): Promise<str
   return null;
 }
 
-function expandPrefix(repository: Repository, short: string): string {
-  const [oid, ...more] = new Set(repository.stores.flatMap((store) => store.startingWith(short)));
+async function expandPrefix(repository: Repository, short: string): Promise<string> {
+  const [oid, ...more] = await repository.objects.findByPrefix(short);
   if (oid === undefined) throw new RevisionError('unknown-rev', 'no such object or ref');
   if (more.length > 0) throw new RevisionError('ambiguous-rev', 'the prefix matches more than one object');
   return oid;
 }
 
-function readRaw(repository: Repository, oid: string): RawObject {
+async function readRaw(repository: Repository, oid: string): Promise<RawObject> {
   try {
-    for (const store of repository.stores) {
-      const object = store.read(oid);
-      if (object) return { kind: 'object', oid, ...object };
-    }
+    return { kind: 'object', oid, ...(await repository.objects.read(oid, MAX_OBJECT_BYTES)) };
   } catch (error) {
-    const isLarge = error instanceof StoreError && error.kind === 'too-large';
-    const detail = error instanceof Error ? error.message : String(error);
-    throw new RevisionError(isLarge ? 'object-too-large' : 'unreadable-object', detail, oid);
+    if (!(error instanceof Fault)) throw new RevisionError('unreadable-object', describeError(error), oid);
+    // The verifier checks the hash and type itself, and has a specific reason for each.
+    if (error.cause instanceof InvalidObjectError) return { kind: 'object', oid, ...error.cause.object };
+    if (error.code === 'GIT_TOO_LARGE') throw new RevisionError('object-too-large', error.message, oid);
+    if (error.data['oid'] === oid) throw new RevisionError('unknown-rev', 'no such object', oid);
+    // The Fault's own message is about a mirror, and its advice does not apply to this repository.
+    throw new RevisionError('unreadable-object', describeError(error.cause ?? 'the object is damaged'), oid);
   }
-  throw new RevisionError('unknown-rev', 'no such object', oid);
 }
 
-function peelTags(repository: Repository, oid: string): string {
+function describeError(error: unknown): string {
+  if (error instanceof ProcessError && error.kind === 'missing')
+    return 'a pack is damaged or too large to read in memory; install git to read it';
+  return error instanceof Error ? error.message : String(error);
+}
+
+async function peelTags(repository: Repository, oid: string): Promise<string> {
   let current = oid;
   for (let depth = 0; depth < 16; depth++) {
-    const { type, bytes } = readRaw(repository, current);
+    const { type, bytes } = await readRaw(repository, current);
     if (type !== 'tag') return current;
     const match = /^object ([0-9a-f]{40})\n/.exec(Buffer.from(bytes).toString('latin1', 0, 48));
     if (!match) throw new RevisionError('unreadable-object', 'malformed tag', current);
@@ -258,8 +261,8 @@ function peelTags(repository: Repository, oid: string): string {
   throw new RevisionError('unreadable-object', 'tags are nested too deeply', oid);
 }
 
-function readParent(repository: Repository, oid: string, position: number): string {
-  const { type, bytes } = readRaw(repository, peelTags(repository, oid));
+async function readParent(repository: Repository, oid: string, position: number): Promise<string> {
+  const { type, bytes } = await readRaw(repository, await peelTags(repository, oid));
   const head = Buffer.from(bytes).toString('latin1', 0, 48 * (position + 2));
   const parents = type === 'commit' ? [...head.matchAll(/(?<=\n)parent ([0-9a-f]{40})(?=\n)/g)] : [];
   const parent = parents[position - 1]?.[1];

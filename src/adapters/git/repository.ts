@@ -35,12 +35,15 @@ export interface SourceLimits {
   readonly fetchMs: number;
   /** The maximum size of a blob that can be read. */
   readonly blobBytes: number;
+  /** The memory budget for expanded packs. A larger mirror is read through the git client. */
+  readonly packBytes: number;
 }
 
 export const DEFAULT_SOURCE_LIMITS: SourceLimits = {
   fetchBytes: 1024 * 1024 * 1024,
   fetchMs: 5 * 60_000,
   blobBytes: 50 * 1024 * 1024,
+  packBytes: 64 * 1024 * 1024,
 };
 
 export interface SourceOptions extends RefHints {
@@ -224,7 +227,8 @@ class GitSource implements Source {
     await this.#mirror.open(this.#chosenRef === null ? null : this.#describeSource(this.#chosenRef));
     const hasClient = this.#options.client !== 'none' && (await this.#findClient());
     if (hasClient) await writeGlobalConfig(dir, this.#address);
-    const reader: ObjectReader = hasClient ? new CatFileReader(dir, this.#programs) : new InProcessReader(dir);
+    const fallback = { maxPackBytes: this.#limits.packBytes, open: async () => new CatFileReader(dir, this.#programs) };
+    const reader = new InProcessReader(dir, hasClient ? fallback : undefined);
     const history = new MirrorHistory({
       name: this.spec.name,
       mirrorDir: dir,
@@ -374,8 +378,6 @@ class GitSource implements Source {
   async #fetchInProcess(signal: AbortSignal): Promise<string> {
     const input = await this.#prepareInProcess(signal);
     const fetched = await fetchInProcess(input);
-    const opened = await this.#open();
-    await opened.reader.close();
     if (fetched !== input.known.oid) await writeRef(this.#mirror.dir, FETCHED_REF, fetched);
     return fetched;
   }

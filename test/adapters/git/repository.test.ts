@@ -12,21 +12,21 @@ import { type Programs, type RunInput, run, spawnStream } from '../../../src/ada
 import type { Source } from '../../../src/ports/source.ts';
 import { commitBytes, faultOf, makeBench, TestRepository, treeBytes } from './fixture.ts';
 
-const bench = makeBench();
-const { openHere } = bench;
+const ctx = makeBench();
+const { openHere } = ctx;
 let folder = '';
 let mirror = '';
 let repository: TestRepository;
 beforeEach(() => {
-  ({ folder, mirror, repository } = bench);
+  ({ folder, mirror, repository } = ctx);
 });
 
-const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('utf8');
-const pathsOf = async (source: Source, commit: string): Promise<readonly string[]> =>
+const decode = (bytes: Uint8Array): string => Buffer.from(bytes).toString('utf8');
+const listPaths = async (source: Source, commit: string): Promise<readonly string[]> =>
   (await source.list(commit)).entries.map(({ path }) => path);
 
-/** Counts and shows what is run. */
-function watched(): { readonly programs: Programs; readonly runs: RunInput[] } {
+/** Records every command that is run. */
+function recordRuns(): { readonly programs: Programs; readonly runs: RunInput[] } {
   const runs: RunInput[] = [];
   const watchedRun = ((input: RunInput) => {
     runs.push(input);
@@ -35,10 +35,10 @@ function watched(): { readonly programs: Programs; readonly runs: RunInput[] } {
   return { runs, programs: { run: watchedRun, spawnStream } };
 }
 
-const fetchesOf = (runs: readonly RunInput[]): number => runs.filter(({ args }) => args.includes('fetch')).length;
+const countFetches = (runs: readonly RunInput[]): number => runs.filter(({ args }) => args.includes('fetch')).length;
 
 describe('fetching a local repository', () => {
-  test('brings the tip, its commit, its files and its blobs', async () => {
+  test('provides the tip, its commit, its files and its blobs', async () => {
     const first = repository.commit('one', { 'stacks/shop/compose.yaml': 'services: {}\n', README: 'hello' });
     repository.write({ 'bin/run': '#!/bin/sh\n' });
     chmodSync(join(repository.path, 'bin/run'), 0o755);
@@ -65,10 +65,10 @@ describe('fetching a local repository', () => {
     expect(listing.entries.find(({ path }) => path === 'bin/run')?.mode).toBe('100755');
     expect(listing.trees.get('stacks/shop')).toBe(repository.git('rev-parse', 'HEAD:stacks/shop'));
     expect([...listing.trees.keys()].sort()).toEqual(['', 'bin', 'stacks', 'stacks/a', 'stacks/shop']);
-    expect(textOf(await source.blob(repository.git('rev-parse', 'HEAD:README'), 100))).toBe('hello');
+    expect(decode(await source.blob(repository.git('rev-parse', 'HEAD:README'), 100))).toBe('hello');
   });
 
-  test('of any kind: bare, with a work tree, a linked work tree, by file:// address, packed refs, tags', async () => {
+  test('supports bare repositories, working trees, linked worktrees, file:// URLs, packed refs and tags', async () => {
     const tip = repository.commit('one', { a: '1' });
     const bare = join(folder, 'bare repo');
     execFileSync('git', ['clone', '-q', '--bare', repository.path, bare]);
@@ -84,27 +84,27 @@ describe('fetching a local repository', () => {
     for (const [index, [url, ref]] of cases.entries()) {
       for (const isPacked of [false, true]) {
         if (isPacked) repository.git('pack-refs', '--all');
-        const { programs, runs } = watched();
+        const { programs, runs } = recordRuns();
         const source = openHere({ url, ref, programs, mirror: join(folder, `kind-${index}-${isPacked}.git`) });
         expect(await source.fetch()).toBe(tip);
         expect(await source.fetch()).toBe(tip);
-        // The second one was answered in process.
-        expect(fetchesOf(runs)).toBe(1);
+        // The second fetch read the ref in process.
+        expect(countFetches(runs)).toBe(1);
       }
     }
   });
 
-  test('a fetch without news runs no program', async () => {
+  test('starts no process when nothing changed', async () => {
     repository.commit('one');
-    const { programs, runs } = watched();
+    const { programs, runs } = recordRuns();
     const source = openHere({ programs });
     await source.fetch();
     const before = runs.length;
-    for (let at = 0; at < 5; at += 1) await source.fetch();
+    for (let index = 0; index < 5; index += 1) await source.fetch();
     expect(runs.length).toBe(before);
   });
 
-  test('the tip is known again after a restart, without the source', async () => {
+  test('the tip survives a restart while the source is unreachable', async () => {
     const tip = repository.commit('one', { a: '1' });
     const source = openHere();
     await source.fetch();
@@ -112,19 +112,19 @@ describe('fetching a local repository', () => {
     renameSync(repository.path, `${repository.path}.away`);
     const again = openHere();
     expect(await again.tip()).toBe(tip);
-    expect(await pathsOf(again, tip)).toEqual(['a']);
+    expect(await listPaths(again, tip)).toEqual(['a']);
     expect((await faultOf(again.fetch())).code).toBe('GIT_UNREACHABLE');
     expect(await again.tip()).toBe(tip);
   });
 
-  test('the files that move when the branch moves are named for a watcher', async () => {
+  test('lists the paths to watch for a branch', async () => {
     repository.commit('one');
     const paths = await refPaths(repository.path, 'refs/heads/main');
     expect(paths).toEqual([join(repository.path, '.git/refs/heads'), join(repository.path, '.git/packed-refs')]);
     expect(await refPaths(folder, 'refs/heads/main')).toEqual([]);
   });
 
-  test('a mirror that gets another source forgets the tip of the old one, and keeps its pins', async () => {
+  test('changing the source resets the tip and keeps the pins', async () => {
     const tip = repository.commit('one');
     const source = openHere();
     await source.fetch();
@@ -142,18 +142,15 @@ describe('fetching a local repository', () => {
     ).toBe(tip);
   });
 
-  test.runIf(process.getuid?.() === 0)(
-    'a source that belongs to somebody else is read: naming it is consent',
-    async () => {
-      const tip = repository.commit('one');
-      execFileSync('chown', ['-R', '65534:65534', repository.path]);
-      expect(await openHere().fetch()).toBe(tip);
-    },
-  );
+  test.runIf(process.getuid?.() === 0)('reads a source that another user owns', async () => {
+    const tip = repository.commit('one');
+    execFileSync('chown', ['-R', '65534:65534', repository.path]);
+    expect(await openHere().fetch()).toBe(tip);
+  });
 });
 
-describe('a history that moves', () => {
-  test('forwards: the tip descends from what was before', async () => {
+describe('history changes', () => {
+  test('after a fast-forward, the tip descends from the previous tip', async () => {
     const first = repository.commit('one');
     const source = openHere();
     await source.fetch();
@@ -163,7 +160,7 @@ describe('a history that moves', () => {
     expect(await source.descends(first, second)).toBe(false);
   });
 
-  test('L24: by force: the new tip does not descend, and the old one stays readable', async () => {
+  test('after a force push, the previous tip is not an ancestor but stays readable', async () => {
     const base = repository.commit('base', { a: '0' });
     const old = repository.commit('old', { a: '1' });
     const source = openHere();
@@ -175,25 +172,25 @@ describe('a history that moves', () => {
     expect(await source.fetch()).toBe(rewritten);
     expect(await source.descends(rewritten, old)).toBe(false);
     expect(await source.descends(rewritten, base)).toBe(true);
-    expect(await pathsOf(source, old)).toEqual(['a']);
+    expect(await listPaths(source, old)).toEqual(['a']);
     const git = (...args: string[]) =>
       execFileSync('git', [`--git-dir=${mirror}`, ...args], { encoding: 'utf8' }).trim();
     expect(git('rev-parse', 'refs/windlass/previous')).toBe(old);
   });
 
-  test('over many commits, with merges: as git says', async () => {
+  test('ancestry is correct in a long history with merges', async () => {
     repository.commit('root');
     const stream: string[] = [];
-    for (let at = 1; at <= 900; at += 1) {
+    for (let index = 1; index <= 900; index += 1) {
       stream.push(
         `commit refs/heads/long`,
-        `mark :${at}`,
-        `committer A <a@b> ${1_700_000_000 + at} +0000`,
+        `mark :${index}`,
+        `committer A <a@b> ${1_700_000_000 + index} +0000`,
         'data 1',
         'x',
       );
-      if (at > 1) stream.push(`from :${at - 1}`);
-      if (at > 10 && at % 50 === 0) stream.push(`merge :${at - 7}`);
+      if (index > 1) stream.push(`from :${index - 1}`);
+      if (index > 10 && index % 50 === 0) stream.push(`merge :${index - 7}`);
       stream.push('');
     }
     repository.gitWith(`${stream.join('\n')}\n`, 'fast-import', '--quiet');
@@ -201,9 +198,9 @@ describe('a history that moves', () => {
     repository.setMain(all.at(-1)!);
     const source = openHere();
     const tip = await source.fetch();
-    for (const at of [0, 100, 500, 898]) {
-      expect(await source.descends(tip, all[at]!)).toBe(true);
-      expect(await source.descends(all[at]!, tip)).toBe(false);
+    for (const index of [0, 100, 500, 898]) {
+      expect(await source.descends(tip, all[index]!)).toBe(true);
+      expect(await source.descends(all[index]!, tip)).toBe(false);
     }
     expect(await source.descends(tip, 'f'.repeat(40))).toBe(false);
     const withoutClient = openHere({ client: 'none' });
@@ -211,12 +208,12 @@ describe('a history that moves', () => {
     expect(await withoutClient.descends(all[899 - 400]!, tip)).toBe(false);
   });
 
-  test('L10: many callers at once share the fetches, and every one gets what was there when it called', async () => {
+  test('concurrent callers share fetches, and none gets a tip older than its call', async () => {
     repository.commit('one');
-    const { programs, runs } = watched();
+    const { programs, runs } = recordRuns();
     const source = openHere({ programs });
     await source.fetch();
-    const before = fetchesOf(runs);
+    const before = countFetches(runs);
     const tip = repository.commit('two');
     const first = Promise.all(Array.from({ length: 6 }, () => source.fetch()));
     await new Promise((resolve) => setTimeout(resolve, 5));
@@ -225,26 +222,26 @@ describe('a history that moves', () => {
     expect(late).toBe(newest);
     expect(new Set(await first).size).toBe(1);
     expect([tip, newest]).toContain((await first)[0]);
-    expect(fetchesOf(runs) - before).toBeLessThanOrEqual(2);
+    expect(countFetches(runs) - before).toBeLessThanOrEqual(2);
   });
 
   test('two processes may fetch into one mirror at once', async () => {
-    const one = openHere();
-    const two = openHere();
-    for (let at = 0; at < 4; at += 1) {
-      const tip = repository.commit(`change ${at}`);
-      expect(await Promise.all([one.fetch(), two.fetch()])).toEqual([tip, tip]);
+    const first = openHere();
+    const second = openHere();
+    for (let index = 0; index < 4; index += 1) {
+      const tip = repository.commit(`change ${index}`);
+      expect(await Promise.all([first.fetch(), second.fetch()])).toEqual([tip, tip]);
     }
   });
 
-  test('a caller that gives up does not end the fetch of the others', async () => {
+  test('one caller’s abort does not cancel a shared fetch', async () => {
     const tip = repository.commit('one');
     const source = openHere();
     const controller = new AbortController();
-    const given = faultOf(source.fetch(controller.signal));
+    const aborted = faultOf(source.fetch(controller.signal));
     const kept = source.fetch();
     controller.abort(new Error('not needed'));
-    expect((await given).code).toBe('CANCELLED');
+    expect((await aborted).code).toBe('CANCELLED');
     expect(await kept).toBe(tip);
     expect((await faultOf(source.fetch(controller.signal))).code).toBe('CANCELLED');
   });
@@ -260,24 +257,26 @@ describe('a fetch that fails leaves everything as it was', () => {
   });
   const expectUnharmed = async (): Promise<void> => {
     expect(await source.tip()).toBe(good);
-    expect(await pathsOf(source, good)).toEqual(['a']);
+    expect(await listPaths(source, good)).toEqual(['a']);
   };
 
-  test('a branch that is gone is named, with those that are there', async () => {
+  test('a missing branch is reported with the existing branches', async () => {
     repository.git('branch', '-m', 'main', 'trunk');
     const fault = await faultOf(source.fetch());
     expect([fault.code, fault.data['branches']]).toEqual(['GIT_REF_MISSING', ['trunk']]);
-    expect(fault.message).toContain('no refs/heads/main; it has trunk');
+    expect(fault.data['ref']).toBe('refs/heads/main');
+    expect(fault.message).toContain('trunk');
     await expectUnharmed();
   });
 
   test('an empty repository lacks the branch', async () => {
     const empty = new TestRepository(join(folder, 'empty'));
     const fault = await faultOf(openHere({ url: empty.path, mirror: join(folder, 'empty.git') }).fetch());
-    expect([fault.code, fault.message]).toEqual([
-      'GIT_REF_MISSING',
-      'fleet: the source has no refs/heads/main; it has no branches',
-    ]);
+    expect(fault).toMatchObject({
+      code: 'GIT_REF_MISSING',
+      data: { source: 'fleet', ref: 'refs/heads/main', branches: [] },
+    });
+    expect(fault.message).toContain('no branches');
   });
 
   test('a folder that is not a repository is unreachable', async () => {
@@ -286,7 +285,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     expect(fault.code).toBe('GIT_UNREACHABLE');
   });
 
-  test('a SHA-256 repository is refused in clear words', async () => {
+  test('a SHA-256 repository is rejected', async () => {
     const sha256 = new TestRepository(join(folder, 'sha256'), ['--object-format=sha256']);
     sha256.commit('one');
     const fault = await faultOf(openHere({ url: sha256.path, mirror: join(folder, 's.git') }).fetch());
@@ -294,7 +293,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     expect(fault.message).toContain('SHA-256');
   });
 
-  test('a shallow clone is refused with its cure', async () => {
+  test('a shallow clone is rejected with advice', async () => {
     repository.commit('two');
     const shallow = join(folder, 'shallow');
     execFileSync('git', ['clone', '-q', '--depth=1', `file://${repository.path}`, shallow]);
@@ -302,7 +301,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     expect([fault.code, fault.message.includes('--unshallow')]).toEqual(['GIT_REFUSED', true]);
   });
 
-  test('a branch that points to something else than a commit is refused', async () => {
+  test('a ref that does not point to a commit is rejected', async () => {
     const blob = repository.gitWith('x', 'hash-object', '-w', '--stdin');
     repository.git('tag', 'odd', blob);
     repository.git('tag', 'odd-later', good);
@@ -315,7 +314,7 @@ describe('a fetch that fails leaves everything as it was', () => {
         expect(await tagged.fetch()).toBe(good);
         repository.git('tag', '-f', 'odd-later', blob);
       }
-      // Again and again: a refused tip must not become "nothing new".
+      // A rejected ref must fail every time, and not count as unchanged.
       for (let tries = 0; tries < 3; tries += 1) expect((await faultOf(tagged.fetch())).code).toBe('GIT_REFUSED');
       expect(await tagged.tip()).toBe(ref === 'odd-later' ? good : null);
     }
@@ -342,16 +341,16 @@ describe('a fetch that fails leaves everything as it was', () => {
           ['100644', 'a', blob],
         ]),
     ],
-  ])('a hostile tree, %s, is refused at the tip and stops nothing below it', async (_what, make) => {
+  ])('a tree with %s is rejected at the tip but tolerated in history', async (_what, make) => {
     const blob = repository.gitWith('x', 'hash-object', '-w', '--stdin');
     const hostile = repository.store('commit', commitBytes(repository.store('tree', make(blob)), [good]));
     repository.setMain(hostile);
     const fault = await faultOf(source.fetch());
-    expect([fault.code, fault.message]).toEqual(['GIT_REFUSED', expect.stringContaining('not well formed')]);
+    expect([fault.code, fault.message]).toEqual(['GIT_REFUSED', expect.stringContaining('malformed')]);
     await expectUnharmed();
-    const mended = repository.store('commit', commitBytes((await source.commit(good)).tree, [hostile]));
-    repository.setMain(mended);
-    expect(await source.fetch()).toBe(mended);
+    const fixed = repository.store('commit', commitBytes((await source.commit(good)).tree, [hostile]));
+    repository.setMain(fixed);
+    expect(await source.fetch()).toBe(fixed);
   });
 
   test('a tree that git itself cannot pack is a fault of the source', async () => {
@@ -362,7 +361,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     await expectUnharmed();
   });
 
-  test('more bytes than may come in are refused, and are not kept', async () => {
+  test('an oversized fetch is rejected and its pack is deleted', async () => {
     await source.close();
     source = openHere({ limits: { ...DEFAULT_SOURCE_LIMITS, fetchBytes: 300_000 } });
     const packs = readdirSync(join(mirror, 'objects/pack'));
@@ -378,14 +377,14 @@ describe('a fetch that fails leaves everything as it was', () => {
     expect(await source.fetch()).toBe(next);
   });
 
-  test('a fetch that is told to end when it has its pack is not kept either', async () => {
+  test('an oversized pack is also deleted if git finished before the abort', async () => {
     await source.close();
     const late = (async (input: RunInput) => {
       const { signal, ...rest } = input;
       const done = await run(rest);
-      // On a slow machine it was told before git was through.
+      // On a slow machine, the abort may have come before git finished.
       if (input.args.includes('fetch') && signal?.aborted === false)
-        await new Promise((told) => signal.addEventListener('abort', told));
+        await new Promise((resolve) => signal.addEventListener('abort', resolve));
       signal?.throwIfAborted();
       return done;
     }) as Programs['run'];
@@ -398,7 +397,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     await expectUnharmed();
   });
 
-  test('a repository that lost an object is not taken over', async () => {
+  test('a repository with a missing object is rejected', async () => {
     const tip = repository.commit('two', { b: 'lost' });
     const blob = repository.git('rev-parse', `${tip}:b`);
     rmSync(join(repository.path, '.git/objects', blob.slice(0, 2), blob.slice(2)));
@@ -407,7 +406,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     await expectUnharmed();
   });
 
-  test('L7: ten failures in a row, and at the return there is nothing to do', async () => {
+  test('the tip is unchanged after ten consecutive failures', async () => {
     const away = `${repository.path}.away`;
     renameSync(repository.path, away);
     for (let cycle = 0; cycle < 10; cycle += 1) expect((await faultOf(source.fetch())).code).toBe('GIT_UNREACHABLE');
@@ -416,7 +415,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     expect(await source.fetch()).toBe(good);
   });
 
-  test('a mirror that cannot be written says so', async () => {
+  test('an unwritable mirror is FILES_FAILED', async () => {
     await source.close();
     writeFileSync(join(folder, 'file'), '');
     const fault = await faultOf(openHere({ mirror: join(folder, 'file', 'm.git') }).tip());
@@ -424,7 +423,7 @@ describe('a fetch that fails leaves everything as it was', () => {
   });
 });
 
-describe('odd objects stop nothing', () => {
+describe('malformed and unexpected objects', () => {
   test('a commit with a malformed author, date or message is read', async () => {
     const tree = treeBytes([['100644', 'a', repository.gitWith('x', 'hash-object', '-w', '--stdin')]]);
     const treeOid = repository.store('tree', tree);
@@ -460,53 +459,53 @@ describe('odd objects stop nothing', () => {
       (commit: string) => commit.replace(/\nparent (.*)/, (_, id: string) => `\nparent ${id.toUpperCase()}`),
     ],
     [
-      'has a date after all dates',
+      'has an overflowing date',
       (commit: string) => commit.replace(' 1700000001 +0100', ' 99999999999999999999999 +9999'),
     ],
-    ['has a date before all dates', (commit: string) => commit.replace(' 1700000001 +0100', ' -5 +0000')],
+    ['has a negative date', (commit: string) => commit.replace(' 1700000001 +0100', ' -5 +0000')],
     ['has a NUL in its header', (commit: string) => commit.replace('Ada <', 'Ada \0 <')],
     ['has no blank line', (commit: string) => commit.slice(0, commit.indexOf('\n\n'))],
-    ['has no blank line and ends in the midst', (commit: string) => commit.slice(0, commit.indexOf('\ncommitter'))],
-  ])('a commit that %s, below an ordinary one, cuts no history', async (_what, spoil) => {
+    ['has a truncated header', (commit: string) => commit.slice(0, commit.indexOf('\ncommitter'))],
+  ])('history continues through a commit that %s', async (_what, spoil) => {
     const before = repository.commit('before');
     const tree = repository.git('rev-parse', `${before}^{tree}`);
-    const odd = repository.store('commit', spoil(commitBytes(tree, [before]), tree));
-    const tip = repository.store('commit', commitBytes(tree, [odd]));
+    const malformed = repository.store('commit', spoil(commitBytes(tree, [before]), tree));
+    const tip = repository.store('commit', commitBytes(tree, [malformed]));
     repository.setMain(tip);
     const source = openHere();
     expect(await source.fetch()).toBe(tip);
     expect(await source.descends(tip, before)).toBe(true);
     expect(await source.descends(before, tip)).toBe(false);
-    expect(await source.commitsSince(tip, before, 10)).toEqual([tip, odd]);
-    // From nothing, and a second time, where the object is there already.
-    const anew = openHere({ mirror: `${mirror}-anew` });
-    expect([await anew.fetch(), await anew.fetch()]).toEqual([tip, tip]);
-    expect(await anew.descends(tip, before)).toBe(true);
+    expect(await source.commitsSince(tip, before, 10)).toEqual([tip, malformed]);
+    // Fetch into an empty mirror, and again when the object is already present.
+    const fresh = openHere({ mirror: `${mirror}-anew` });
+    expect([await fresh.fetch(), await fresh.fetch()]).toEqual([tip, tip]);
+    expect(await fresh.descends(tip, before)).toBe(true);
   });
 
-  test('a commit with a date after all dates does not keep the mirror from being tidied up', async () => {
+  test('an overflowing commit date does not hang git gc', async () => {
     const before = repository.commit('before');
     const tree = repository.git('rev-parse', `${before}^{tree}`);
-    const odd = commitBytes(tree, [before]).replace(' 1700000001 +0100', ' 99999999999999999999999 +9999');
-    let tip = repository.store('commit', odd);
+    const malformed = commitBytes(tree, [before]).replace(' 1700000001 +0100', ' 99999999999999999999999 +9999');
+    let tip = repository.store('commit', malformed);
     for (let above = 0; above < 3; above += 1) tip = repository.store('commit', commitBytes(tree, [tip]));
     repository.setMain(tip);
     await openHere().fetch();
     execFileSync('git', [...mirrorArguments(mirror), 'gc', '--quiet'], { timeout: 15_000, killSignal: 'SIGKILL' });
   });
 
-  test('a mirror that git cannot work in any more is named, with what to do', async () => {
+  test('a mirror without its objects folder is reported as damaged, with advice', async () => {
     const tip = repository.commit('one', { a: '1' });
     await openHere().fetch();
     rmSync(join(mirror, 'objects'), { recursive: true });
     const fault = await faultOf(openHere().commit(tip));
-    expect(fault.message).toContain(`object ${tip} in the mirror ${mirror}: `);
-    expect(fault.message).toMatch(/remove that folder, and it is fetched anew$/);
+    expect(fault.code).toBe('GIT_UNREACHABLE');
+    for (const part of [tip, mirror, 'remove that folder']) expect(fault.message).toContain(part);
     rmSync(mirror, { recursive: true });
     expect(await openHere().fetch()).toBe(tip);
   });
 
-  test('a commit in another encoding keeps its words', async () => {
+  test('a commit message in another encoding is decoded', async () => {
     const source = openHere();
     repository.git('config', 'i18n.commitEncoding', 'ISO-8859-1');
     repository.write({ message: Buffer.from('gr\u00fc\u00df', 'latin1') });
@@ -515,7 +514,7 @@ describe('odd objects stop nothing', () => {
     expect((await source.commit(tip)).subject).toBe('gr\u00fc\u00df');
   });
 
-  test('what is asked for as something else than it is, is refused', async () => {
+  test('a wrong object type or an incomplete ID is rejected', async () => {
     const tip = repository.commit('one', { a: '1' });
     const source = openHere();
     await source.fetch();
@@ -523,13 +522,13 @@ describe('odd objects stop nothing', () => {
     expect((await faultOf(source.blob(tree, 100))).code).toBe('GIT_REFUSED');
     expect((await faultOf(source.commit(tree))).code).toBe('GIT_REFUSED');
     expect((await faultOf(source.blob('f'.repeat(40), 100))).code).toBe('GIT_OBJECT_MISSING');
-    for (const word of ['main', 'HEAD', tip.slice(0, 10), `${tip}\n${tip}`, '--help', `${tip}:a`]) {
-      expect((await faultOf(source.commit(word))).code).toBe('GIT_OBJECT_MISSING');
-      expect((await faultOf(source.descends(tip, word))).code).toBe('GIT_OBJECT_MISSING');
+    for (const rev of ['main', 'HEAD', tip.slice(0, 10), `${tip}\n${tip}`, '--help', `${tip}:a`]) {
+      expect((await faultOf(source.commit(rev))).code).toBe('GIT_OBJECT_MISSING');
+      expect((await faultOf(source.descends(tip, rev))).code).toBe('GIT_OBJECT_MISSING');
     }
   });
 
-  test('a blob over the limit is refused before it is read, and the next one is read', async () => {
+  test('an oversized blob is rejected without affecting other reads', async () => {
     const tip = repository.commit('one', { big: 'x'.repeat(3_000_000), small: 'y' });
     const source = openHere();
     await source.fetch();
@@ -539,7 +538,7 @@ describe('odd objects stop nothing', () => {
       source.blob(oids['small']!, 1_000),
     ]);
     expect(big.status === 'rejected' && big.reason.code).toBe('GIT_TOO_LARGE');
-    expect(small.status === 'fulfilled' && textOf(small.value)).toBe('y');
+    expect(small.status === 'fulfilled' && decode(small.value)).toBe('y');
     expect((await source.blob(oids['big']!, 3_000_000)).length).toBe(3_000_000);
   });
 });
@@ -551,30 +550,30 @@ describe('a pin', () => {
     const source = openHere();
     await source.fetch();
     await source.pin('shop', old);
-    for (let at = 0; at < 2; at += 1) {
+    for (let index = 0; index < 2; index += 1) {
       repository.git('reset', '-q', '--hard', base);
-      repository.commit(`rewritten ${at}`, { a: `${at + 2}` });
+      repository.commit(`rewritten ${index}`, { a: `${index + 2}` });
       await source.fetch();
     }
     execFileSync('git', [`--git-dir=${mirror}`, 'reflog', 'expire', '--expire=now', '--all']);
     execFileSync('git', [`--git-dir=${mirror}`, 'gc', '-q', '--prune=now']);
     await source.close();
     const again = openHere();
-    expect(textOf(await again.blob((await again.list(old)).entries[0]!.oid, 10))).toBe('1');
+    expect(decode(await again.blob((await again.list(old)).entries[0]!.oid, 10))).toBe('1');
     await again.pin('shop', base);
     expect((await faultOf(again.pin('shop', 'f'.repeat(40)))).code).toBe('GIT_OBJECT_MISSING');
     for (const name of ['', '../x', '-x', 'a b', 'a.lock', 'a..b', 'a/b', '.a', 'a.']) {
-      await expect(again.pin(name, base)).rejects.toThrow('not a name');
+      await expect(again.pin(name, base)).rejects.toThrow('invalid pin name');
     }
   });
 });
 
-describe('both ways of reading give the same answers', () => {
-  test('for every object of a repository, packed and loose, and for what is missing, too large or damaged', async () => {
-    for (let at = 0; at < 20; at += 1) {
-      repository.commit(`change ${at}`, {
-        'big.txt': `${'line of text\n'.repeat(5_000)}${at}`,
-        [`d${at % 3}/f${at}`]: `${at}`,
+describe('the in-process reader and the git client', () => {
+  test('agree on packed, loose, missing, oversized and damaged objects', async () => {
+    for (let index = 0; index < 20; index += 1) {
+      repository.commit(`change ${index}`, {
+        'big.txt': `${'line of text\n'.repeat(5_000)}${index}`,
+        [`d${index % 3}/f${index}`]: `${index}`,
         binary: randomBytes(1_000),
         empty: '',
       });
@@ -585,45 +584,45 @@ describe('both ways of reading give the same answers', () => {
     const gitDir = join(repository.path, '.git');
     const all = repository.git('cat-file', '--batch-all-objects', '--batch-check=%(objectname)').split('\n');
     expect(all.length).toBeGreaterThan(80);
-    const quick = new CatFileReader(gitDir, { spawnStream });
-    const slow = new InProcessReader(gitDir);
+    const client = new CatFileReader(gitDir, { run, spawnStream });
+    const inProcess = new InProcessReader(gitDir);
     const damaged = repository.gitWith('damaged', 'hash-object', '-w', '--stdin');
     const path = join(gitDir, 'objects', damaged.slice(0, 2), damaged.slice(2));
     const other = repository.gitWith('another', 'hash-object', '-w', '--stdin');
     chmodSync(path, 0o644);
     cpSync(join(gitDir, 'objects', other.slice(0, 2), other.slice(2)), path);
-    const questions: [string, number][] = [
+    const requests: [string, number][] = [
       ...all.map((oid) => [oid, 10_000_000] as [string, number]),
       ...all.slice(0, 20).map((oid) => [oid, 10] as [string, number]),
       ['0'.repeat(40), 100],
       [damaged, 100],
     ];
-    const answers = async (reader: CatFileReader | InProcessReader) =>
-      (await Promise.allSettled(questions.map(([oid, max]) => reader.read(oid, max)))).map((answer) =>
-        answer.status === 'fulfilled'
-          ? `${answer.value.type} ${Buffer.from(answer.value.bytes).toString('hex')}`
-          : answer.reason.code,
+    const readAll = async (reader: CatFileReader | InProcessReader) =>
+      (await Promise.allSettled(requests.map(([oid, max]) => reader.read(oid, max)))).map((result) =>
+        result.status === 'fulfilled'
+          ? `${result.value.type} ${Buffer.from(result.value.bytes).toString('hex')}`
+          : result.reason.code,
       );
-    const [first, second] = [await answers(quick), await answers(slow)];
+    const [first, second] = [await readAll(client), await readAll(inProcess)];
     expect(first.at(-1)).toBe('GIT_OBJECT_MISSING');
     expect(second).toEqual(first);
-    await quick.close();
-    await slow.close();
+    await client.close();
+    await inProcess.close();
   });
 
-  test('both readers tell an object that is there and cannot be read apart from one that is missing', async () => {
+  test('distinguish a damaged object from a missing one', async () => {
     repository.commit('one');
     const gitDir = join(repository.path, '.git');
     const oid = repository.gitWith('damaged', 'hash-object', '-w', '--stdin');
     const path = join(gitDir, 'objects', oid.slice(0, 2), oid.slice(2));
-    const dataOf = async (reader: CatFileReader | InProcessReader) => {
+    const readFaultData = async (reader: CatFileReader | InProcessReader) => {
       const { data } = await faultOf(reader.read(oid, 1_000));
       await reader.close();
       return data;
     };
     const both = async () => [
-      await dataOf(new CatFileReader(gitDir, { spawnStream })),
-      await dataOf(new InProcessReader(gitDir)),
+      await readFaultData(new CatFileReader(gitDir, { run, spawnStream })),
+      await readFaultData(new InProcessReader(gitDir)),
     ];
     chmodSync(path, 0o644);
     writeFileSync(path, 'no object of git');
@@ -632,7 +631,7 @@ describe('both ways of reading give the same answers', () => {
     expect(await both()).toEqual([{ oid }, { oid }]);
   });
 
-  test('reading goes on when the program that reads is killed', async () => {
+  test('restart git when it is killed while reading packs beyond the memory budget', async () => {
     const tip = repository.commit('one', { a: '1' });
     const pids: number[] = [];
     const programs: Programs = {
@@ -643,25 +642,25 @@ describe('both ways of reading give the same answers', () => {
         return child;
       },
     };
-    const source = openHere({ programs });
+    const source = openHere({ programs, limits: { ...DEFAULT_SOURCE_LIMITS, packBytes: 0 } });
     await source.fetch();
     const oid = repository.git('rev-parse', `${tip}:a`);
     process.kill(pids[0]!, 'SIGKILL');
     const reads = Promise.all(Array.from({ length: 20 }, () => source.blob(oid, 10)));
-    expect((await reads).map(textOf).join('')).toBe('1'.repeat(20));
+    expect((await reads).map(decode).join('')).toBe('1'.repeat(20));
     expect(pids.length).toBe(2);
   });
 });
 
-test('a program that is killed each time proves nothing: what it was asked for is unread, not missing', async () => {
+test('a repeatedly killed git process is GIT_UNREACHABLE, not a missing object', async () => {
   repository.commit('root');
-  const stream = Array.from({ length: 400 }, (_, at) => [
+  const stream = Array.from({ length: 400 }, (_, index) => [
     'commit refs/heads/long',
-    `mark :${at + 1}`,
-    `committer A <a@b> ${1_700_000_000 + at} +0000`,
+    `mark :${index + 1}`,
+    `committer A <a@b> ${1_700_000_000 + index} +0000`,
     'data 1',
     'x',
-    ...(at > 0 ? [`from :${at}`] : []),
+    ...(index > 0 ? [`from :${index}`] : []),
     '',
   ]);
   repository.gitWith(`${stream.flat().join('\n')}\n`, 'fast-import', '--quiet');
@@ -691,18 +690,18 @@ test('a program that is killed each time proves nothing: what it was asked for i
   await unread.close();
 });
 
-test('many packs are folded together beside the work', async () => {
+test('many packs are compacted in the background', async () => {
   repository.commit('one', { a: '1' });
   const source = openHere();
   await source.fetch();
   const folderOfPacks = join(mirror, 'objects/pack');
   const packs = (): readonly string[] => readdirSync(folderOfPacks).filter((name) => name.endsWith('.pack'));
   const [pack] = packs();
-  for (let at = 0; at < 50; at += 1) {
+  for (let index = 0; index < 50; index += 1) {
     for (const end of ['pack', 'idx']) {
       cpSync(
         join(folderOfPacks, pack!.replace(/\.pack$/, `.${end}`)),
-        join(folderOfPacks, `pack-${String(at).padStart(40, '0')}.${end}`),
+        join(folderOfPacks, `pack-${String(index).padStart(40, '0')}.${end}`),
       );
     }
   }
@@ -712,38 +711,25 @@ test('many packs are folded together beside the work', async () => {
     await new Promise((resolve) => setTimeout(resolve, 20));
   expect(packs().length).toBeLessThan(10);
   expect(await source.tip()).toBe(tip);
-  expect(await pathsOf(source, tip)).toEqual(['a', 'b']);
+  expect(await listPaths(source, tip)).toEqual(['a', 'b']);
 });
 
-test('L2: the cost on the git side of a commit in a repository of 1,000 folders is printed', async () => {
+test('a fleet of 1,000 stacks is read without starting git cat-file', async () => {
   const stream = ['commit refs/heads/main', 'committer A <a@b> 1700000000 +0000', 'data 4', 'many'];
-  for (let at = 0; at < 1_000; at += 1) {
-    const text = `services: { web: { image: "i:${at}" } }`;
-    stream.push(`M 100644 inline stacks/s${at}/compose.yaml`, `data ${text.length}`, text);
-    stream.push(`M 100644 inline stacks/s${at}/.env`, `data ${`${at}`.length}`, `${at}`);
+  for (let index = 0; index < 1_000; index += 1) {
+    const text = `services: { web: { image: "i:${index}" } }`;
+    stream.push(`M 100644 inline stacks/s${index}/compose.yaml`, `data ${text.length}`, text);
+    stream.push(`M 100644 inline stacks/s${index}/.env`, `data ${`${index}`.length}`, `${index}`);
   }
   repository.gitWith(`${stream.join('\n')}\n`, 'fast-import', '--quiet');
-  repository.git('reset', '-q');
-  const source = openHere();
-  const took = async <Result>(name: string, work: () => Promise<Result>): Promise<Result> => {
-    const startedAt = performance.now();
-    const result = await work();
-    console.log(`${name}: ${(performance.now() - startedAt).toFixed(1)} ms`);
-    return result;
-  };
-  const first = await took('first fetch', () => source.fetch());
-  await took('first listing', () => source.list(first));
-  await took('fetch without news', () => source.fetch());
-  repository.write({ README: 'x' });
-  repository.git('add', 'README');
-  repository.git('commit', '-q', '-m', 'README');
-  const second = await took('fetch of one commit', () => source.fetch());
-  await took('listing after it', () => source.list(second));
-  await took('descends', () => source.descends(second, first));
+  const source = openHere({ programs: { run, spawnStream: () => Promise.reject(new Error('started git cat-file')) } });
+  const { entries } = await source.list(await source.fetch());
+  expect(entries).toHaveLength(2_000);
+  expect(decode(await source.blob(entries.find(({ path }) => path === 'stacks/s500/.env')!.oid, 10))).toBe('500');
 });
 
-describe('the tags of statements', () => {
-  test('are all told or none: a rejection must not hide behind too many, nor where they cannot be fetched', async () => {
+describe('statement tags', () => {
+  test('are listed completely or not at all, so that no rejection is missed', async () => {
     repository.commit('one', { a: '1' });
     repository.git('tag', '-a', '-m', 'said', 'windlass/reject/one');
     const source = openHere({ tags: true });
@@ -752,7 +738,7 @@ describe('the tags of statements', () => {
     const [oid] = await source.tags();
     execFileSync('git', ['update-ref', '--stdin'], {
       cwd: mirror,
-      input: Array.from({ length: 10_000 }, (_, at) => `create refs/windlass/tags/a${at} ${oid}\n`).join(''),
+      input: Array.from({ length: 10_000 }, (_, index) => `create refs/windlass/tags/a${index} ${oid}\n`).join(''),
     });
     expect((await faultOf(source.tags())).code).toBe('GIT_TOO_LARGE');
     expect((await faultOf(openHere({ tags: true, client: 'none' }).tags())).code).toBe('GIT_UNREACHABLE');
@@ -761,11 +747,11 @@ describe('the tags of statements', () => {
 });
 
 describe('a commit whose message is larger than any statement', () => {
-  test('is the tip or an ancestor like any other, with a git client and without; only its words are not read', async () => {
+  test('works as a tip and as an ancestor, with and without the git client', async () => {
     const first = repository.commit('one', { a: '1' });
-    const words = join(bench.folder, 'words');
-    writeFileSync(words, 'x'.repeat(9 * 1024 * 1024));
-    repository.git('commit', '-q', '--allow-empty', '-F', words);
+    const messageFile = join(ctx.folder, 'words');
+    writeFileSync(messageFile, 'x'.repeat(9 * 1024 * 1024));
+    repository.git('commit', '-q', '--allow-empty', '-F', messageFile);
     const large = repository.git('rev-parse', 'HEAD');
     const source = openHere();
     expect(await source.fetch()).toBe(large);
@@ -778,14 +764,14 @@ describe('a commit whose message is larger than any statement', () => {
     expect([...(await source.list(large)).entries].map(({ path }) => path)).toEqual(['a']);
     const last = repository.commit('three', { a: '3' });
     expect(await source.fetch()).toBe(last);
-    for (const one of [source, openHere({ client: 'none' })]) {
-      expect(await one.descends(last, first)).toBe(true);
-      expect(await one.descends(first, last)).toBe(false);
-      expect(await one.commitsSince(last, null, 10)).toEqual([last, large, first]);
+    for (const candidate of [source, openHere({ client: 'none' })]) {
+      expect(await candidate.descends(last, first)).toBe(true);
+      expect(await candidate.descends(first, last)).toBe(false);
+      expect(await candidate.commitsSince(last, null, 10)).toEqual([last, large, first]);
     }
-    repository.git('tag', '-a', '-F', words, 'huge');
+    repository.git('tag', '-a', '-F', messageFile, 'huge');
     expect(
-      (await faultOf(openHere({ ref: 'refs/tags/huge', mirror: join(bench.folder, 'other.git') }).fetch())).code,
+      (await faultOf(openHere({ ref: 'refs/tags/huge', mirror: join(ctx.folder, 'other.git') }).fetch())).code,
     ).toBe('GIT_TOO_LARGE');
   });
 });
