@@ -1,4 +1,4 @@
-// The two worlds on which the duties of a Runtime are checked, and what a person can do to each behind its back.
+// Sets up the simulated and the real engine for the ContainerEngine contract, with ways to change them manually.
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import type { Runtime } from '../../src/ports/runtime.ts';
 
 export const testLabel = { 'dev.windlass.test': '1' };
 
-/** All by id. */
+/** Manual changes that bypass Windlass. Containers are identified by ID. */
 export interface Person {
   kill(id: string): Promise<void>;
   stop(id: string): Promise<void>;
@@ -23,10 +23,10 @@ export interface Person {
   remove(id: string): Promise<void>;
   disconnect(id: string, network: string): Promise<void>;
   connect(id: string, network: string): Promise<void>;
-  /** 128 MiB of memory, and this restart policy. */
+  /** Sets a memory limit of 128 MiB and the restart policy. */
   update(id: string, restart: string): Promise<void>;
   makeNetwork(name: string): Promise<void>;
-  /** A running container with these labels; returns its id. */
+  /** Starts a container with these labels and returns its ID. */
   makeContainer(name: string, labels: Readonly<Record<string, string>>): Promise<string>;
   volumeOwner(volume: string, id: string, path: string): Promise<string>;
 }
@@ -35,7 +35,7 @@ export interface World {
   readonly name: string;
   readonly runtime: Runtime;
   readonly person: Person;
-  /** A runtime whose engine does not answer. */
+  /** Returns an adapter whose engine is unreachable. */
   lost(): Runtime;
   /** A fresh project name and its folder. */
   project(): { readonly project: string; readonly directory: string };
@@ -153,15 +153,15 @@ export function realWorld(): World {
         return Id;
       },
       async volumeOwner(_volume, id, path) {
-        let said = '';
+        let output = '';
         await runtime.exec(id, {
           command: ['stat', '-c', '%u %g %a', path],
           signal: AbortSignal.timeout(10_000),
           onLine: (line) => {
-            said += line.text;
+            output += line.text;
           },
         });
-        return said;
+        return output;
       },
     },
     lost() {
@@ -171,7 +171,7 @@ export function realWorld(): World {
     },
     project: make,
     async close() {
-      await sweep(client, names);
+      await removeResources(client, names);
       await Promise.all([runtime, ...opened].map((each) => each.close()));
       client.close();
       remove();
@@ -179,10 +179,10 @@ export function realWorld(): World {
   };
 }
 
-/** By id, and only what belongs to these projects. */
-async function sweep(client: ApiClient, names: readonly string[]): Promise<void> {
+/** Removes only the resources of these projects. */
+async function removeResources(client: ApiClient, names: readonly string[]): Promise<void> {
   type Listed = { Id: string; Name: string; Names?: string[]; Labels?: Record<string, string> | null };
-  const isOurs = (item: Listed) =>
+  const belongsToTest = (item: Listed) =>
     names.includes(item.Labels?.['com.docker.compose.project'] ?? '') ||
     (item.Labels?.['dev.windlass.test'] === '1' &&
       names.some((name) => [item.Name, ...(item.Names ?? [])].some((own) => own?.includes(name))));
@@ -190,19 +190,19 @@ async function sweep(client: ApiClient, names: readonly string[]): Promise<void>
   const list = (path: string) => client.json<Listed[]>({ method: 'GET', path, query: { all: 1, filters } });
   await Promise.all(
     (await list('/containers/json'))
-      .filter(isOurs)
+      .filter(belongsToTest)
       .map(({ Id }) =>
         client.send({ method: 'DELETE', path: `/containers/${Id}`, query: { force: 1, v: 1 }, accept: [404, 409] }),
       ),
   );
-  for (const { Id } of (await list('/networks')).filter(isOurs))
+  for (const { Id } of (await list('/networks')).filter(belongsToTest))
     await client.send({ method: 'DELETE', path: `/networks/${Id}`, accept: [404] });
   const { Volumes } = await client.json<{ Volumes: Listed[] | null }>({
     method: 'GET',
     path: '/volumes',
     query: { filters },
   });
-  for (const { Name } of (Volumes ?? []).filter(isOurs))
+  for (const { Name } of (Volumes ?? []).filter(belongsToTest))
     await client.send({ method: 'DELETE', path: `/volumes/${Name}`, accept: [404] });
   for (const { Id } of (await list('/images/json')).filter((image) =>
     names.includes(image.Labels?.['dev.windlass.project'] ?? ''),

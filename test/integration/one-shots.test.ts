@@ -1,4 +1,4 @@
-// Duties of one-shots and of the hook ports over a runtime, on the simulated world and on a real engine.
+// Tests the JobRunner and the hook ports against the simulator and a real engine.
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -81,8 +81,8 @@ function realWorld(): World {
 describe.each([
   ['simulated world', simWorld, false],
   ['real engine', realWorld, true],
-] as const)('one-shots on the %s', (_name, open, isReal) => {
-  // What the simulated world does not play.
+] as const)('jobs on the %s', (_name, open, isReal) => {
+  // These tests need behaviour that the simulator does not model.
   const onReal = isReal ? test : () => {};
   let world: World;
   const root = mkdtempSync(join(tmpdir(), 'wlt-one-shots-'));
@@ -95,7 +95,7 @@ describe.each([
     rmSync(root, { recursive: true, force: true });
   });
 
-  async function stackOf(extra: Readonly<Record<string, unknown>> = {}, replicas = 1, otherServices: object = {}) {
+  async function createStack(extra: Readonly<Record<string, unknown>> = {}, replicas = 1, otherServices: object = {}) {
     const project = `wlt-${randomBytes(4).toString('hex')}`;
     projects.push(project);
     const directory = join(root, project);
@@ -174,8 +174,8 @@ describe.each([
     return { project, desired, model, up, ports };
   }
 
-  type Stack = Awaited<ReturnType<typeof stackOf>>;
-  const shot = (
+  type Stack = Awaited<ReturnType<typeof createStack>>;
+  const createJob = (
     stack: Stack,
     name: string,
     command: readonly string[],
@@ -207,23 +207,23 @@ describe.each([
     return { exitCode, lines };
   }
 
-  const observedOf = async (project: string) => {
+  const observeProject = async (project: string) => {
     const observed = await world.runtime.observe({ inspect: 'known', signal: signal() });
     return {
-      containers: observed.containers.filter((one) => one.project === project),
-      networks: observed.networks.filter((one) => one.project === project),
-      volumes: observed.volumes.filter((one) => one.project === project),
+      containers: observed.containers.filter((resource) => resource.project === project),
+      networks: observed.networks.filter((resource) => resource.project === project),
+      volumes: observed.volumes.filter((resource) => resource.project === project),
     };
   };
 
-  test('run to their end and give output and exit code, before anything of the stack is there', async () => {
-    const stack = await stackOf();
-    const input = shot(stack, 'one', sh('echo hello; echo oops >&2; sleep 0.2; exit 3'));
+  test('return output and exit code, even before the stack is deployed', async () => {
+    const stack = await createStack();
+    const input = createJob(stack, 'one', sh('echo hello; echo oops >&2; sleep 0.2; exit 3'));
     expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'absent' });
     const { exitCode, lines } = await finish(input);
     expect([exitCode, ...lines.sort()]).toEqual([3, 'hello', 'oops']);
     expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 3 });
-    // Again: it is this very try, which is not repeated.
+    // Starting the same attempt again does not rerun it.
     await world.oneShots.start(input, signal());
     expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 3 });
     await world.oneShots.remove(input.name, signal());
@@ -231,110 +231,113 @@ describe.each([
     expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'absent' });
   });
 
-  test('make networks and volumes that `up` then finds as its own', async () => {
-    const stack = await stackOf();
-    await finish(shot(stack, 'one', sh('true')));
-    const before = await observedOf(stack.project);
+  test('create networks and volumes that `up` adopts', async () => {
+    const stack = await createStack();
+    await finish(createJob(stack, 'one', sh('true')));
+    const before = await observeProject(stack.project);
     expect(before.networks).toMatchObject([{ name: `${stack.project}_inner`, key: 'inner', internal: true }]);
     expect(before.volumes).toMatchObject([{ name: `${stack.project}_data`, key: 'data' }]);
     await stack.up();
-    const after = await observedOf(stack.project);
+    const after = await observeProject(stack.project);
     expect(after.networks).toEqual(before.networks);
     expect(after.volumes).toEqual(before.volumes);
-    // The job's container is none of the stack's.
-    expect(after.containers.filter((one) => !one.oneOff)).toHaveLength(1);
-    expect(after.containers.filter((one) => one.oneOff)).toHaveLength(1);
+    // The job container is marked as one-off, so it is not part of the stack.
+    expect(after.containers.filter((resource) => !resource.oneOff)).toHaveLength(1);
+    expect(after.containers.filter((resource) => resource.oneOff)).toHaveLength(1);
   });
 
-  test('remove what an earlier try left, running or not', async () => {
-    const stack = await stackOf();
-    const old = shot(stack, 'old', sh('sleep 1000'));
+  test('remove the container of an earlier attempt', async () => {
+    const stack = await createStack();
+    const old = createJob(stack, 'old', sh('sleep 1000'));
     await world.oneShots.start(old, signal());
     expect(await world.oneShots.find(old.name, signal())).toEqual({ kind: 'running' });
-    await finish(shot(stack, 'new', sh('true')));
+    await finish(createJob(stack, 'new', sh('true')));
     expect(await world.oneShots.find(old.name, signal())).toEqual({ kind: 'absent' });
   });
 
-  test('remove nothing of another project, although stack, phase and job are called the same', async () => {
-    const [one, other] = [await stackOf(), await stackOf()];
-    const theirs = shot(other, 'job', sh('sleep 1000'), { owner: 'shop/test/say' });
-    await world.oneShots.start(theirs, signal());
-    await finish(shot(one, 'job', sh('true'), { owner: 'shop/test/say' }));
-    expect(await world.oneShots.find(theirs.name, signal())).toEqual({ kind: 'running' });
-    await world.oneShots.kill(theirs.name, signal());
+  test('keep another project’s job with the same stack, phase and job name', async () => {
+    const [stack, other] = [await createStack(), await createStack()];
+    const foreignJob = createJob(other, 'job', sh('sleep 1000'), { owner: 'shop/test/say' });
+    await world.oneShots.start(foreignJob, signal());
+    await finish(createJob(stack, 'job', sh('true'), { owner: 'shop/test/say' }));
+    expect(await world.oneShots.find(foreignJob.name, signal())).toEqual({ kind: 'running' });
+    await world.oneShots.kill(foreignJob.name, signal());
   });
 
-  test('touch nothing that another controller made for a project of the same name', async () => {
-    const stack = await stackOf();
+  test('keep another controller’s jobs in a project of the same name', async () => {
+    const stack = await createStack();
     const home = `${root}-of-another`;
     const desired = { ...stack.desired, projectDir: join(home, stack.project) };
-    const theirs = shot(stack, 'theirs', sh('true'), { home, desired, ttlMs: 0 });
-    await finish(theirs);
-    await finish(shot(stack, 'ours', sh('true'), { ttlMs: 0 }));
-    expect(await world.oneShots.find(theirs.name, signal())).toMatchObject({ kind: 'ended' });
+    const foreignJob = createJob(stack, 'theirs', sh('true'), { home, desired, ttlMs: 0 });
+    await finish(foreignJob);
+    await finish(createJob(stack, 'ours', sh('true'), { ttlMs: 0 }));
+    expect(await world.oneShots.find(foreignJob.name, signal())).toMatchObject({ kind: 'ended' });
     await sweepJobs({ ...world, clock }, root, signal());
-    expect(await world.oneShots.find(theirs.name, signal())).toMatchObject({ kind: 'ended' });
+    expect(await world.oneShots.find(foreignJob.name, signal())).toMatchObject({ kind: 'ended' });
     expect(await world.oneShots.find(`${stack.project}-ours`, signal())).toEqual({ kind: 'absent' });
     await sweepJobs({ ...world, clock }, home, signal());
-    expect(await world.oneShots.find(theirs.name, signal())).toEqual({ kind: 'absent' });
+    expect(await world.oneShots.find(foreignJob.name, signal())).toEqual({ kind: 'absent' });
   });
 
-  test('are told apart when their time is over', async () => {
-    const stack = await stackOf();
-    const input = shot(stack, 'kept', sh('true'), { ttlMs: 60_000, owner: `${stack.project}/kept` });
+  test('expire after their TTL', async () => {
+    const stack = await createStack();
+    const input = createJob(stack, 'kept', sh('true'), { ttlMs: 60_000, owner: `${stack.project}/kept` });
     await finish(input);
-    const containers = (await observedOf(stack.project)).containers;
-    const mine = async (nowMs: number) =>
-      (await world.oneShots.expired(root, nowMs, signal())).filter((id) => containers.some((one) => one.id === id));
-    expect(await mine(Date.now())).toEqual([]);
-    expect(await mine(Date.now() + 61_000)).toHaveLength(1);
+    const containers = (await observeProject(stack.project)).containers;
+    const listExpired = async (nowMs: number) =>
+      (await world.oneShots.expired(root, nowMs, signal())).filter((id) =>
+        containers.some((resource) => resource.id === id),
+      );
+    expect(await listExpired(Date.now())).toEqual([]);
+    expect(await listExpired(Date.now() + 61_000)).toHaveLength(1);
     const later = { ...world, clock: { nowMs: () => Date.now() + 61_000 } };
     expect(await sweepJobs(later, root, signal())).not.toEqual([]);
     expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'absent' });
   });
 
-  test('a missing image is said by its name', async () => {
-    const stack = await stackOf();
+  test('a missing image is IMAGE_MISSING', async () => {
+    const stack = await createStack();
     const failure = await world.oneShots
-      .start(shot(stack, 'one', sh('true'), { image: 'windlass-test/none:9' }), signal())
+      .start(createJob(stack, 'one', sh('true'), { image: 'windlass-test/none:9' }), signal())
       .catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(Fault);
     expect((failure as Fault).code).toBe('IMAGE_MISSING');
   });
 
-  test('what the project does not have is refused', async () => {
-    const stack = await stackOf();
-    const start = (more: Partial<OneShotInput>) => world.oneShots.start(shot(stack, 'one', sh('true'), more), signal());
+  test('undefined services, networks and volumes are rejected', async () => {
+    const stack = await createStack();
+    const start = (more: Partial<OneShotInput>) =>
+      world.oneShots.start(createJob(stack, 'one', sh('true'), more), signal());
     await expect(start({ service: 'web' })).rejects.toThrow('no service web');
     await expect(start({ networks: ['outer'] })).rejects.toThrow('no network outer');
     await expect(start({ volumes: ['other:/x'] })).rejects.toThrow('no volume other');
-    await expect(start({ volumes: ['a:b:c:d'] })).rejects.toThrow('not a mount');
+    await expect(start({ volumes: ['a:b:c:d'] })).rejects.toThrow('a:b:c:d');
   });
 
   test('the hook ports scale by stopping and starting, so that nothing of a container is lost', async () => {
-    const stack = await stackOf();
+    const stack = await createStack();
     const { ports } = stack;
     await stack.up();
-    const [before] = (await observedOf(stack.project)).containers;
+    const [before] = (await observeProject(stack.project)).containers;
     expect(await ports.replicas('app', signal())).toBe(1);
     expect(await ports.unhealthy(null, signal())).toEqual([]);
     await ports.scale('app', 0, signal());
     expect(await ports.replicas('app', signal())).toBe(0);
     expect(await ports.unhealthy(['app'], signal())).toEqual(['app']);
     await ports.scale('app', 1, signal());
-    const after = (await observedOf(stack.project)).containers;
+    const after = (await observeProject(stack.project)).containers;
     expect(after).toMatchObject([{ id: before?.id, state: 'running' }]);
     // Beyond what there is: made by Compose, and the first stays as it is.
     await ports.scale('app', 3, signal());
-    const three = (await observedOf(stack.project)).containers;
+    const three = (await observeProject(stack.project)).containers;
     expect(three).toHaveLength(3);
-    expect(three.find((one) => one.number === 1)?.id).toBe(before?.id);
-    expect(new Set(three.map((one) => one.configHash)).size).toBe(1);
+    expect(three.find((resource) => resource.number === 1)?.id).toBe(before?.id);
+    expect(new Set(three.map((resource) => resource.configHash)).size).toBe(1);
     await ports.scale('app', 1, signal());
     expect(await ports.replicas('app', signal())).toBe(1);
-    const idsOf = async () => (await observedOf(stack.project)).containers.map((one) => one.id).sort();
+    const idsOf = async () => (await observeProject(stack.project)).containers.map((resource) => resource.id).sort();
     await ports.removeOthers('app', await ports.numbers('app', signal()), signal());
-    expect(await idsOf()).toEqual(three.map((one) => one.id).sort());
+    expect(await idsOf()).toEqual(three.map((resource) => resource.id).sort());
     await ports.removeOthers('app', [1], signal());
     expect(await idsOf()).toEqual([before?.id]);
     // What runs is never removed.
@@ -350,7 +353,7 @@ describe.each([
   });
 
   test('the hook ports run a job with its secrets opened, and an exec', async () => {
-    const stack = await stackOf();
+    const stack = await createStack();
     await stack.up();
     const job: ContainerJob = {
       context: 'container',
@@ -381,9 +384,9 @@ describe.each([
   });
 
   onReal(
-    'a diverged server is stopped, bootstrapped offline, brought back and recovered; the next time nothing is touched',
+    'a hook stops, bootstraps, restarts and recovers a server, and changes nothing on its second run',
     async () => {
-      const stack = await stackOf({
+      const stack = await createStack({
         stop_grace_period: '5s',
         command: sh(`trap 'rm -f /data/up; exit 0' TERM; touch /data/up; while :; do sleep 0.1; done`),
       });
@@ -416,7 +419,7 @@ describe.each([
       const nothing = () => '';
       const refs = createRefs({ hook, node: nothing, cluster: nothing, dns: nothing, stack: nothing });
       const deps = { ports: stack.ports, journal: storeJournal(store), clock, refs, redact: (text: string) => text };
-      const runOf = (attempt: number) => ({
+      const createRun = (attempt: number) => ({
         run: {
           stack: stack.project,
           project: stack.project,
@@ -428,28 +431,28 @@ describe.each([
         revision: 'r',
         actions,
       });
-      const first = await startHook(deps, runOf(1)).result;
+      const first = await startHook(deps, createRun(1)).result;
       expect(first.state.ended).toMatchObject({ outcome: 'succeeded', message: '' });
-      const detailOf = async () => {
+      const inspectContainers = async () => {
         const { containers } = await world.runtime.observe({ inspect: [stack.project], signal: signal() });
-        return containers.filter((one) => one.project === stack.project && !one.oneOff);
+        return containers.filter((resource) => resource.project === stack.project && !resource.oneOff);
       };
-      const before = await detailOf();
-      expect((await startHook(deps, runOf(2)).result).outcome).toBe('halted');
-      expect(await detailOf()).toEqual(before);
+      const before = await inspectContainers();
+      expect((await startHook(deps, createRun(2)).result).outcome).toBe('halted');
+      expect(await inspectContainers()).toEqual(before);
       store.close();
     },
   );
 
-  onReal('take image, environment, volumes, networks, user and configs from their service', async () => {
+  onReal('inherit image, environment, volumes, networks, user and configs from their service', async () => {
     const motd = { source: 'motd', target: '/etc/motd', mode: 0o440, uid: '65534', gid: '7' };
-    const stack = await stackOf({ user: '65534', configs: [motd] });
+    const stack = await createStack({ user: '65534', configs: [motd] });
     const script =
       'echo $COLOUR $PRICE $EXTRA; id -u; cat /etc/motd; stat -c "%a %u %g" /etc/motd; ls -d /data; ls /sys/class/net | wc -l; touch /data/x 2>/dev/null || echo read-only';
-    const { lines } = await finish(shot(stack, 'one', sh(script), { environment: { EXTRA: 'a b' } }));
+    const { lines } = await finish(createJob(stack, 'one', sh(script), { environment: { EXTRA: 'a b' } }));
     expect(lines.slice(0, 6)).toEqual(['green 5$ a b', '65534', 'be well', '440 65534 7', '/data', '2']);
     const other = await finish(
-      shot(stack, 'two', sh('id -u; ls /sys/class/net; ls -d /data || true; ls -d /mine'), {
+      createJob(stack, 'two', sh('id -u; ls /sys/class/net; ls -d /data || true; ls -d /mine'), {
         user: '0',
         networks: [],
         volumes: ['/mine'],
@@ -459,7 +462,7 @@ describe.each([
   });
 
   onReal('inherit the mount options of their service', async () => {
-    const stack = await stackOf({
+    const stack = await createStack({
       volumes: [
         { type: 'volume', source: 'data', target: '/cache', read_only: true, volume: { subpath: 'cache' } },
         { type: 'tmpfs', target: '/scratch', tmpfs: { size: '1m', mode: 0o750 } },
@@ -467,19 +470,19 @@ describe.each([
       ],
     });
     const seed = sh('ls /etc/passwd; mkdir /etc/cache /etc/orders; touch /etc/cache/old');
-    expect((await finish(shot(stack, 'seed', seed, { volumes: ['data:/etc:nocopy'] }))).lines).not.toContain(
+    expect((await finish(createJob(stack, 'seed', seed, { volumes: ['data:/etc:nocopy'] }))).lines).not.toContain(
       '/etc/passwd',
     );
     const script =
       'ls /cache; stat -c %a /scratch; grep -c "/scratch .*size=1024k" /proc/mounts; grep -cE " /(cache|labelled) [^ ]+ ro" /proc/mounts';
-    expect((await finish(shot(stack, 'one', sh(script)))).lines).toEqual(['old', '750', '1', '2']);
+    expect((await finish(createJob(stack, 'one', sh(script)))).lines).toEqual(['old', '750', '1', '2']);
   });
 
   onReal('inherit volumes_from, before and after that service has a container', async () => {
     const store = { image: busybox, command: ['true'], network_mode: 'none', volumes: ['data:/named', '/anonymous'] };
-    const stack = await stackOf({ volumes: [], volumes_from: ['store:ro'] }, 1, { store });
+    const stack = await createStack({ volumes: [], volumes_from: ['store:ro'] }, 1, { store });
     const count = sh('grep -cE " /(named|anonymous) [^ ]+ ro" /proc/mounts');
-    expect((await finish(shot(stack, 'before', count))).lines).toEqual(['1']);
+    expect((await finish(createJob(stack, 'before', count))).lines).toEqual(['1']);
     const { project, desired, model } = stack;
     await world.runtime.up({
       project,
@@ -489,11 +492,11 @@ describe.each([
       forceRecreate: false,
       signal: signal(),
     });
-    expect((await finish(shot(stack, 'after', count))).lines).toEqual(['2']);
+    expect((await finish(createJob(stack, 'after', count))).lines).toEqual(['2']);
   });
 
-  onReal('are not over before they have begun, whatever their time', async () => {
-    const stack = await stackOf();
+  onReal('do not expire before they have started', async () => {
+    const stack = await createStack();
     const client = openClient();
     const { Id } = await client.json<{ Id: string }>({
       method: 'POST',
@@ -501,15 +504,19 @@ describe.each([
       query: { name: `${stack.project}-made` },
       body: {
         Image: busybox,
-        Labels: { 'com.docker.compose.project': stack.project, 'dev.windlass.job.ttl': '1000' },
+        Labels: {
+          'com.docker.compose.project': stack.project,
+          'com.docker.compose.project.working_dir': stack.desired.projectDir,
+          'dev.windlass.job.ttl': '1000',
+        },
       },
     });
     client.close();
     expect(await world.oneShots.expired(root, Date.now(), signal())).not.toContain(Id);
   });
 
-  onReal('a scale that is ended in the middle has ended: nothing goes down after it', async () => {
-    const stack = await stackOf({
+  onReal('an aborted scale stops no container after it has returned', async () => {
+    const stack = await createStack({
       init: false,
       stop_grace_period: '4s',
       command: sh(`trap '' TERM; while :; do sleep 1; done`),
@@ -524,10 +531,10 @@ describe.each([
     expect(await stack.ports.replicas('app', signal())).toBe(count);
   });
 
-  onReal('a job that ignores SIGTERM is ended with its children', async () => {
-    const stack = await stackOf();
+  onReal('a job that ignores SIGTERM is killed with its children', async () => {
+    const stack = await createStack();
     const mark = `/tmp/${stack.project}`;
-    const input = shot(
+    const input = createJob(
       stack,
       'deaf',
       sh(`trap '' TERM; (trap '' TERM; while :; do sleep 1; done) & echo up; wait; wait ${mark}`),
@@ -540,19 +547,19 @@ describe.each([
     expect(await watching).toBe(137);
     expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 137 });
     const { readdirSync, readFileSync } = await import('node:fs');
-    const left = readdirSync('/proc').filter((pid) => {
+    const survivors = readdirSync('/proc').filter((pid) => {
       try {
         return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/cmdline`, 'latin1').includes(mark);
       } catch {
         return false;
       }
     });
-    expect(left).toEqual([]);
+    expect(survivors).toEqual([]);
   });
 
-  onReal('a watch reads on while the job is ended, to its last word', async () => {
-    const stack = await stackOf();
-    const input = shot(
+  onReal('a watch receives the output that a job prints while it is being stopped', async () => {
+    const stack = await createStack();
+    const input = createJob(
       stack,
       'words',
       sh('trap "echo one; sleep 1; echo two; exit 3" TERM; echo begun; sleep 1000 & wait'),
@@ -578,8 +585,8 @@ describe.each([
   });
 
   onReal('a watch that is aborted leaves the job running, and a later one reads all of it', async () => {
-    const stack = await stackOf();
-    const input = shot(stack, 'long', sh('echo one; sleep 2; echo two'));
+    const stack = await createStack();
+    const input = createJob(stack, 'long', sh('echo one; sleep 2; echo two'));
     await world.oneShots.start(input, signal());
     const stop = new AbortController();
     const watching = world.oneShots.watch(input.name, () => stop.abort(new Error('enough')), stop.signal);
@@ -590,10 +597,10 @@ describe.each([
   });
 
   onReal('100,000 lines arrive whole', async () => {
-    const stack = await stackOf();
+    const stack = await createStack();
     let count = 0;
     let last = '';
-    const input = shot(stack, 'loud', sh('i=0; while [ $i -lt 100000 ]; do i=$((i+1)); echo "line $i"; done'));
+    const input = createJob(stack, 'loud', sh('i=0; while [ $i -lt 100000 ]; do i=$((i+1)); echo "line $i"; done'));
     await world.oneShots.start(input, signal());
     await world.oneShots.watch(
       input.name,
@@ -606,8 +613,8 @@ describe.each([
     expect([count, last]).toEqual([100_000, 'line 100000']);
   });
 
-  onReal('an exec that a dead controller left is ended also where there is no shell', async () => {
-    const stack = await stackOf();
+  onReal('an exec left by a crashed controller is killed even without a shell', async () => {
+    const stack = await createStack();
     await stack.up();
     const request = {
       service: 'app',
@@ -623,8 +630,8 @@ describe.each([
     expect([137, 143]).toContain(await running);
   });
 
-  onReal('an exec that a dead controller left is found by its mark and ended', async () => {
-    const stack = await stackOf();
+  onReal('an exec left by a crashed controller is found by its marker and killed', async () => {
+    const stack = await createStack();
     await stack.up();
     const request = {
       service: 'app',

@@ -7,14 +7,14 @@ import { SimulatedClock } from '../../../src/adapters/clock/simulated-clock.ts';
 describe('the real clock', () => {
   const clock = new RealClock();
 
-  test('ids are 32 hex and never the same', () => {
+  test('IDs are unique and have 32 hex digits', () => {
     const ids = new Set(Array.from({ length: 100 }, () => clock.id()));
     expect(ids.size).toBe(100);
     for (const id of ids) expect(id).toMatch(/^[0-9a-f]{32}$/);
   });
 
-  test('chance is in [0, 1)', () => {
-    for (let at = 0; at < 100; at += 1) {
+  test('random numbers are in [0, 1)', () => {
+    for (let index = 0; index < 100; index += 1) {
       const value = clock.random();
       expect(value >= 0 && value < 1).toBe(true);
     }
@@ -28,7 +28,7 @@ describe('the real clock', () => {
     await expect(clock.sleep(1, controller.signal)).rejects.toThrow('wake up');
   });
 
-  test('a sleep longer than a timer can hold does not end at once', async () => {
+  test('a sleep beyond the timer limit does not end immediately', async () => {
     const controller = new AbortController();
     const sleep = clock.sleep(2 ** 33, controller.signal);
     await clock.sleep(20);
@@ -57,23 +57,23 @@ describe('the simulated clock', () => {
     expect([clock.nowMs(), isAwake, clock.sleeping]).toEqual([1_500, true, 0]);
   });
 
-  test('sleepers wake in the order of their time, each at its own moment, also those that sleep again', async () => {
+  test('sleeps end in order at their due times, including those started during the advance', async () => {
     const clock = new SimulatedClock({ startMs: 0 });
-    const story: string[] = [];
+    const log: string[] = [];
     const sleeper = async (name: string, ms: number, times: number): Promise<void> => {
-      for (let at = 0; at < times; at += 1) {
+      for (let index = 0; index < times; index += 1) {
         await clock.sleep(ms);
-        story.push(`${name} ${clock.nowMs()}`);
+        log.push(`${name} ${clock.nowMs()}`);
       }
     };
     void sleeper('a', 30, 3);
     void sleeper('b', 40, 2);
     await clock.advance(85);
-    expect(story).toEqual(['a 30', 'b 40', 'a 60', 'b 80']);
+    expect(log).toEqual(['a 30', 'b 40', 'a 60', 'b 80']);
     expect(clock.nextWakeMs()).toBe(90);
   });
 
-  test('an aborted sleeper is gone, also after the wall clock was set', async () => {
+  test('an aborted sleep is removed, even after a clock jump', async () => {
     const clock = new SimulatedClock();
     const controller = new AbortController();
     const sleep = clock.sleep(100, controller.signal);
@@ -83,7 +83,7 @@ describe('the simulated clock', () => {
     expect(clock.sleeping).toBe(0);
   });
 
-  test('setting the wall clock wakes nobody', async () => {
+  test('a clock jump ends no sleep', async () => {
     const clock = new SimulatedClock({ startMs: 1_000_000 });
     let isAwake = false;
     void clock.sleep(100).then(() => {
@@ -96,14 +96,14 @@ describe('the simulated clock', () => {
     expect([isAwake, clock.nowMs()]).toEqual([true, 100]);
   });
 
-  test('the same seed gives the same ids and the same chance, and drawing ids does not shift chance', () => {
+  test('a seed determines IDs and random numbers, independently of each other', () => {
     const first = new SimulatedClock({ seed: 7 });
     const second = new SimulatedClock({ seed: 7 });
     const drawn = [first.id(), first.random(), first.id(), first.random()];
-    const chance = [second.random(), second.random()];
-    expect([drawn[1], drawn[3]]).toEqual(chance);
+    const randoms = [second.random(), second.random()];
+    expect([drawn[1], drawn[3]]).toEqual(randoms);
     expect([drawn[0], drawn[2]]).toEqual([second.id(), second.id()]);
-    expect(new SimulatedClock({ seed: 8 }).random()).not.toBe(chance[0]);
+    expect(new SimulatedClock({ seed: 8 }).random()).not.toBe(randoms[0]);
     expect(drawn[0]).toMatch(/^[0-9a-f]{32}$/);
   });
 });

@@ -20,24 +20,24 @@ afterEach(async () => {
   await engine.stop();
 });
 
-describe('the version that is spoken', () => {
-  test('is asked once and is the engine’s own', async () => {
+describe('API version negotiation', () => {
+  test('happens once and uses the engine’s version', async () => {
     engine.on('GET /things', []);
     await Promise.all([get('/things'), get('/things')]);
     await get('/things');
-    expect(engine.asked.filter((line) => line.includes('/version'))).toHaveLength(1);
-    expect(engine.asked.at(-1)).toBe('GET /v1.45/things');
+    expect(engine.requests.filter((line) => line.includes('/version'))).toHaveLength(1);
+    expect(engine.requests.at(-1)).toBe('GET /v1.45/things');
   });
 
   test.each([
-    ['newer than ours: ours', { ApiVersion: '1.99', MinAPIVersion: '1.44' }, 'GET /v1.51/things'],
-    ['old', { ApiVersion: '1.41', MinAPIVersion: '1.12' }, 'GET /v1.41/things'],
-  ])('%s', async (_what, version, asked) => {
+    ['uses the client maximum for a newer engine', { ApiVersion: '1.99', MinAPIVersion: '1.44' }, 'GET /v1.51/things'],
+    ['supports the minimum version', { ApiVersion: '1.41', MinAPIVersion: '1.12' }, 'GET /v1.41/things'],
+  ])('%s', async (_what, version, expectedRequest) => {
     await engine.stop();
     await start(version);
     engine.on('GET /things', []);
     await get('/things');
-    expect(engine.asked.at(-1)).toBe(asked);
+    expect(engine.requests.at(-1)).toBe(expectedRequest);
   });
 
   test.each([
@@ -49,19 +49,19 @@ describe('the version that is spoken', () => {
     await expect(get('/things')).rejects.toMatchObject({ code });
   });
 
-  test('is asked again after the engine was lost', async () => {
+  test('is repeated after a lost connection', async () => {
     engine.on('GET /things', []);
     await get('/things');
     engine.on('GET /things', (request: { socket: { destroy(): void } }) => request.socket.destroy());
     await expect(get('/things')).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
     engine.on('GET /things', []);
     await get('/things');
-    expect(engine.asked.filter((line) => line.includes('/version'))).toHaveLength(2);
+    expect(engine.requests.filter((line) => line.includes('/version'))).toHaveLength(2);
   });
 });
 
-describe('answers', () => {
-  test('that are refusals carry the engine’s words and the status', async () => {
+describe('API responses', () => {
+  test('an error keeps the engine’s message and status', async () => {
     engine.on('POST /x', (_request: unknown, response: { writeHead(n: number): { end(text: string): void } }) =>
       response.writeHead(409).end('{"message":"No such image: a:1"}'),
     );
@@ -74,12 +74,12 @@ describe('answers', () => {
     await expect(get('/nowhere')).rejects.toMatchObject({ code: 'ENGINE_REFUSED', data: { status: 404 } });
   });
 
-  test('that do not come are ENGINE_TIMEOUT', async () => {
+  test('no response is ENGINE_TIMEOUT', async () => {
     engine.on('GET /slow', () => {});
     await expect(get('/slow', { deadlineMs: 50 })).rejects.toMatchObject({ code: 'ENGINE_TIMEOUT' });
   });
 
-  test('that nobody waits for any more are CANCELLED, or late when a deadline called them off', async () => {
+  test('an abort is CANCELLED, or ENGINE_TIMEOUT if a deadline caused it', async () => {
     engine.on('GET /slow', () => {});
     await expect(get('/slow', { signal: AbortSignal.abort(new Error('enough')) })).rejects.toMatchObject({
       code: 'CANCELLED',
@@ -87,7 +87,7 @@ describe('answers', () => {
     await expect(get('/slow', { signal: AbortSignal.timeout(50) })).rejects.toMatchObject({ code: 'ENGINE_TIMEOUT' });
   });
 
-  test('that are too large are refused, not read', async () => {
+  test('an oversized response is rejected', async () => {
     engine.on('GET /big', (_request: unknown, response: { end(text: string): void }) =>
       response.end('x'.repeat(5_000)),
     );
@@ -97,7 +97,7 @@ describe('answers', () => {
     });
   });
 
-  test('that are cut off are an engine that is lost, never a short answer', async () => {
+  test('a truncated response is ENGINE_UNREACHABLE', async () => {
     engine.on('GET /cut', (_request: unknown, response: { write(text: string): void; destroy(): void }) => {
       response.write('[1,2]');
       setTimeout(() => response.destroy(), 20);
@@ -105,13 +105,13 @@ describe('answers', () => {
     await expect(get('/cut')).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
   });
 
-  test('that are not JSON are refused', async () => {
+  test('invalid JSON is rejected', async () => {
     engine.on('GET /html', (_request: unknown, response: { end(text: string): void }) => response.end('<html>'));
     await expect(get('/html')).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
   });
 });
 
-test('an engine that is not there is ENGINE_UNREACHABLE', async () => {
+test('a stopped engine is ENGINE_UNREACHABLE', async () => {
   await engine.stop();
   await expect(get('/things')).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE', data: { host: engine.host } });
   await expect(client.stream({ method: 'GET', path: '/events' })).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });

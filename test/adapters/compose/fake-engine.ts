@@ -1,4 +1,4 @@
-// An HTTP server on a unix socket that answers as a test tells it.
+// A fake Docker engine on a unix socket, with responses that each test defines.
 import { mkdtempSync, rmSync } from 'node:fs';
 import http from 'node:http';
 import { tmpdir } from 'node:os';
@@ -8,10 +8,10 @@ export type Handler = (request: http.IncomingMessage, response: http.ServerRespo
 
 export interface FakeEngine {
   readonly host: string;
-  readonly asked: string[];
-  /** By `METHOD /path`, without version and query; anything else is 404. */
+  readonly requests: string[];
+  /** Routes are `METHOD /path`, without version or query. Unknown routes return 404. */
   on(route: string, handler: Handler | unknown): void;
-  /** Cuts every connection and stops listening. */
+  /** Closes all connections and stops listening. */
   stop(): Promise<void>;
 }
 
@@ -19,10 +19,10 @@ export async function openFakeEngine(version: Record<string, string> = {}): Prom
   const folder = mkdtempSync(join(tmpdir(), 'windlass-fake-'));
   const path = join(folder, 'engine.sock');
   const routes = new Map<string, Handler>();
-  const asked: string[] = [];
+  const requests: string[] = [];
   const server = http.createServer((request, response) => {
     const url = (request.url ?? '').split('?')[0]!;
-    asked.push(`${request.method} ${request.url}`);
+    requests.push(`${request.method} ${request.url}`);
     const handler = routes.get(`${request.method} ${url.replace(/^\/v[\d.]+/, '')}`);
     if (handler) return handler(request, response);
     response
@@ -42,7 +42,7 @@ export async function openFakeEngine(version: Record<string, string> = {}): Prom
   on('GET /info', { ID: 'engine-1', Name: 'fake' });
   return {
     host: `unix://${path}`,
-    asked,
+    requests,
     on,
     async stop() {
       server.closeAllConnections();

@@ -22,14 +22,14 @@ function addContext(name: string, host: string): void {
   writeFileSync(join(meta, 'meta.json'), JSON.stringify({ Name: name, Endpoints: { docker: { Host: host } } }));
 }
 
-describe('the engine that is spoken to', () => {
-  test('is the usual socket when nothing is said', () => {
+describe('the engine endpoint', () => {
+  test('defaults to the standard socket', () => {
     expect(findHost({ DOCKER_CONFIG: folder })).toEqual({ url: 'unix:///var/run/docker.sock', certificates: null });
     writeFileSync(join(folder, 'config.json'), 'not JSON');
     expect(findHost({ DOCKER_CONFIG: folder }).url).toBe('unix:///var/run/docker.sock');
   });
 
-  test('is that of the current context, which DOCKER_CONTEXT and then DOCKER_HOST overrule', () => {
+  test('comes from DOCKER_HOST, then DOCKER_CONTEXT, then the current context', () => {
     addContext('far', 'tcp://10.0.0.1:2375');
     addContext('near', 'unix:///near.sock');
     configure({ currentContext: 'far' });
@@ -45,7 +45,7 @@ describe('the engine that is spoken to', () => {
     );
   });
 
-  test('has an address', () => {
+  test('is parsed as a socket or TCP address', () => {
     expect(addressOf('unix:///a/b.sock')).toEqual({ kind: 'socket', path: '/a/b.sock' });
     expect(addressOf('tcp://[::1]:99')).toEqual({ kind: 'tcp', hostname: '::1', port: 99 });
     expect(addressOf('tcp://h')).toEqual({ kind: 'tcp', hostname: 'h', port: 2375 });
@@ -55,13 +55,13 @@ describe('the engine that is spoken to', () => {
 
 describe('credentials for a registry', () => {
   const signal = new AbortController().signal;
-  const helper = (answer: object) =>
+  const helper = (output: object) =>
     (async (input: { program: string; input: string }) => ({
       exitCode: input.program === 'docker-credential-test' ? 0 : 1,
-      stdout: JSON.stringify(answer),
+      stdout: JSON.stringify(output),
       stderr: '',
     })) as unknown as Run;
-  const ask = async (image: string, run: Run = helper({})) => {
+  const readAuth = async (image: string, run: Run = helper({})) => {
     const text = await registryAuth(image, { DOCKER_CONFIG: folder }, run, signal);
     return text === null ? null : JSON.parse(Buffer.from(text, 'base64url').toString('utf8'));
   };
@@ -77,21 +77,21 @@ describe('credentials for a registry', () => {
     expect(registryOf(image)).toBe(registry);
   });
 
-  test('come from the file, from a helper, or are none', async () => {
-    expect(await ask('r.example.org/x')).toBeNull();
+  test('come from config.json or a credential helper, and are optional', async () => {
+    expect(await readAuth('r.example.org/x')).toBeNull();
     configure({ auths: { 'r.example.org': { auth: Buffer.from('me:se:cret').toString('base64') } } });
-    expect(await ask('r.example.org/x')).toEqual({
+    expect(await readAuth('r.example.org/x')).toEqual({
       username: 'me',
       password: 'se:cret',
       serveraddress: 'r.example.org',
     });
-    expect(await ask('other.example.org/x')).toBeNull();
+    expect(await readAuth('other.example.org/x')).toBeNull();
     configure({ credHelpers: { 'r.example.org': 'test' } });
-    expect(await ask('r.example.org/x', helper({ Username: '<token>', Secret: 't' }))).toEqual({
+    expect(await readAuth('r.example.org/x', helper({ Username: '<token>', Secret: 't' }))).toEqual({
       identitytoken: 't',
       serveraddress: 'r.example.org',
     });
     configure({ credsStore: 'missing' });
-    expect(await ask('r.example.org/x')).toBeNull();
+    expect(await readAuth('r.example.org/x')).toBeNull();
   });
 });

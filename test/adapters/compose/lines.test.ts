@@ -8,37 +8,37 @@ const frame = (stream: 1 | 2, text: string): Buffer => {
   return Buffer.concat([header, Buffer.from(text)]);
 };
 
-const pieces = (bytes: Buffer, cuts: readonly number[]): Buffer[] => {
-  const at = [
+const splitAt = (bytes: Buffer, cuts: readonly number[]): Buffer[] => {
+  const boundaries = [
     0,
     ...[...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].sort((left, right) => left - right),
     bytes.length,
   ];
-  return at.slice(1).map((end, index) => bytes.subarray(at[index], end));
+  return boundaries.slice(1).map((end, index) => bytes.subarray(boundaries[index], end));
 };
 
 describe('lines', () => {
-  test('are the same wherever the stream was cut', () => {
+  test('do not depend on chunk boundaries', () => {
     fc.assert(
       fc.property(fc.array(fc.nat()), (cuts) => {
-        const cutter = new LineCutter();
-        const lines = pieces(Buffer.from('one\r\nzwölf\n\nlast'), cuts).flatMap((piece) => cutter.push(piece));
-        expect([...lines, ...cutter.flush()].map((line) => line.text)).toEqual(['one', 'zwölf', '', 'last']);
+        const splitter = new LineCutter();
+        const lines = splitAt(Buffer.from('one\r\nzwölf\n\nlast'), cuts).flatMap((piece) => splitter.push(piece));
+        expect([...lines, ...splitter.flush()].map((line) => line.text)).toEqual(['one', 'zwölf', '', 'last']);
       }),
     );
   });
 
-  test('are cut short above the limit, and the next one is whole again', () => {
-    const cutter = new LineCutter(4);
-    expect(cutter.push(Buffer.from('123456'))).toEqual([]);
-    expect(cutter.push(Buffer.from('78\nab\n'))).toEqual([
+  test('are truncated at the limit without affecting the next line', () => {
+    const splitter = new LineCutter(4);
+    expect(splitter.push(Buffer.from('123456'))).toEqual([]);
+    expect(splitter.push(Buffer.from('78\nab\n'))).toEqual([
       { text: '1234', cut: true },
       { text: 'ab', cut: false },
     ]);
-    expect(cutter.flush()).toEqual([]);
+    expect(splitter.flush()).toEqual([]);
   });
 
-  test('of two mixed streams are kept apart, wherever frames and lines are cut', () => {
+  test('are demultiplexed regardless of frame and chunk boundaries', () => {
     const bytes = Buffer.concat([
       frame(1, 'ou'),
       frame(2, 'err\nmo'),
@@ -49,7 +49,7 @@ describe('lines', () => {
     fc.assert(
       fc.property(fc.array(fc.nat()), (cuts) => {
         const reader = new FrameReader();
-        const lines = pieces(bytes, cuts).flatMap((piece) => reader.push(piece));
+        const lines = splitAt(bytes, cuts).flatMap((piece) => reader.push(piece));
         expect([...lines, ...reader.flush()]).toEqual([
           { stream: 'stderr', text: 'err' },
           { stream: 'stdout', text: 'out' },
@@ -61,7 +61,7 @@ describe('lines', () => {
     );
   });
 
-  test('of a terminal are all standard output', () => {
+  test('from a TTY all count as stdout', () => {
     const reader = new PlainReader();
     expect(reader.push(Buffer.from('a\r\nb'))).toEqual([{ stream: 'stdout', text: 'a' }]);
     expect(reader.flush()).toEqual([{ stream: 'stdout', text: 'b' }]);

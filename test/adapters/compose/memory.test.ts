@@ -3,7 +3,7 @@ import { type Happening, Memory } from '../../../src/adapters/compose/memory.ts'
 import type { ContainerDetail } from '../../../src/core/state/observed.ts';
 
 const detail = { startedAt: 'x' } as ContainerDetail;
-const happening = (action: string, extra: Partial<Happening> = {}): Happening => ({
+const createEvent = (action: string, extra: Partial<Happening> = {}): Happening => ({
   kind: 'container',
   action,
   containerId: 'c',
@@ -12,112 +12,118 @@ const happening = (action: string, extra: Partial<Happening> = {}): Happening =>
   ...extra,
 });
 
-function listening(nowMs = () => 0): Memory {
-  const memory = new Memory(nowMs);
-  memory.streamOpened();
-  return memory;
+function openCache(nowMs = () => 0): Memory {
+  const cache = new Memory(nowMs);
+  cache.streamOpened();
+  return cache;
 }
 
 describe('details', () => {
-  test('are kept only while a stream is read', () => {
-    const memory = new Memory(() => 0);
-    memory.remember('c', memory.ticket('c'), detail);
-    expect(memory.detail('c')).toBeNull();
-    memory.streamOpened();
-    memory.remember('c', memory.ticket('c'), detail);
-    expect(memory.detail('c')).toBe(detail);
-    memory.streamClosed();
-    expect(memory.detail('c')).toBeNull();
+  test('are cached only while an event stream is open', () => {
+    const cache = new Memory(() => 0);
+    cache.remember('c', cache.ticket('c'), detail);
+    expect(cache.detail('c')).toBeNull();
+    cache.streamOpened();
+    cache.remember('c', cache.ticket('c'), detail);
+    expect(cache.detail('c')).toBe(detail);
+    cache.streamClosed();
+    expect(cache.detail('c')).toBeNull();
   });
 
-  test('of an inspect that an event overtook are not kept', () => {
-    const memory = listening();
-    const ticket = memory.ticket('c');
-    memory.happened(happening('update'), 'p');
-    memory.remember('c', ticket, detail);
-    expect(memory.detail('c')).toBeNull();
+  test('are not cached if an event arrived during the inspect', () => {
+    const cache = openCache();
+    const version = cache.ticket('c');
+    cache.happened(createEvent('update'), 'p');
+    cache.remember('c', version, detail);
+    expect(cache.detail('c')).toBeNull();
   });
 
-  test('of an inspect that spans two streams are not kept', () => {
-    const memory = listening();
-    const ticket = memory.ticket('c');
-    memory.streamClosed();
-    memory.streamOpened();
-    memory.remember('c', ticket, detail);
-    expect(memory.detail('c')).toBeNull();
+  test('are not cached if the stream reconnected during the inspect', () => {
+    const cache = openCache();
+    const version = cache.ticket('c');
+    cache.streamClosed();
+    cache.streamOpened();
+    cache.remember('c', version, detail);
+    expect(cache.detail('c')).toBeNull();
   });
 
-  test('go with a network event about the container', () => {
-    const memory = listening();
-    memory.remember('c', memory.ticket('c'), detail);
-    memory.happened(happening('connect', { kind: 'network' }), 'p');
-    expect(memory.detail('c')).toBeNull();
+  test('are invalidated by a network event for the container', () => {
+    const cache = openCache();
+    cache.remember('c', cache.ticket('c'), detail);
+    cache.happened(createEvent('connect', { kind: 'network' }), 'p');
+    expect(cache.detail('c')).toBeNull();
   });
 
-  test('of what is no longer listed are dropped', () => {
-    const memory = listening();
-    memory.remember('c', memory.ticket('c'), detail);
-    memory.saw(new Map([['other', 'p']]));
-    expect(memory.detail('c')).toBeNull();
+  test('are evicted when the container is no longer listed', () => {
+    const cache = openCache();
+    cache.remember('c', cache.ticket('c'), detail);
+    cache.saw(new Map([['other', 'p']]));
+    expect(cache.detail('c')).toBeNull();
   });
 
-  test('of a project are forgotten together', () => {
-    const memory = listening();
-    memory.saw(
+  test('can be invalidated for a whole project', () => {
+    const cache = openCache();
+    cache.saw(
       new Map([
         ['c', 'p'],
         ['d', 'q'],
       ]),
     );
-    for (const id of ['c', 'd']) memory.remember(id, memory.ticket(id), detail);
-    memory.forgetProject('p');
-    expect([memory.detail('c'), memory.detail('d')]).toEqual([null, detail]);
+    for (const id of ['c', 'd']) cache.remember(id, cache.ticket(id), detail);
+    cache.forgetProject('p');
+    expect([cache.detail('c'), cache.detail('d')]).toEqual([null, detail]);
   });
 });
 
-describe('who ended it', () => {
-  const tell = (memory: Memory, ...events: Happening[]) => {
-    for (const event of events) memory.happened(event, 'p');
-    return memory.stoppedByHand('c');
+describe('manual stop detection', () => {
+  const isManualAfter = (cache: Memory, ...events: Happening[]) => {
+    for (const event of events) cache.happened(event, 'p');
+    return cache.stoppedByHand('c');
   };
 
   test.each([
-    ['a stop by a person', [happening('kill', { signal: '15' }), happening('die'), happening('stop')], true],
-    ['a kill by a person', [happening('kill', { signal: '9' }), happening('die')], true],
+    ['a manual stop', [createEvent('kill', { signal: '15' }), createEvent('die'), createEvent('stop')], true],
+    ['a manual kill', [createEvent('kill', { signal: '9' }), createEvent('die')], true],
     [
-      'a stop with a signal of its own',
-      [happening('kill', { signal: '28' }), happening('die'), happening('stop')],
+      'a stop with a custom stop signal',
+      [createEvent('kill', { signal: '28' }), createEvent('die'), createEvent('stop')],
       true,
     ],
-    ['a crash', [happening('die')], false],
-    ['a crash some time after a harmless signal', [happening('kill', { signal: '1' }), happening('die')], false],
+    ['a crash', [createEvent('die')], false],
+    ['a crash some time after a harmless signal', [createEvent('kill', { signal: '1' }), createEvent('die')], false],
     [
       'a crash long after a signal that it survived',
-      [happening('kill', { signal: '15' }), happening('die', { atMs: 120_000 })],
+      [createEvent('kill', { signal: '15' }), createEvent('die', { atMs: 120_000 })],
       false,
     ],
-    ['a start after it', [happening('kill', { signal: '9' }), happening('die'), happening('start')], false],
+    [
+      'a start after a manual kill',
+      [createEvent('kill', { signal: '9' }), createEvent('die'), createEvent('start')],
+      false,
+    ],
   ])('%s', (_what, events, expected) => {
-    expect(tell(listening(), ...events)).toBe(expected);
+    expect(isManualAfter(openCache(), ...events)).toBe(expected);
   });
 
-  test('our own stop is nobody else’s, by container or project, also when its events come late', async () => {
+  test('a stop by Windlass is not manual, even if its events arrive late', async () => {
     let nowMs = 0;
-    const memory = listening(() => nowMs);
-    await memory.asOurs('p', async () => {});
+    const cache = openCache(() => nowMs);
+    await cache.asOurs('p', async () => {});
     nowMs = 100;
-    expect(tell(memory, happening('kill', { signal: '9' }), happening('die'), happening('stop'))).toBe(false);
+    expect(isManualAfter(cache, createEvent('kill', { signal: '9' }), createEvent('die'), createEvent('stop'))).toBe(
+      false,
+    );
     nowMs = 10_000;
-    expect(tell(memory, happening('kill', { signal: '9' }), happening('die'))).toBe(true);
+    expect(isManualAfter(cache, createEvent('kill', { signal: '9' }), createEvent('die'))).toBe(true);
   });
 
-  test('a call of ours that ended does not uncover another that still runs', async () => {
-    const memory = new Memory(() => 0, 0);
-    memory.streamOpened();
-    await memory.asOurs('c', async () => {
-      await memory.asOurs('c', async () => {});
-      expect(tell(memory, happening('stop'))).toBe(false);
+  test('a finished operation does not affect an overlapping one', async () => {
+    const cache = new Memory(() => 0, 0);
+    cache.streamOpened();
+    await cache.asOurs('c', async () => {
+      await cache.asOurs('c', async () => {});
+      expect(isManualAfter(cache, createEvent('stop'))).toBe(false);
     });
-    expect(tell(memory, happening('stop'))).toBe(true);
+    expect(isManualAfter(cache, createEvent('stop'))).toBe(true);
   });
 });

@@ -8,7 +8,7 @@ import type { Run, RunInput, RunOutput } from '../../../src/adapters/process/run
 
 let folder: string;
 let calls: RunInput[];
-let answer: Partial<RunOutput> | Error;
+let result: Partial<RunOutput> | Error;
 let onCall: (input: RunInput) => void;
 let compose: Compose;
 
@@ -16,8 +16,8 @@ const limits = { resolveMs: 1, upMs: 2, buildMs: 3, modelBytes: 4 };
 const run = (async (input: RunInput) => {
   calls.push(input);
   onCall(input);
-  if (answer instanceof Error) throw answer;
-  return { exitCode: 0, stdout: '', stderr: '', signal: null, durationMs: 0, ...answer };
+  if (result instanceof Error) throw result;
+  return { exitCode: 0, stdout: '', stderr: '', signal: null, durationMs: 0, ...result };
 }) as unknown as Run;
 
 function install(...names: string[]): void {
@@ -40,7 +40,7 @@ beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'windlass-plugin-'));
   install('docker-compose', 'docker-buildx');
   calls = [];
-  answer = {};
+  result = {};
   onCall = () => {};
   compose = open();
 });
@@ -85,7 +85,7 @@ describe('how Compose is called', () => {
     });
   });
 
-  test('up names its services, and never pulls, builds, removes orphans or says yes', async () => {
+  test('up names its services and never pulls, builds, removes orphans or confirms prompts', async () => {
     await up({ forceRecreate: true });
     const args = calls[0]!.args;
     expect(args.join(' ')).toBe(
@@ -96,13 +96,13 @@ describe('how Compose is called', () => {
     expect(calls.flatMap((call) => call.args)).not.toContain('--yes');
   });
 
-  test('with no service there is nothing to do: Compose would take all of them', async () => {
+  test('an empty service list runs nothing, because Compose would select all services', async () => {
     await up({ services: [] });
     await compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '' }, services: [], signal });
     expect(calls).toEqual([]);
   });
 
-  test('variables are handed on, except those that would steer Compose itself', async () => {
+  test('variables are passed, except those that configure Compose', async () => {
     await resolve({
       environment: {
         TAG: '1',
@@ -120,14 +120,14 @@ describe('how Compose is called', () => {
     expect(Object.keys(calls[0]!.env).filter((name) => /^(COMPOSE_(FILE|PROFILES)|LD_)/.test(name))).toEqual([]);
   });
 
-  test('overrides come last, from files that only we can read and that are gone afterwards', async () => {
+  test('overrides come last, from private files that are removed afterwards', async () => {
     let path = '';
     onCall = (input) => {
       path = input.args.at(input.args.lastIndexOf('-f') + 1)!;
       expect(readFileSync(path, 'utf8')).toBe('{"services":{}}');
       expect(statSync(path).mode & 0o777).toBe(0o600);
     };
-    answer = { stdout: 'TEXT\n' };
+    result = { stdout: 'TEXT\n' };
     expect(await resolve({ files: [], text: 'services: {}', overrides: ['{"services":{}}'], profiles: ['x'] })).toBe(
       'TEXT\n',
     );
@@ -143,32 +143,32 @@ describe('how Compose is called', () => {
     expect(calls[0]?.args).toEqual(['-p', 'p', '--progress', 'json', 'down']);
   });
 
-  test('a builder that is installed is left to Compose', async () => {
+  test('BuildKit stays enabled when buildx is installed', async () => {
     const build = () =>
       compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '' }, services: ['a'], signal });
     await build();
     expect(calls[0]?.env['DOCKER_BUILDKIT']).toBeUndefined();
   });
 
-  test('the docker client stands in for a plugin that is not in the usual places', async () => {
-    // The machine's own plugin folders may hold one; then it is found there, which is right as well.
+  test('the Docker CLI is used if no plugin is found', async () => {
+    // The host may have a system-wide plugin, and using that is also correct.
     rmSync(join(folder, 'cli-plugins'), { recursive: true });
     mkdirSync(join(folder, 'bin'));
     writeFileSync(join(folder, 'bin', 'docker'), '');
     chmodSync(join(folder, 'bin', 'docker'), 0o755);
     compose = open({ PATH: join(folder, 'bin') });
-    answer = { stdout: 'v2.40.3\n' };
+    result = { stdout: 'v2.40.3\n' };
     expect(await compose.version()).toBe('2.40.3');
     if (calls[0]?.program === join(folder, 'bin', 'docker')) expect(calls[0].args[0]).toBe('compose');
     else expect(calls[0]?.program).toMatch(/cli-plugins\/docker-compose$/);
   });
 });
 
-describe('what Compose says', () => {
-  const said = (...lines: string[]) => ({ exitCode: 1, stderr: lines.join('\n') });
+describe('Compose output', () => {
+  const failWith = (...lines: string[]) => ({ exitCode: 1, stderr: lines.join('\n') });
 
-  test('of a wrong file: its own words, without warnings and our folders', async () => {
-    answer = said(
+  test('an invalid file keeps the message, without warnings or absolute paths', async () => {
+    result = failWith(
       'time="2026-01-01T00:00:00Z" level=warning msg="The \\"Q\\" variable is not set."',
       "validating /srv/p/compose.yaml: services.a additional properties 'imagee' not allowed",
     );
@@ -179,8 +179,8 @@ describe('what Compose says', () => {
     });
   });
 
-  test('of a wrong file: all of what it says, in one bounded line', async () => {
-    answer = said(
+  test('a multi-line error becomes one line of limited length', async () => {
+    result = failWith(
       'invalid interpolation format for services.a.image.',
       'You may need to escape any $ with another $.',
       '${NOPE',
@@ -188,19 +188,19 @@ describe('what Compose says', () => {
     await expect(resolve()).rejects.toMatchObject({
       message: 'invalid interpolation format for services.a.image. You may need to escape any $ with another $. ${NOPE',
     });
-    answer = said('include cycle detected:', ...Array.from({ length: 500 }, () => ' include /srv/p/b.yaml'));
+    result = failWith('include cycle detected:', ...Array.from({ length: 500 }, () => ' include /srv/p/b.yaml'));
     const fault = await resolve().catch((error: Error) => error);
     expect(fault).toMatchObject({ message: expect.stringMatching(/^include cycle detected: include b\.yaml /) });
     expect((fault as Error).message.length).toBe(1_000);
   });
 
-  test('in progress lines becomes notes, and its last error the fault', async () => {
+  test('progress is reported, and the last error becomes the Fault', async () => {
     const notes: string[] = [];
     onCall = (input) => {
       for (const line of ['{"id":"Container p-a-1","status":"Starting"}', '', '{"error":true,"message":"x"}'])
         input.onLine?.('stderr', line);
     };
-    answer = said(
+    result = failWith(
       '{"id":"Container p-a-1","status":"Starting"}',
       '{"level":"warning","msg":"w"}',
       '{"error":true,"message":"Error response from daemon: No such image: nope:1"}',
@@ -213,16 +213,16 @@ describe('what Compose says', () => {
     expect(notes).toEqual(['Container p-a-1 Starting']);
   });
 
-  test('in a question about a volume is a refusal, though it ends well', async () => {
-    answer = {
+  test('a volume prompt is VOLUME_CHANGED despite exit code 0', async () => {
+    result = {
       exitCode: 0,
       stdout: 'Volume "p_v" exists but doesn\'t match configuration in compose file. Recreate (data will be lost)?',
     };
     await expect(up()).rejects.toMatchObject({ code: 'VOLUME_CHANGED', data: { volume: 'p_v' } });
   });
 
-  test('of a failed build: its last lines', async () => {
-    answer = {
+  test('a failed build reports its last error line', async () => {
+    result = {
       exitCode: 1,
       stdout: '',
       stderr:
@@ -236,20 +236,20 @@ describe('what Compose says', () => {
     });
   });
 
-  const ended = (kind: 'missing' | 'deadline' | 'output' | 'cancelled') =>
+  const createProcessError = (kind: 'missing' | 'deadline' | 'output' | 'cancelled') =>
     new ProcessError(kind, `words of ${kind}`, { program: 'x', args: [], stderr: 'late words', durationMs: 1 });
 
   test.each([
     ['missing', 'COMPOSE_MISSING'],
     ['deadline', 'ENGINE_TIMEOUT'],
     ['output', 'COMPOSE_INVALID'],
-  ] as const)('nothing, because of "%s"', async (kind, code) => {
-    answer = ended(kind);
+  ] as const)('the process error "%s" is %s', async (kind, code) => {
+    result = createProcessError(kind);
     await expect(resolve()).rejects.toMatchObject({ code });
   });
 
-  test('nothing, because it was called off', async () => {
-    answer = ended('cancelled');
+  test('an abort is CANCELLED', async () => {
+    result = createProcessError('cancelled');
     await expect(up({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'CANCELLED' });
   });
 });
@@ -260,7 +260,7 @@ test.each([
   ['2.30.2', true],
   ['5.5.1', true],
   ['dev', true],
-])('Compose %s hashes as we do: %s', async (version, isFit) => {
-  answer = { stdout: `${version}\n` };
-  expect(await compose.version().catch(String)).toEqual(isFit ? version : expect.stringContaining('too old'));
+])('Compose %s is supported: %s', async (version, isSupported) => {
+  result = { stdout: `${version}\n` };
+  expect(await compose.version().catch(String)).toEqual(isSupported ? version : expect.stringContaining('too old'));
 });

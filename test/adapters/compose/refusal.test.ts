@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { refusal } from '../../../src/adapters/compose/refusal.ts';
 
-describe('words of the engine and of Compose', () => {
-  test('are the same at each try: the id of an endpoint is left out', () => {
-    const said = (id: string) =>
+describe('classifying Docker and Compose errors', () => {
+  test('removes the endpoint ID, which differs on every attempt', () => {
+    const formatError = (id: string) =>
       `driver failed programming external connectivity on endpoint a-1 (${id}): Bind for 0.0.0.0:80 failed: port is already allocated`;
-    expect(refusal(said('b2e8'.repeat(16)), 'COMPOSE_FAILED').message).toBe(
+    expect(refusal(formatError('b2e8'.repeat(16)), 'COMPOSE_FAILED').message).toBe(
       'driver failed programming external connectivity on endpoint a-1: Bind for 0.0.0.0:80 failed: port is already allocated',
     );
   });
@@ -67,7 +67,7 @@ describe('words of the engine and of Compose', () => {
       'ENGINE_REFUSED',
       { reason: 'address-pool' },
     ],
-    ['something that nobody knows', 'COMPOSE_FAILED', {}],
+    ['an unrecognised error', 'COMPOSE_FAILED', {}],
   ])('%s', (message, code, data) => {
     const fault = refusal(message, 'COMPOSE_FAILED', { status: 500 });
     expect(fault).toMatchObject({ code, message, data: { status: 500, ...data } });

@@ -1,4 +1,4 @@
-// The runtime before an engine that misbehaves in ways a real one does only sometimes.
+// Tests DockerEngine against a fake engine, for failures that are hard to provoke on a real one.
 import type { ServerResponse } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { RealClock } from '../../../src/adapters/clock/real-clock.ts';
@@ -39,7 +39,7 @@ afterEach(async () => {
   await engine.stop();
 });
 
-describe('one look', () => {
+describe('observing the engine', () => {
   test.each([
     ['Up 3 minutes (healthy)', 'running', 'healthy', null],
     ['Up 3 minutes (unhealthy)', 'running', 'unhealthy', null],
@@ -54,14 +54,14 @@ describe('one look', () => {
     expect((await runtime.observe({ inspect: 'known' })).containers).toMatchObject([{ state, health, exitCode }]);
   });
 
-  test('takes the container’s own name, not those of links, and bears missing fields', async () => {
+  test('ignores link aliases in names and tolerates missing fields', async () => {
     engine.on('GET /containers/json', [listed('a', { Names: ['/web/db', '/db'], Labels: null, Ports: null })]);
     expect((await runtime.observe({ inspect: 'known' })).containers).toMatchObject([
       { name: 'db', project: '', ports: [], networks: [], mounts: [] },
     ]);
   });
 
-  test('fails when a single list fails: it never answers with less than there is', async () => {
+  test('fails if any list call fails', async () => {
     engine.on('GET /networks', (_request: unknown, response: ServerResponse) =>
       response.writeHead(500).end('{"message":"boom"}'),
     );
@@ -71,15 +71,15 @@ describe('one look', () => {
     });
   });
 
-  test('leaves out what vanished between list and inspect', async () => {
+  test('omits a container that was removed between list and inspect', async () => {
     engine.on('GET /containers/json', [listed('a'), listed('b')]);
     engine.on('GET /containers/a/json', { Id: 'a', State: { StartedAt: 't' } });
     expect((await runtime.observe({ inspect: 'all' })).containers.map((container) => container.id)).toEqual(['a']);
   });
 
-  test('inspects a few at a time, and only the projects that are asked for', async () => {
-    let atOnce = 0;
-    let most = 0;
+  test('inspects only the requested projects, with limited concurrency', async () => {
+    let running = 0;
+    let peak = 0;
     const ids = Array.from({ length: 40 }, (_, index) => `c${index}`);
     engine.on('GET /containers/json', [
       ...ids.map((id) => listed(id, { Labels: { 'com.docker.compose.project': 'p' } })),
@@ -87,10 +87,10 @@ describe('one look', () => {
     ]);
     for (const id of ids) {
       engine.on(`GET /containers/${id}/json`, (_request: unknown, response: ServerResponse) => {
-        atOnce += 1;
-        most = Math.max(most, atOnce);
+        running += 1;
+        peak = Math.max(peak, running);
         setTimeout(() => {
-          atOnce -= 1;
+          running -= 1;
           response.end(JSON.stringify({ Id: id }));
         }, 2);
       });
@@ -98,8 +98,8 @@ describe('one look', () => {
     const { containers } = await runtime.observe({ inspect: ['p'] });
     expect(containers.filter((container) => container.detail !== null)).toHaveLength(40);
     expect(containers.find((container) => container.id === 'other')?.detail).toBeNull();
-    expect(most).toBeGreaterThan(1);
-    expect(most).toBeLessThanOrEqual(8);
+    expect(peak).toBeGreaterThan(1);
+    expect(peak).toBeLessThanOrEqual(8);
   });
 });
 
@@ -123,18 +123,18 @@ describe('the event stream', () => {
     });
   });
 
-  test('asks for the events by name', async () => {
+  test('filters by action', async () => {
     const controller = new AbortController();
     const { done } = await collect(controller.signal);
-    const asked = engine.asked.find((line) => line.includes('/events'))!;
-    const filters = JSON.parse(new URL(asked.split(' ')[1]!, 'http://x').searchParams.get('filters')!);
+    const request = engine.requests.find((line) => line.includes('/events'))!;
+    const filters = JSON.parse(new URL(request.split(' ')[1]!, 'http://x').searchParams.get('filters')!);
     expect(filters.event).toContain('health_status');
     expect(filters.event.join()).not.toContain('exec_');
     controller.abort();
     await done;
   });
 
-  test('is cut into events wherever its bytes are cut; what is unreadable means: look at everything', async () => {
+  test('is parsed across chunks, and an unreadable event triggers a full resync', async () => {
     const controller = new AbortController();
     const { seen, done } = await collect(controller.signal);
     const event = JSON.stringify({
@@ -170,7 +170,7 @@ describe('the event stream', () => {
     await done;
   });
 
-  test('that breaks is ENGINE_UNREACHABLE, and what it let us know is void', async () => {
+  test('throws ENGINE_UNREACHABLE and clears the cache when it breaks', async () => {
     engine.on('GET /containers/json', [listed('a')]);
     engine.on('GET /containers/a/json', { Id: 'a' });
     const { done } = await collect(new AbortController().signal);
@@ -181,7 +181,7 @@ describe('the event stream', () => {
     expect((await runtime.observe({ inspect: 'known' })).containers[0]?.detail).toBeNull();
   });
 
-  test('that the engine ends in good order is broken all the same', async () => {
+  test('also throws when the engine closes it cleanly', async () => {
     const { done } = await collect(new AbortController().signal);
     stream?.end();
     await expect(done).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
@@ -189,7 +189,7 @@ describe('the event stream', () => {
 });
 
 describe('a pull', () => {
-  const answer = (...lines: object[]) => {
+  const respondWith = (...lines: object[]) => {
     engine.on('POST /images/create', (_request: unknown, response: ServerResponse) =>
       response.end(lines.map((line) => `${JSON.stringify(line)}\n`).join('')),
     );
@@ -197,10 +197,10 @@ describe('a pull', () => {
   const pull = (image: string) => runtime.pull(image, AbortSignal.timeout(5_000));
 
   test('asks for one tag only', async () => {
-    answer({ status: 'done' });
+    respondWith({ status: 'done' });
     for (const image of ['a', 'r:5000/a/b:2', 'a@sha256:1234', 'a:1@sha256:1234']) await pull(image);
     expect(
-      engine.asked
+      engine.requests
         .filter((line) => line.startsWith('POST'))
         .map((line) => Object.fromEntries(new URL(line.split(' ')[1]!, 'http://x').searchParams)),
     ).toEqual([
@@ -211,15 +211,15 @@ describe('a pull', () => {
     ]);
   });
 
-  test('that fails in the middle of a good answer fails', async () => {
-    answer({ status: 'Pulling' }, { error: 'connection reset by peer', errorDetail: {} });
+  test('fails on an error in the progress stream', async () => {
+    respondWith({ status: 'Pulling' }, { error: 'connection reset by peer', errorDetail: {} });
     await expect(pull('a:1')).rejects.toMatchObject({ code: 'IMAGE_PULL_FAILED', data: { image: 'a:1' } });
-    answer({ error: 'manifest unknown: manifest unknown' });
+    respondWith({ error: 'manifest unknown: manifest unknown' });
     await expect(pull('a:1')).rejects.toMatchObject({ code: 'IMAGE_MISSING', data: { image: 'a:1' } });
   });
 });
 
-describe('the end of a marked command', () => {
+describe('killing a marked command', () => {
   const refuse = (status: number, message: string) =>
     engine.on('POST /containers/a/exec', (_request: unknown, response: ServerResponse) =>
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ message })),
@@ -230,12 +230,12 @@ describe('the end of a marked command', () => {
     [404, 'No such container: a'],
     [409, 'container a is not running'],
     [409, 'Container a is restarting, wait until the container is running'],
-  ])('has come with that of its container: %s %s', async (status, message) => {
+  ])('succeeds if the container is not running: %s %s', async (status, message) => {
     refuse(status, message);
     await expect(end()).resolves.toBeUndefined();
   });
 
-  test('is not known while its container is paused, in which it only sleeps', async () => {
+  test('fails if the container is paused, because the process still exists', async () => {
     refuse(409, 'Container a is paused, unpause the container before exec');
     await expect(end()).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
   });

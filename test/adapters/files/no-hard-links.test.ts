@@ -1,23 +1,23 @@
-// A file system without hard links: it answers as `link` does here.
+// Simulates a file system without hard links by making `link` fail.
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
 import { ProjectFolders } from '../../../src/adapters/files/project-folder.ts';
 
-const answer = vi.hoisted(() => ({ code: '' }));
+const linkError = vi.hoisted(() => ({ code: '' }));
 vi.mock('node:fs/promises', async (original) => ({
   ...(await original<object>()),
-  link: () => Promise.reject(Object.assign(new Error('refused'), { code: answer.code })),
+  link: () => Promise.reject(Object.assign(new Error('refused'), { code: linkError.code })),
 }));
 
 const state = mkdtempSync(join(tmpdir(), 'windlass-files-'));
 afterAll(() => rmSync(state, { recursive: true, force: true }));
 
 test.each(['EPERM', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP', 'EIO'])(
-  'files are put in place also where no file may have two names (%s), and what else is wrong is told',
+  'falls back to rename only if hard links are unsupported (%s)',
   async (code) => {
-    answer.code = code;
+    linkError.code = code;
     const directory = join(state, 'stacks', code);
     mkdirSync(directory, { recursive: true });
     const work = new ProjectFolders(state).materialize({

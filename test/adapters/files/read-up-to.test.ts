@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { readUpTo } from '../../../src/adapters/files/read-up-to.ts';
 
-it('reads all of a file that fits, none of one that does not, and leaves it open for what comes after', async () => {
+it('reads a file up to the limit, returns null above it, and leaves the handle open', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'wlt-read-'));
   const path = join(folder, 'a');
   writeFileSync(path, 'x'.repeat(200_000));

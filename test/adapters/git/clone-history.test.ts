@@ -1,4 +1,4 @@
-// The history of a person's clone: what each commit made of the files of a folder, on whichever side of a merge, and where commits part.
+// Tests file history, parents and merge bases in the operator's clone.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,13 +22,13 @@ const env = {
 };
 const git = (...args: string[]): string =>
   execFileSync('git', args, { cwd: folder, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
-const commit = (what: string): void => {
+const commit = (message: string): void => {
   git('add', '-A');
-  git('commit', '-q', '-m', what);
+  git('commit', '-q', '-m', message);
 };
 const write = (path: string, text: string): void => writeFileSync(join(folder, path), text);
 
-it('tells of each file when it came, was changed and went, also on a branch that was merged, and of no other folder', async () => {
+it('lists additions, changes and deletions in one folder, including merged branches', async () => {
   git('init', '-q', '-b', 'main');
   mkdirSync(join(folder, 'requests'));
   write('a.txt', '1');
@@ -48,17 +48,17 @@ it('tells of each file when it came, was changed and went, also on a branch that
   const history = await clone.history(git('rev-parse', 'HEAD'), 'requests');
   const blob = (text: string): string =>
     execFileSync('git', ['hash-object', '--stdin'], { cwd: folder, env, input: text, encoding: 'utf8' }).trim();
-  const of = (path: string): readonly (string | null)[] => [
-    ...new Set(history.filter((one) => one.path === path).map(({ oid }) => oid)),
+  const listVersions = (path: string): readonly (string | null)[] => [
+    ...new Set(history.filter((change) => change.path === path).map(({ oid }) => oid)),
   ];
-  expect(of('requests/two.yaml')).toEqual([blob('3'), blob('2')]);
-  expect(of('requests/one.yaml')).toEqual([null, blob('1')]);
-  expect(of('requests/link.yaml')).toEqual([null]);
-  expect(of('a.txt')).toEqual([]);
+  expect(listVersions('requests/two.yaml')).toEqual([blob('3'), blob('2')]);
+  expect(listVersions('requests/one.yaml')).toEqual([null, blob('1')]);
+  expect(listVersions('requests/link.yaml')).toEqual([null]);
+  expect(listVersions('a.txt')).toEqual([]);
   expect(history.every(({ commit: oid }) => /^[0-9a-f]{40}$/.test(oid))).toBe(true);
 });
 
-it('tells no base and no parent apart from a git that did not answer', async () => {
+it('distinguishes a missing parent or merge base from a git failure', async () => {
   git('init', '-q', '-b', 'main');
   write('a.txt', '1');
   commit('one');
@@ -87,7 +87,7 @@ it('tells no base and no parent apart from a git that did not answer', async () 
   await expect(killed.mergeBase(root, other)).rejects.toMatchObject({ code: 'CLONE_REFUSED' });
 });
 
-it('takes a file whose content the clone lacks for no missing file', async () => {
+it('does not report a missing blob as a missing file', async () => {
   git('init', '-q', '-b', 'main');
   mkdirSync(join(folder, 'trust'));
   write('trust/anchor.yaml', 'anchor');
@@ -97,6 +97,6 @@ it('takes a file whose content the clone lacks for no missing file', async () =>
   const head = git('rev-parse', 'HEAD');
   expect(await clone.file(head, 'trust/none.yaml')).toBe(null);
   rmSync(join(folder, '.git/objects', oid.slice(0, 2), oid.slice(2)));
-  const lacks = { code: 'CLONE_REFUSED', message: expect.stringContaining('trust/anchor.yaml') };
-  await expect(clone.file(head, 'trust/anchor.yaml')).rejects.toMatchObject(lacks);
+  const expected = { code: 'CLONE_REFUSED', message: expect.stringContaining('trust/anchor.yaml') };
+  await expect(clone.file(head, 'trust/anchor.yaml')).rejects.toMatchObject(expected);
 });

@@ -1,4 +1,4 @@
-// Real repositories for the tests of this folder, made by the git client; and a smart-http server over `git http-backend`.
+// Provides real git repositories and a smart HTTP server based on `git http-backend`.
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -22,12 +22,12 @@ const environment = {
   GIT_COMMITTER_NAME: 'Ada',
   GIT_COMMITTER_EMAIL: 'ada@example.org',
   GIT_COMMITTER_DATE: '1700000001 +0100',
-  // Two programs fewer for each commit.
+  // Disabling maintenance saves two processes per commit.
   ...{ GIT_CONFIG_COUNT: '1', GIT_CONFIG_KEY_0: 'maintenance.auto', GIT_CONFIG_VALUE_0: 'false' },
 };
 
 export interface Bench {
-  /** A fresh folder of this test. */
+  /** A new folder for each test. */
   readonly folder: string;
   readonly mirror: string;
   /** An empty repository in `folder`. */
@@ -36,7 +36,7 @@ export interface Bench {
   openHere(more?: Parameters<typeof open>[2] & { url?: string; mirror?: string }): Source;
 }
 
-/** To be called once at the top of a test file: what it returns is new for every test. */
+/** Call this once at the top of a test file. The folders and repository are recreated for each test. */
 export function makeBench(): Bench {
   const root = mkdtempSync(join(tmpdir(), 'windlass-git-'));
   let count = 0;
@@ -119,7 +119,7 @@ export class TestRepository {
   }
 }
 
-/** A tree object out of its entries, in the order given. */
+/** Encodes a tree object with the entries in the given order. */
 export function treeBytes(
   entries: readonly (readonly [mode: string, name: string | Uint8Array, oid: string])[],
 ): Buffer {
@@ -172,7 +172,7 @@ export async function faultOf(work: Promise<unknown> | (() => unknown)): Promise
 export interface HttpOptions {
   /** The value that the Authorization header must have. */
   readonly authorization?: string;
-  /** Holds every answer back until it is resolved. */
+  /** Delays every response until this promise resolves. */
   readonly hold?: Promise<void>;
   readonly redirectTo?: string;
 }

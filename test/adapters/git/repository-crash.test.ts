@@ -2,34 +2,16 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { type Programs, type RunInput, run, spawnStream } from '../../../src/adapters/process/run.ts';
-import type { Source } from '../../../src/ports/source.ts';
 import { makeBench, serve, type TestRepository } from './fixture.ts';
 
-const bench = makeBench();
-const { openHere } = bench;
+const ctx = makeBench();
+const { openHere } = ctx;
 let folder = '';
 let mirror = '';
 let repository: TestRepository;
 beforeEach(() => {
-  ({ folder, mirror, repository } = bench);
+  ({ folder, mirror, repository } = ctx);
 });
-
-const _textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('utf8');
-const _pathsOf = async (source: Source, commit: string): Promise<readonly string[]> =>
-  (await source.list(commit)).entries.map(({ path }) => path);
-
-/** Counts and shows what is run. */
-function _watched(): { readonly programs: Programs; readonly runs: RunInput[] } {
-  const runs: RunInput[] = [];
-  const watchedRun = ((input: RunInput) => {
-    runs.push(input);
-    return run(input);
-  }) as Programs['run'];
-  return { runs, programs: { run: watchedRun, spawnStream } };
-}
-
-const _fetchesOf = (runs: readonly RunInput[]): number => runs.filter(({ args }) => args.includes('fetch')).length;
 
 describe('after a crash', () => {
   const script = (url: string): string => `
@@ -43,16 +25,16 @@ describe('after a crash', () => {
   `;
   const start = (url: string): ChildProcess =>
     spawn(process.execPath, ['--input-type=module', '-e', script(url)], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const said = async (child: ChildProcess): Promise<void> => {
+  const waitForOutput = async (child: ChildProcess): Promise<void> => {
     await new Promise((resolve) => child.stdout!.once('data', resolve));
   };
-  const killed = async (child: ChildProcess): Promise<void> => {
-    const gone = new Promise((resolve) => child.once('exit', resolve));
+  const kill = async (child: ChildProcess): Promise<void> => {
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   };
 
-  test('killed in the middle of a fetch: the next process ends what is left of it, and fetches', async () => {
+  test('the next process cleans up an interrupted fetch and fetches again', async () => {
     const first = repository.commit('one', { a: '1' });
     const server = await serve(folder);
     try {
@@ -66,23 +48,23 @@ describe('after a crash', () => {
         }),
       };
       const child = start(`${server.url}/fleet`);
-      await said(child);
+      await waitForOutput(child);
       const waiting = server.requests.length;
       for (let tries = 0; server.requests.length === waiting && tries < 300; tries += 1) {
         await new Promise((resolve) => setTimeout(resolve, 10));
       }
-      await killed(child);
-      const [note] = readdirSync(join(mirror, 'windlass-owners')).map(
+      await kill(child);
+      const [owner] = readdirSync(join(mirror, 'windlass-owners')).map(
         (name) => JSON.parse(readFileSync(join(mirror, 'windlass-owners', name), 'utf8')) as { child: { pid: number } },
       );
-      expect(() => process.kill(note!.child.pid, 0)).not.toThrow();
-      for (const left of [
+      expect(() => process.kill(owner!.child.pid, 0)).not.toThrow();
+      for (const leftover of [
         'refs/windlass/fetched.lock',
         'packed-refs.lock',
         'objects/pack/tmp_pack_AbCdEf',
         'objects/pack/pack-1.keep',
       ]) {
-        writeFileSync(join(mirror, left), '');
+        writeFileSync(join(mirror, leftover), '');
       }
       const second = repository.commit('two', { a: '2' });
       const source = openHere({ url: `${server.url}/fleet` });
@@ -90,32 +72,32 @@ describe('after a crash', () => {
       release();
       expect(await source.fetch()).toBe(second);
       expect(readdirSync(join(mirror, 'objects/pack')).filter((name) => /tmp_|keep/.test(name))).toEqual([]);
-      for (let tries = 0; existsSync(`/proc/${note!.child.pid}`) && tries < 100; tries += 1) {
+      for (let tries = 0; existsSync(`/proc/${owner!.child.pid}`) && tries < 100; tries += 1) {
         await new Promise((resolve) => setTimeout(resolve, 10));
-        if (readFileSync(`/proc/${note!.child.pid}/stat`, 'latin1').includes(') Z ')) break;
+        if (readFileSync(`/proc/${owner!.child.pid}/stat`, 'latin1').includes(') Z ')) break;
       }
     } finally {
       await server.close();
     }
   });
 
-  test('locks of a living process are left alone', async () => {
+  test('locks of a running process are kept', async () => {
     repository.commit('one');
     const child = start(repository.path);
-    await said(child);
-    await said(child);
+    await waitForOutput(child);
+    await waitForOutput(child);
     const lock = join(mirror, 'packed-refs.lock');
     writeFileSync(lock, '');
     const source = openHere();
     await source.tip();
     expect(existsSync(lock)).toBe(true);
     await source.close();
-    await killed(child);
+    await kill(child);
     await openHere().tip();
     expect(existsSync(lock)).toBe(false);
   });
 
-  test('a fetch that fails takes away its own locks, and none that a pin is just written under', async () => {
+  test('a failed fetch removes its own locks and keeps those of pins', async () => {
     repository.commit('one');
     const source = openHere();
     await source.fetch();
@@ -127,7 +109,7 @@ describe('after a crash', () => {
     expect(existsSync(join(mirror, 'refs/windlass/pins/stack-web.lock'))).toBe(true);
   });
 
-  test('an empty ref, as power loss leaves it, heals by itself', async () => {
+  test('an empty ref file left by a power loss is repaired', async () => {
     const tip = repository.commit('one');
     const source = openHere();
     await source.fetch();
@@ -157,7 +139,7 @@ describe('after a crash', () => {
     expect(await again.tip()).toBe(tip);
   });
 
-  test('a mirror that was only half made is made whole', async () => {
+  test('a partly created mirror is completed', async () => {
     const tip = repository.commit('one');
     mkdirSync(join(mirror, 'objects'), { recursive: true });
     writeFileSync(join(mirror, 'HEAD'), '');

@@ -9,21 +9,20 @@ import { type Programs, type RunInput, run, spawnStream } from '../../../src/ada
 import type { Source } from '../../../src/ports/source.ts';
 import { faultOf, type GitServer, makeBench, serve, type TestRepository } from './fixture.ts';
 
-const bench = makeBench();
-const { openHere } = bench;
+const ctx = makeBench();
+const { openHere } = ctx;
 let folder = '';
 let mirror = '';
 let repository: TestRepository;
 beforeEach(() => {
-  ({ folder, mirror, repository } = bench);
+  ({ folder, mirror, repository } = ctx);
 });
 
-const _textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('utf8');
-const pathsOf = async (source: Source, commit: string): Promise<readonly string[]> =>
+const listPaths = async (source: Source, commit: string): Promise<readonly string[]> =>
   (await source.list(commit)).entries.map(({ path }) => path);
 
-/** Counts and shows what is run. */
-function watched(): { readonly programs: Programs; readonly runs: RunInput[] } {
+/** Records every command that is run. */
+function recordRuns(): { readonly programs: Programs; readonly runs: RunInput[] } {
   const runs: RunInput[] = [];
   const watchedRun = ((input: RunInput) => {
     runs.push(input);
@@ -32,8 +31,6 @@ function watched(): { readonly programs: Programs; readonly runs: RunInput[] } {
   return { runs, programs: { run: watchedRun, spawnStream } };
 }
 
-const _fetchesOf = (runs: readonly RunInput[]): number => runs.filter(({ args }) => args.includes('fetch')).length;
-
 describe('over http', () => {
   let server: GitServer;
   beforeEach(async () => {
@@ -41,7 +38,7 @@ describe('over http', () => {
   });
   afterEach(() => server.close());
 
-  test.each([['look' as const], ['none' as const]])(
+  test.each([['detect' as const], ['none' as const]])(
     'with the client "%s": fetches, sees changes, and knows when there are none',
     async (client) => {
       const first = repository.commit('one', { a: '1' });
@@ -51,7 +48,7 @@ describe('over http', () => {
       repository.commit('two', { a: '2' });
       const third = repository.commit('three', { b: '3' });
       expect(await source.fetch()).toBe(third);
-      expect(await pathsOf(source, third)).toEqual(['a', 'b']);
+      expect(await listPaths(source, third)).toEqual(['a', 'b']);
       expect(await source.descends(third, first)).toBe(true);
       repository.git('branch', '-m', 'main', 'trunk');
       expect((await faultOf(source.fetch())).code).toBe('GIT_REF_MISSING');
@@ -62,26 +59,26 @@ describe('over http', () => {
     },
   );
 
-  test.each([['look' as const], ['none' as const]])(
-    'L26: with the client "%s" a token opens the door and shows nowhere',
+  test.each([['detect' as const], ['none' as const]])(
+    'with the client "%s" a token authenticates and appears in no argument or file',
     async (client) => {
       const token = `tok-${randomBytes(12).toString('hex')}`;
       const header = `Basic ${Buffer.from(`x-access-token:${token}`).toString('base64')}`;
       server.options = { authorization: header };
       const tip = repository.commit('one');
       const url = `${server.url}/fleet`;
-      const { programs, runs } = watched();
+      const { programs, runs } = recordRuns();
       const source = openHere({ url, client, programs, credentials: async () => ({ password: token }) });
       expect(await source.fetch()).toBe(tip);
       expect(server.requests.every(({ authorization }) => authorization === header)).toBe(true);
       expect(JSON.stringify(runs.map(({ args }) => args))).not.toContain(token);
-      const kept = spawnSync('grep', ['-rlaF', '-e', token, '-e', header, mirror], { encoding: 'utf8' }).stdout;
-      expect(kept).toBe('');
+      const leaks = spawnSync('grep', ['-rlaF', '-e', token, '-e', header, mirror], { encoding: 'utf8' }).stdout;
+      expect(leaks).toBe('');
     },
   );
 
-  test.each([['look' as const], ['none' as const]])(
-    'with the client "%s" a wrong token is told apart, without being shown',
+  test.each([['detect' as const], ['none' as const]])(
+    'with the client "%s" a wrong token is GIT_AUTH and is not shown',
     async (client) => {
       server.options = { authorization: 'Basic other' };
       repository.commit('one');
@@ -97,8 +94,8 @@ describe('over http', () => {
     },
   );
 
-  test.each([['look' as const], ['none' as const]])(
-    'with the client "%s" a token does not follow to another host',
+  test.each([['detect' as const], ['none' as const]])(
+    'with the client "%s" a token is not sent to a redirect target on another origin',
     async (client) => {
       repository.commit('one');
       const other = await serve(folder);
@@ -115,34 +112,31 @@ describe('over http', () => {
     },
   );
 
-  test.each([['look' as const], ['none' as const]])(
-    'with the client "%s" a source that does not answer is given up',
+  test.each([['detect' as const], ['none' as const]])(
+    'with the client "%s" an unresponsive source times out',
     async (client) => {
       repository.commit('one');
       server.options = { hold: new Promise(() => {}) };
       const limits = { ...DEFAULT_SOURCE_LIMITS, fetchMs: 400 };
       const fault = await faultOf(openHere({ url: `${server.url}/fleet`, client, limits }).fetch());
-      expect([fault.code, fault.message]).toEqual(['GIT_UNREACHABLE', expect.stringContaining('did not answer')]);
+      expect([fault.code, fault.message]).toEqual(['GIT_UNREACHABLE', expect.stringContaining('did not respond')]);
     },
   );
 
-  test.each([['look' as const], ['none' as const]])(
-    'with the client "%s" a fetch that is called off ends',
-    async (client) => {
-      repository.commit('one');
-      server.options = { hold: new Promise(() => {}) };
-      const controller = new AbortController();
-      const source = openHere({ url: `${server.url}/fleet`, client });
-      setTimeout(() => controller.abort(new Error('enough')), 200);
-      expect((await faultOf(source.fetch(controller.signal))).code).toBe('CANCELLED');
-      const startedAt = performance.now();
-      await source.close();
-      expect(performance.now() - startedAt).toBeLessThan(4_000);
-    },
-  );
+  test.each([['detect' as const], ['none' as const]])('with the client "%s" a fetch can be aborted', async (client) => {
+    repository.commit('one');
+    server.options = { hold: new Promise(() => {}) };
+    const controller = new AbortController();
+    const source = openHere({ url: `${server.url}/fleet`, client });
+    setTimeout(() => controller.abort(new Error('enough')), 200);
+    expect((await faultOf(source.fetch(controller.signal))).code).toBe('CANCELLED');
+    const startedAt = performance.now();
+    await source.close();
+    expect(performance.now() - startedAt).toBeLessThan(4_000);
+  });
 
-  test.each([['look' as const], ['none' as const]])(
-    'with the client "%s" more bytes than may come in are refused',
+  test.each([['detect' as const], ['none' as const]])(
+    'with the client "%s" an oversized fetch is rejected',
     async (client) => {
       repository.commit('one', { big: randomBytes(2_000_000) });
       const limits = { ...DEFAULT_SOURCE_LIMITS, fetchBytes: 500_000 };
@@ -152,7 +146,7 @@ describe('over http', () => {
     },
   );
 
-  test('a host that is not there is unreachable', async () => {
+  test('a stopped server is unreachable', async () => {
     await server.close();
     const fault = await faultOf(openHere({ url: `${server.url}/fleet` }).fetch());
     expect(fault.code).toBe('GIT_UNREACHABLE');
@@ -162,7 +156,7 @@ describe('over http', () => {
 describe('over ssh', () => {
   const path = process.env['PATH'];
   beforeEach(() => {
-    // In place of ssh: notes its arguments and environment, then does what the far side would do.
+    // This fake ssh records its arguments and environment, and runs the remote command locally.
     const bin = join(folder, 'bin');
     mkdirSync(bin);
     writeFileSync(
@@ -188,7 +182,7 @@ eval "exec $last"
     ['git@example.org:{}', 'git@example.org'],
     ['ssh://git@example.org:2222{}', 'git@example.org'],
   ])(
-    '%s is fetched with strict host keys, no configuration, no prompt and nothing of our environment',
+    '%s is fetched with strict host keys and without user configuration, prompts or inherited variables',
     async (url, host) => {
       const tip = repository.commit('one');
       const known = join(folder, 'my known_hosts');
@@ -197,8 +191,8 @@ eval "exec $last"
         credentials: async () => ({ sshKeyFile: '/keys/deploy key', knownHostsFile: known }),
       });
       expect(await source.fetch()).toBe(tip);
-      const words = readFileSync(join(folder, 'ssh-arguments'), 'utf8').split('\n');
-      for (const word of [
+      const args = readFileSync(join(folder, 'ssh-arguments'), 'utf8').split('\n');
+      for (const arg of [
         '/dev/null',
         'BatchMode=yes',
         'StrictHostKeyChecking=yes',
@@ -207,7 +201,7 @@ eval "exec $last"
         'IdentitiesOnly=yes',
         host,
       ]) {
-        expect(words).toContain(word);
+        expect(args).toContain(arg);
       }
       const environment = readFileSync(join(folder, 'ssh-environment'), 'utf8');
       expect(environment).not.toContain('not-for-git');
@@ -217,14 +211,14 @@ eval "exec $last"
 
   test.each([
     ['Host key verification failed.', 'GIT_AUTH', 'known hosts'],
-    ['git@example.org: Permission denied (publickey).', 'GIT_AUTH', 'does not let us in'],
+    ['git@example.org: Permission denied (publickey).', 'GIT_AUTH', 'authentication'],
     ['ssh: connect to host example.org port 22: Connection refused', 'GIT_UNREACHABLE', 'Connection refused'],
     ['ssh: Could not resolve hostname example.org: Name or service not known', 'GIT_UNREACHABLE', 'resolve'],
-  ])('%j is %s', async (says, code, words) => {
+  ])('%j is %s', async (stderr, code, phrase) => {
     repository.commit('one');
-    writeFileSync(join(folder, 'ssh-says'), `${says}\n`);
+    writeFileSync(join(folder, 'ssh-says'), `${stderr}\n`);
     const fault = await faultOf(openHere({ url: 'git@example.org:fleet' }).fetch());
-    expect([fault.code, fault.message]).toEqual([code, expect.stringContaining(words)]);
+    expect([fault.code, fault.message]).toEqual([code, expect.stringContaining(phrase)]);
   });
 
   test('a key file with a name that ssh could misread is refused', async () => {
@@ -232,7 +226,7 @@ eval "exec $last"
     expect((await faultOf(openHere({ url: 'git@example.org:fleet', credentials }).fetch())).code).toBe('USAGE');
   });
 
-  test('without a git client it is said what to install', async () => {
+  test('the error asks to install git if it is missing', async () => {
     const fault = await faultOf(openHere({ url: 'git@example.org:fleet', client: 'none' }).fetch());
     expect(fault.message).toContain('install git');
   });

@@ -3,7 +3,7 @@ import { parseAddress, parseRef } from '../../../src/adapters/git/source-address
 import { redactor } from '../../../src/adapters/process/redact.ts';
 import { faultOf } from './fixture.ts';
 
-describe('an address that may be spoken to', () => {
+describe('supported source URLs', () => {
   test.each([
     ['https://example.org/fleet.git', { kind: 'http', scheme: 'https', url: 'https://example.org/fleet.git' }],
     ['http://127.0.0.1:3000/a/b', { kind: 'http', scheme: 'http', url: 'http://127.0.0.1:3000/a/b' }],
@@ -21,7 +21,7 @@ describe('an address that may be spoken to', () => {
   });
 });
 
-describe('an address that is refused', () => {
+describe('rejected source URLs', () => {
   test.each([
     [''],
     ['fleet.git'],
@@ -56,7 +56,7 @@ describe('an address that is refused', () => {
   });
 
   test.each([['ssh://git:s3cr3t-in-url@example.org/fleet']])(
-    '%s, with a cure and without its credential',
+    '%s is rejected without showing its password',
     async (text) => {
       const fault = await faultOf(() => parseAddress(text));
       expect(fault.code).toBe('USAGE');

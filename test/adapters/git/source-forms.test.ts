@@ -19,7 +19,7 @@ async function readFiles(source: Source): Promise<Record<string, string>> {
   return files;
 }
 
-describe.each(['look', 'none'] as const)('over http with client %s', (client) => {
+describe.each(['detect', 'none'] as const)('over http with client %s', (client) => {
   test('keeps the default branch after main appears, and offline', async () => {
     const server = await startServer();
     const options = { url: `${server.url}/fleet/`, ref: '', client };

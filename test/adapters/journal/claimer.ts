@@ -1,4 +1,4 @@
-// Claimer: a process of its own that claims a request, says how that went, and then acts for as long as it lives. It is killed by the test.
+// A child process that claims a request, prints the result and waits to be killed.
 import { openLedger } from '../../../src/adapters/journal/ledger.ts';
 import { advance, observe } from '../../../src/core/request/transitions.ts';
 
@@ -29,6 +29,6 @@ const receipt = {
   detail: '',
   endedAtMs: null,
 };
-const answer = ledger.claim({ ...claim, claimedAtMs: 2 }, snapshot, receipt);
-process.stdout.write(`${answer.kind === 'claimed' ? 'claimed' : answer.reason}\n`);
+const result = ledger.claim({ ...claim, claimedAtMs: 2 }, snapshot, receipt);
+process.stdout.write(`${result.kind === 'claimed' ? 'claimed' : result.reason}\n`);
 setInterval(() => {}, 1000);

@@ -1,4 +1,4 @@
-// The ledger: at most once, whatever dies; never back; each fleet by itself.
+// The ledger grants each claim at most once, even across crashes, never goes backwards and keeps fleets apart.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
@@ -34,7 +34,7 @@ function open(fleet = FLEET): Ledger {
 }
 
 const subject = (digit: string) => digit.repeat(64);
-const claimOf = (id: string, more: Partial<Claim> = {}): Claim => ({
+const createClaim = (id: string, more: Partial<Claim> = {}): Claim => ({
   id,
   subject: subject('a'),
   nonces: [`${id}-1`, `${id}-2`],
@@ -44,9 +44,9 @@ const claimOf = (id: string, more: Partial<Claim> = {}): Claim => ({
   claimedAtMs: 5,
   ...more,
 });
-const through = (id: string, ...events: readonly LifeEvent[]): RequestSnapshot =>
+const snapshotAfter = (id: string, ...events: readonly LifeEvent[]): RequestSnapshot =>
   advance(observe(id, subject('a'), 1), events, { atMs: 2, reason: 'authorised' });
-const receiptOf = (id: string, more: Partial<Receipt> = {}): Receipt => ({
+const createReceipt = (id: string, more: Partial<Receipt> = {}): Receipt => ({
   id,
   subject: subject('a'),
   requestBase64: 'QQ==',
@@ -60,43 +60,43 @@ const receiptOf = (id: string, more: Partial<Receipt> = {}): Receipt => ({
   endedAtMs: null,
   ...more,
 });
-const claimed = (id: string) => through(id, 'VERIFY', 'SCHEDULE', 'CLAIM');
+const claimed = (id: string) => snapshotAfter(id, 'VERIFY', 'SCHEDULE', 'CLAIM');
 
 describe('a claim', () => {
   it('is made once for each id, content and nonce', () => {
     const ledger = open();
-    expect(ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'))).toEqual({ kind: 'claimed' });
+    expect(ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'))).toEqual({ kind: 'claimed' });
     const again = (claim: Claim) => {
-      const answer = ledger.claim(claim, claimed(claim.id), receiptOf(claim.id));
-      return answer.kind === 'refused' ? answer.reason : answer.kind;
+      const result = ledger.claim(claim, claimed(claim.id), createReceipt(claim.id));
+      return result.kind === 'refused' ? result.reason : result.kind;
     };
-    expect(again(claimOf('one'))).toBe('request-claimed');
-    expect(again(claimOf('one', { subject: subject('b'), nonces: ['x'] }))).toBe('request-claimed');
-    expect(again(claimOf('two'))).toBe('request-replayed');
-    expect(again(claimOf('two', { subject: subject('b'), nonces: ['two', 'one-2'] }))).toBe('nonce-replayed');
-    expect(again(claimOf('two', { subject: subject('b'), nonces: ['two', 'two'] }))).toBe('nonce-replayed');
-    expect(again(claimOf('two', { subject: subject('b') }))).toBe('claimed');
+    expect(again(createClaim('one'))).toBe('request-claimed');
+    expect(again(createClaim('one', { subject: subject('b'), nonces: ['x'] }))).toBe('request-claimed');
+    expect(again(createClaim('two'))).toBe('request-replayed');
+    expect(again(createClaim('two', { subject: subject('b'), nonces: ['two', 'one-2'] }))).toBe('nonce-replayed');
+    expect(again(createClaim('two', { subject: subject('b'), nonces: ['two', 'two'] }))).toBe('nonce-replayed');
+    expect(again(createClaim('two', { subject: subject('b') }))).toBe('claimed');
     expect(ledger.claims().map(({ id }) => id)).toEqual(['one', 'two']);
   });
 
   it('writes nothing when it is refused', () => {
     const ledger = open();
-    ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'));
+    ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'));
     ledger.claim(
-      claimOf('two', { subject: subject('b'), nonces: ['fresh', 'one-1'] }),
+      createClaim('two', { subject: subject('b'), nonces: ['fresh', 'one-1'] }),
       claimed('two'),
-      receiptOf('two'),
+      createReceipt('two'),
     );
     expect(ledger.claimOf('two')).toBeNull();
     expect(ledger.snapshot('two')).toBeNull();
     expect(ledger.spent().nonces).toEqual(new Set(['one-1', 'one-2']));
   });
 
-  it('brings its snapshot with it, and spends what evaluations refuse, except for its own look', () => {
+  it('stores its snapshot and marks its ID, subject and nonces as spent for other requests', () => {
     const ledger = open();
-    ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'));
+    ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'));
     expect(ledger.snapshot('one')?.state).toBe('claimed');
-    expect(ledger.claimOf('one')).toEqual(claimOf('one'));
+    expect(ledger.claimOf('one')).toEqual(createClaim('one'));
     expect(ledger.spent()).toEqual({
       ids: new Set(['one']),
       subjects: new Set([subject('a')]),
@@ -106,10 +106,10 @@ describe('a claim', () => {
     expect(ledger.spent('one')).toEqual({ ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: null });
   });
 
-  it('is all or nothing when its snapshot cannot follow', () => {
+  it('is rolled back if its state transition is invalid', () => {
     const ledger = open();
-    ledger.putSnapshot(through('one', 'VERIFY', 'REJECT'));
-    expect(() => ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'))).toThrow(
+    ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'REJECT'));
+    expect(() => ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'))).toThrow(
       'is rejected and cannot become claimed',
     );
     expect([ledger.claimOf('one'), ledger.spent().nonces.size, ledger.snapshot('one')?.state]).toEqual([
@@ -119,63 +119,63 @@ describe('a claim', () => {
     ]);
   });
 
-  it('is our mistake without nonces, or with the snapshot of something else', () => {
+  it('throws without nonces or with a mismatched snapshot', () => {
     const ledger = open();
-    expect(() => ledger.claim(claimOf('one', { nonces: [] }), claimed('one'), receiptOf('one'))).toThrow(
-      'a claim of one',
+    expect(() => ledger.claim(createClaim('one', { nonces: [] }), claimed('one'), createReceipt('one'))).toThrow(
+      'claim of one',
     );
-    expect(() => ledger.claim(claimOf('one'), claimed('two'), receiptOf('one'))).toThrow('a claim of one');
-    expect(() => ledger.claim(claimOf('one'), through('one', 'VERIFY', 'SCHEDULE'), receiptOf('one'))).toThrow(
-      'a claim of one',
-    );
+    expect(() => ledger.claim(createClaim('one'), claimed('two'), createReceipt('one'))).toThrow('claim of one');
+    expect(() =>
+      ledger.claim(createClaim('one'), snapshotAfter('one', 'VERIFY', 'SCHEDULE'), createReceipt('one')),
+    ).toThrow('claim of one');
   });
 
-  it('is never forgotten, nor is what waits or is over: only what nothing came of', () => {
+  it('cannot be deleted; only observed and verifying requests can', () => {
     const ledger = open();
-    ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'));
-    ledger.putSnapshot(through('two', 'VERIFY', 'REJECT'));
-    ledger.putSnapshot(through('three', 'VERIFY', 'AWAIT'));
-    ledger.putSnapshot(through('four', 'VERIFY'));
+    ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'));
+    ledger.putSnapshot(snapshotAfter('two', 'VERIFY', 'REJECT'));
+    ledger.putSnapshot(snapshotAfter('three', 'VERIFY', 'AWAIT'));
+    ledger.putSnapshot(snapshotAfter('four', 'VERIFY'));
     for (const { id } of ledger.snapshots()) ledger.forget(id);
     expect(ledger.snapshots().map(({ id }) => id)).toEqual(['one', 'three', 'two']);
   });
 
-  it('of one fleet is none of another', () => {
-    open().claim(claimOf('one'), claimed('one'), receiptOf('one'));
+  it('does not affect another fleet', () => {
+    open().claim(createClaim('one'), claimed('one'), createReceipt('one'));
     const other = open('fleet-other');
     expect([other.claims(), other.spent().ids.size, other.snapshot('one')]).toEqual([[], 0, null]);
-    expect(other.claim(claimOf('one'), claimed('one'), receiptOf('one'))).toEqual({ kind: 'claimed' });
+    expect(other.claim(createClaim('one'), claimed('one'), createReceipt('one'))).toEqual({ kind: 'claimed' });
   });
 
-  it('is seen at once by whoever has the file open', () => {
-    const [mine, theirs] = [open(), open()];
-    mine.claim(claimOf('one'), claimed('one'), receiptOf('one'));
-    expect(theirs.claim(claimOf('one'), claimed('one'), receiptOf('one'))).toEqual({
+  it('is immediately visible to other connections', () => {
+    const [first, second] = [open(), open()];
+    first.claim(createClaim('one'), claimed('one'), createReceipt('one'));
+    expect(second.claim(createClaim('one'), claimed('one'), createReceipt('one'))).toEqual({
       kind: 'refused',
       reason: 'request-claimed',
     });
-    expect(theirs.spent().ids).toEqual(new Set(['one']));
+    expect(second.spent().ids).toEqual(new Set(['one']));
   });
 });
 
-describe('a process that dies', () => {
-  const start = async (id: string, nonce: string): Promise<{ child: ChildProcess; said: string }> => {
+describe('claims across processes', () => {
+  const start = async (id: string, nonce: string): Promise<{ child: ChildProcess; output: string }> => {
     const child = spawn(process.execPath, [join(import.meta.dirname, 'claimer.ts'), directory, id, nonce], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     children.push(child);
     const [chunk] = await once(child.stdout!, 'data');
-    return { child, said: String(chunk).trim() };
+    return { child, output: String(chunk).trim() };
   };
   const kill = async (child: ChildProcess): Promise<void> => {
-    const gone = once(child, 'exit');
+    const exited = once(child, 'exit');
     process.kill(child.pid!, 'SIGKILL');
-    await gone;
+    await exited;
   };
 
-  it('between claim and act leaves a claim that nobody makes again', async () => {
-    const { child, said } = await start('one', 'n1');
-    expect(said).toBe('claimed');
+  it('a claim survives a crash and cannot be repeated', async () => {
+    const { child, output } = await start('one', 'n1');
+    expect(output).toBe('claimed');
     await kill(child);
     const ledger = open();
     expect(ledger.snapshot('one')?.state).toBe('claimed');
@@ -185,22 +185,22 @@ describe('a process that dies', () => {
       nonces: new Set(['n1']),
       sinceMs: null,
     });
-    expect(ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'))).toEqual({
+    expect(ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'))).toEqual({
       kind: 'refused',
       reason: 'request-claimed',
     });
     ledger.putSnapshot(advance(ledger.snapshot('one')!, ['DOUBT'], { atMs: 9, reason: 'interrupted' }));
     expect(ledger.snapshot('one')?.state).toBe('indeterminate');
-    // The next one, started after the crash, is refused as well.
+    // A process that starts after the crash is refused too.
     const next = await start('one', 'n2');
-    expect(next.said).toBe('request-claimed');
+    expect(next.output).toBe('request-claimed');
     await kill(next.child);
   });
 
-  it('among several that claim at the same moment, exactly one has it', async () => {
+  it('exactly one of several concurrent claims succeeds', async () => {
     const all = await Promise.all(['n1', 'n2', 'n3', 'n4'].map((nonce) => start('one', nonce)));
     for (const { child } of all) await kill(child);
-    expect(all.map(({ said }) => said).sort()).toEqual([
+    expect(all.map(({ output }) => output).sort()).toEqual([
       'claimed',
       'request-claimed',
       'request-claimed',
@@ -211,25 +211,25 @@ describe('a process that dies', () => {
 });
 
 describe('a snapshot', () => {
-  it('only ever follows the one that is kept', () => {
+  it('must be reachable from the stored state', () => {
     const ledger = open();
-    ledger.putSnapshot(through('one', 'VERIFY', 'AWAIT'));
-    ledger.putSnapshot(through('one', 'VERIFY', 'SCHEDULE'));
-    ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'));
-    expect(() => ledger.putSnapshot(through('one', 'VERIFY', 'AWAIT'))).toThrow(
+    ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'AWAIT'));
+    ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'SCHEDULE'));
+    ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'));
+    expect(() => ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'AWAIT'))).toThrow(
       'is claimed and cannot become awaitingApprovals',
     );
-    ledger.putSnapshot(through('one', 'VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'SUCCEED'));
+    ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'SUCCEED'));
     for (const events of [
       ['VERIFY'],
       ['VERIFY', 'SCHEDULE', 'CLAIM'],
       ['VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'FAIL'],
     ] as LifeEvent[][])
-      expect(() => ledger.putSnapshot(through('one', ...events))).toThrow('is succeeded and cannot become');
+      expect(() => ledger.putSnapshot(snapshotAfter('one', ...events))).toThrow('is succeeded and cannot become');
     expect(ledger.snapshots().map(({ id, state }) => `${id} ${state}`)).toEqual(['one succeeded']);
   });
 
-  it('of something that runs is our mistake without a claim', () => {
+  it('cannot enter an execution state without a claim', () => {
     const ledger = open();
     for (const events of [
       ['CLAIM'],
@@ -237,13 +237,15 @@ describe('a snapshot', () => {
       ['CLAIM', 'EXECUTE', 'SUCCEED'],
       ['CLAIM', 'DOUBT'],
     ] as LifeEvent[][])
-      expect(() => ledger.putSnapshot(through('one', 'VERIFY', 'SCHEDULE', ...events))).toThrow('was never claimed');
+      expect(() => ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'SCHEDULE', ...events))).toThrow(
+        'was never claimed',
+      );
     expect(ledger.snapshot('one')).toBeNull();
   });
 });
 
-describe('what is remembered', () => {
-  it('is when a statement was first seen, whenever it is asked again', () => {
+describe('the ledger', () => {
+  it('keeps the time at which a statement was first seen', () => {
     const ledger = open();
     expect(ledger.firstSeenOf('s')).toBeNull();
     expect([100, 50, 900].map((atMs) => ledger.firstSeen('s', atMs, 1_000))).toEqual([100, 100, 100]);
@@ -251,7 +253,7 @@ describe('what is remembered', () => {
     expect(open().firstSeenOf('s')).toBe(100);
   });
 
-  it('is no sight of a statement that has expired long ago, and every other one', () => {
+  it('deletes first-seen times only long after the statement expired', () => {
     const ledger = open();
     const day = 24 * 3_600_000;
     ledger.firstSeen('short', 0, day);
@@ -259,7 +261,7 @@ describe('what is remembered', () => {
     ledger.firstSeen('next', 90 * day, 91 * day);
     expect(ledger.firstSeenOf('short')).toBe(0);
     ledger.firstSeen('last', 92 * day, 93 * day);
-    expect(['short', 'long', 'next', 'last'].map((one) => ledger.firstSeenOf(one))).toEqual([
+    expect(['short', 'long', 'next', 'last'].map((id) => ledger.firstSeenOf(id))).toEqual([
       null,
       0,
       90 * day,
@@ -267,7 +269,7 @@ describe('what is remembered', () => {
     ]);
   });
 
-  it('is every rejection and withdrawal, byte by byte, once each and for good', () => {
+  it('keeps the exact bytes of each rejection and withdrawal, once', () => {
     const object = { oid: 'd'.repeat(40), type: 'tag' as const, bytes: Uint8Array.of(0, 255, 10) };
     open().keepStop('s1', object);
     open().keepStop('s1', { ...object, oid: 'e'.repeat(40) });
@@ -275,7 +277,7 @@ describe('what is remembered', () => {
     expect(open('fleet-other').stops()).toEqual([]);
   });
 
-  it('is the accepted tip, moved only from the one that the caller knows', () => {
+  it('updates the accepted tip by compare-and-swap', () => {
     const ledger = open();
     expect(ledger.acceptedTip()).toBeNull();
     expect(ledger.acceptTip('a'.repeat(40), 'f'.repeat(40), 1)).toBe(false);
@@ -285,7 +287,7 @@ describe('what is remembered', () => {
     expect(ledger.acceptedTip()).toBe('b'.repeat(40));
   });
 
-  it('begins with the first tip that is accepted, and what knew its tip before goes back to its own beginning', () => {
+  it('starts at the first accepted tip, or at time zero after a migration', () => {
     const ledger = open();
     ledger.acceptTip('a'.repeat(40), 'f'.repeat(40), 1);
     expect(ledger.spent().sinceMs).toBeNull();
@@ -293,7 +295,7 @@ describe('what is remembered', () => {
     ledger.acceptTip('b'.repeat(40), 'a'.repeat(40), 9_000);
     expect(ledger.beginning()).toEqual({ atMs: 7_000, tip: 'a'.repeat(40) });
     expect([ledger.spent().sinceMs, open('fleet-other').spent().sinceMs]).toEqual([7_000, null]);
-    for (const one of opened) one.close();
+    for (const connection of opened) connection.close();
     const raw = new DatabaseSync(join(directory, LEDGER_FILE));
     raw.exec(
       'DROP TABLE beginnings; DROP TABLE stops; DROP INDEX seen_until; ALTER TABLE seen DROP COLUMN until_ms; PRAGMA user_version=1;',
@@ -302,34 +304,36 @@ describe('what is remembered', () => {
     expect([open().spent().sinceMs, open().beginning()]).toEqual([0, { atMs: 0, tip: null }]);
   });
 
-  it('is the policy in effect, byte by byte, and never an older one above the same anchor', () => {
+  it('keeps the exact effective policy and rejects a downgrade under the same anchor', () => {
     const ledger = open();
-    const memory = (version: number, sha256: string, anchor = 'x') => ({
+    const createPolicy = (version: number, sha256: string, anchor = 'x') => ({
       anchor,
       version,
       sha256,
       bytes: Uint8Array.of(0, 255, version),
     });
     expect(ledger.effectivePolicy()).toBeNull();
-    ledger.putEffectivePolicy(memory(2, 's2'));
-    ledger.putEffectivePolicy(memory(2, 's2'));
-    expect(() => ledger.putEffectivePolicy(memory(1, 's1'))).toThrow('policy version 2 is in effect');
-    expect(() => ledger.putEffectivePolicy(memory(2, 'other'))).toThrow('policy version 2 is in effect');
-    ledger.putEffectivePolicy(memory(3, 's3'));
-    expect(open().effectivePolicy()).toEqual(memory(3, 's3'));
-    ledger.putEffectivePolicy(memory(1, 'n1', 'y'));
-    expect(ledger.effectivePolicy()).toEqual(memory(1, 'n1', 'y'));
+    ledger.putEffectivePolicy(createPolicy(2, 's2'));
+    ledger.putEffectivePolicy(createPolicy(2, 's2'));
+    expect(() => ledger.putEffectivePolicy(createPolicy(1, 's1'))).toThrow('policy version 2 is in effect');
+    expect(() => ledger.putEffectivePolicy(createPolicy(2, 'other'))).toThrow('policy version 2 is in effect');
+    ledger.putEffectivePolicy(createPolicy(3, 's3'));
+    expect(open().effectivePolicy()).toEqual(createPolicy(3, 's3'));
+    ledger.putEffectivePolicy(createPolicy(1, 'n1', 'y'));
+    expect(ledger.effectivePolicy()).toEqual(createPolicy(1, 'n1', 'y'));
   });
 
-  it('is the receipt: there with the claim, and closed with the last state of the request, never anew', () => {
+  it('stores a receipt with the claim and completes it only once', () => {
     const ledger = open();
-    expect(() => ledger.claim(claimOf('one'), claimed('one'), receiptOf('two'))).toThrow('a claim of one');
-    expect(() => ledger.claim(claimOf('one'), claimed('one'), receiptOf('one', { outcome: 'failed' }))).toThrow('open');
-    ledger.claim(claimOf('one'), claimed('one'), receiptOf('one'));
-    ledger.claim(claimOf('two'), claimed('two'), receiptOf('two'));
+    expect(() => ledger.claim(createClaim('one'), claimed('one'), createReceipt('two'))).toThrow('claim of one');
+    expect(() => ledger.claim(createClaim('one'), claimed('one'), createReceipt('one', { outcome: 'failed' }))).toThrow(
+      'open',
+    );
+    ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'));
+    ledger.claim(createClaim('two'), claimed('two'), createReceipt('two'));
     expect([open().receipt('one'), ledger.receipts(), ledger.receipt('two')]).toEqual([
-      receiptOf('one'),
-      [receiptOf('one')],
+      createReceipt('one'),
+      [createReceipt('one')],
       null,
     ]);
     ledger.putSnapshot(advance(claimed('one'), ['EXECUTE'], { atMs: 3, reason: 'executing' }));
@@ -338,12 +342,12 @@ describe('what is remembered', () => {
     ledger.putSnapshot(done);
     ledger.putSnapshot({ ...done, detail: 'something else', sinceMs: 9 });
     expect(open().receipt('one')).toEqual(
-      receiptOf('one', { outcome: 'succeeded', detail: 'removed it', endedAtMs: 4 }),
+      createReceipt('one', { outcome: 'succeeded', detail: 'removed it', endedAtMs: 4 }),
     );
   });
 });
 
-it('lies in a file of its own that its owner alone can read, with a write-ahead log', () => {
+it('uses a separate owner-only file with a write-ahead log', () => {
   open().firstSeen('s', 1, 2);
   const path = join(directory, LEDGER_FILE);
   expect(statSync(path).mode & 0o777).toBe(0o600);

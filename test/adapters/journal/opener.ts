@@ -1,4 +1,4 @@
-// Opener: a process of its own that opens the store, counts a shared value up under a lease, and ends.
+// A child process that increments a shared value under a lease.
 import { openStore } from '../../../src/adapters/journal/store.ts';
 
 const [directory, owner] = process.argv.slice(2);

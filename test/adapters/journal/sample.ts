@@ -1,8 +1,8 @@
-// Sample: an applied record of ordinary size.
+// Builds an applied record of typical size.
 import type { Applied } from '../../../src/core/state/applied.ts';
 
 export function sampleApplied(stack: string, services = 2, revision = 'a'.repeat(40)): Applied {
-  const names = Array.from({ length: services }, (_, at) => `service-${at}`);
+  const names = Array.from({ length: services }, (_, index) => `service-${index}`);
   return {
     stack,
     project: stack,
@@ -54,7 +54,7 @@ export function sampleApplied(stack: string, services = 2, revision = 'a'.repeat
         ports: [{ hostIp: '', published: 8080, target: 80, protocol: 'tcp' }],
         dependsOn: [],
         fields: Object.fromEntries(
-          Array.from({ length: 30 }, (_, at) => [`environment.VARIABLE_${at}`, `value ${at}`]),
+          Array.from({ length: 30 }, (_, index) => [`environment.VARIABLE_${index}`, `value ${index}`]),
         ),
       })),
       networks: [{ key: 'default', name: `${stack}_default`, external: false, hash: '6'.repeat(64) }],

@@ -46,7 +46,7 @@ function open(input: Partial<StoreInput> = {}): Store {
 
 const file = () => join(directory, 'windlass.db');
 
-function codeOf(work: () => unknown): string {
+function catchCode(work: () => unknown): string {
   try {
     work();
   } catch (error) {
@@ -74,7 +74,7 @@ const condition: Condition = {
   revision: 'r',
   sinceMs: 1,
 };
-const run = (id: string, over: Partial<RunRecord> = {}): RunRecord => ({
+const run = (id: string, overrides: Partial<RunRecord> = {}): RunRecord => ({
   id,
   stack: 'shop',
   operation: 'deploy',
@@ -86,9 +86,9 @@ const run = (id: string, over: Partial<RunRecord> = {}): RunRecord => ({
   outcome: 'succeeded',
   message: '',
   changes: [],
-  ...over,
+  ...overrides,
 });
-const entry = (id: string, over: Partial<JournalEntry> = {}): JournalEntry => ({
+const entry = (id: string, overrides: Partial<JournalEntry> = {}): JournalEntry => ({
   run: id,
   phase: 'deploy',
   target: 'shop',
@@ -96,11 +96,11 @@ const entry = (id: string, over: Partial<JournalEntry> = {}): JournalEntry => ({
   event: 'start',
   outcome: 'started',
   atMs: 1,
-  ...over,
+  ...overrides,
 });
 
-describe('what is kept', () => {
-  it('is found again after a close', () => {
+describe('stored state', () => {
+  it('survives reopening', () => {
     const store = open();
     store.putApplied(sampleApplied('shop'));
     store.putAttempt(attempt);
@@ -125,7 +125,7 @@ describe('what is kept', () => {
     expect(again.value('trust/tip')).toEqual({ commit: 'c' });
   });
 
-  it('answers with nothing for a stack that it does not know', () => {
+  it('is empty for an unknown stack', () => {
     const store = open();
     expect(store.applied('x')).toBeNull();
     expect(store.attempt('x')).toBeNull();
@@ -140,11 +140,11 @@ describe('what is kept', () => {
     store.forget('x');
   });
 
-  it('does not follow what the caller does to its object later', () => {
+  it('is not affected by later changes to the caller’s object', () => {
     const store = open();
-    const mine = { ...attempt, completedPhases: ['a'] };
-    store.putAttempt(mine);
-    mine.completedPhases.push('b');
+    const original = { ...attempt, completedPhases: ['a'] };
+    store.putAttempt(original);
+    original.completedPhases.push('b');
     expect(store.attempt('shop')?.completedPhases).toEqual(['a']);
   });
 
@@ -153,14 +153,14 @@ describe('what is kept', () => {
     store.putHold('shop', hold);
     store.putHold('shop', { ...hold, reason: 'newer' });
     store.putHold('shop', { ...hold, service: 'web' });
-    expect(store.holds('shop').map((one) => `${one.service} ${one.reason}`)).toEqual([' newer', 'web by hand']);
+    expect(store.holds('shop').map((row) => `${row.service} ${row.reason}`)).toEqual([' newer', 'web by hand']);
     store.deleteHold('shop', 'stopped', '');
     expect(store.allHolds()).toEqual(new Map([['shop', [{ ...hold, service: 'web' }]]]));
     store.deleteHold('shop', 'stopped', 'web');
     expect(store.allHolds().size).toBe(0);
   });
 
-  it('a forgotten stack keeps its events and history only', () => {
+  it('a deleted stack keeps only its events and history', () => {
     const store = open();
     store.putApplied(sampleApplied('shop'));
     store.putAttempt(attempt);
@@ -179,7 +179,7 @@ describe('what is kept', () => {
     expect(store.events({ stack: 'shop' })).toHaveLength(1);
   });
 
-  it('values are listed by prefix, also where the prefix holds wildcards', () => {
+  it('values are listed by prefix, even if it contains SQL wildcards', () => {
     const store = open();
     for (const key of ['a/1', 'a/2', 'a%', 'a_', 'b/1']) store.putValue(key, key);
     expect([...store.values('a/').keys()]).toEqual(['a/1', 'a/2']);
@@ -196,11 +196,11 @@ describe('events and history', () => {
   const event = (stack: string) =>
     ({ atMs: 1, stack, level: 'info', reason: 'Deployed', message: 'm', revision: 'r' }) as const;
 
-  it('events are numbered and read forward from where a reader was, or the newest ones', () => {
+  it('events are numbered, and read from a cursor or from the end', () => {
     const store = open();
     for (const stack of ['a', 'b', 'a', 'b']) store.appendEvent(event(stack));
     expect(store.appendEvent(event('a')).seq).toBe(5);
-    const seqs = (filter: Parameters<Store['events']>[0]) => store.events(filter).map((one) => one.seq);
+    const seqs = (filter: Parameters<Store['events']>[0]) => store.events(filter).map((row) => row.seq);
     expect(seqs({})).toEqual([1, 2, 3, 4, 5]);
     expect(seqs({ limit: 2 })).toEqual([4, 5]);
     expect(seqs({ stack: 'a', limit: 2 })).toEqual([3, 5]);
@@ -209,19 +209,19 @@ describe('events and history', () => {
     expect(store.events({ afterSeq: 4 })).toEqual([{ seq: 5, ...event('a') }]);
   });
 
-  it('events are bounded, and their numbers never start again', () => {
+  it('events are trimmed without reusing their numbers', () => {
     const store = open({ limits: { events: 10 } });
-    for (let at = 0; at < 2_050; at += 1) store.appendEvent(event('a'));
+    for (let index = 0; index < 2_050; index += 1) store.appendEvent(event('a'));
     expect(store.events({ limit: 5_000 }).length).toBeLessThan(1_050);
     expect(store.events({ limit: 1 })[0]?.seq).toBe(2_050);
   });
 
-  it('a run is put again when it ends, and history is newest first', () => {
+  it('a run is updated when it ends, and history is newest first', () => {
     const store = open();
     store.putRun(run('1', { outcome: 'running', endedAtMs: 0 }));
     store.putRun(run('2', { stack: 'other' }));
     store.putRun(run('1'));
-    const ids = (filter: Parameters<Store['runs']>[0]) => store.runs(filter).map((one) => one.id);
+    const ids = (filter: Parameters<Store['runs']>[0]) => store.runs(filter).map((row) => row.id);
     expect(ids({})).toEqual(['2', '1']);
     expect(ids({ stack: 'shop' })).toEqual(['1']);
     expect(ids({ outcome: 'running' })).toEqual([]);
@@ -229,36 +229,36 @@ describe('events and history', () => {
     expect(ids({ limit: 1 })).toEqual(['2']);
   });
 
-  it('history is bounded per stack, with its journals; what has not finished is kept', () => {
+  it('runs and journals are trimmed per stack, except for unfinished runs', () => {
     const store = open({ limits: { runsPerStack: 4, journalsPerStack: 2 } });
     store.putRun(run('open', { outcome: 'running', endedAtMs: 0 }));
     store.journal(entry('open'));
     store.putRun(run('other', { stack: 'other' }));
-    for (let at = 0; at < 6; at += 1) {
-      store.journal(entry(`${at}`));
-      store.putRun(run(`${at}`, at === 3 ? { outcome: 'interrupted' } : {}));
+    for (let index = 0; index < 6; index += 1) {
+      store.journal(entry(`${index}`));
+      store.putRun(run(`${index}`, index === 3 ? { outcome: 'interrupted' } : {}));
     }
-    expect(store.runs({ stack: 'shop' }).map((one) => one.id)).toEqual(['5', '4', '3', '2', 'open']);
+    expect(store.runs({ stack: 'shop' }).map((row) => row.id)).toEqual(['5', '4', '3', '2', 'open']);
     const withJournal = ['open', '0', '1', '2', '3', '4', '5'].filter((id) => store.journalOf(id).length > 0);
     expect(withJournal).toEqual(['open', '3', '4', '5']);
     expect(store.runs({ stack: 'other' })).toHaveLength(1);
   });
 
-  it('journal entries of runs that history does not know are bounded', () => {
+  it('orphaned journal entries are trimmed', () => {
     const store = open({ limits: { strayEntries: 5 } });
     store.putRun(run('known', { outcome: 'running' }));
     store.journal(entry('known'));
-    for (let at = 0; at < 1_100; at += 1)
-      if (at % 2 === 0) store.appendEvent(event('a'));
-      else if (at < 60) store.journal(entry('stray'));
-    for (let at = 0; at < 500; at += 1) store.appendEvent(event('a'));
+    for (let index = 0; index < 1_100; index += 1)
+      if (index % 2 === 0) store.appendEvent(event('a'));
+      else if (index < 60) store.journal(entry('stray'));
+    for (let index = 0; index < 500; index += 1) store.appendEvent(event('a'));
     expect(store.journalOf('stray').length).toBeLessThanOrEqual(5);
     expect(store.journalOf('known')).toHaveLength(1);
   });
 });
 
 describe('leases', () => {
-  it('are given when free, expired or one’s own, and to nobody else', () => {
+  it('are granted only when free, expired or held by the same owner', () => {
     const store = open();
     expect(store.acquire('shop', 'a', 100, 1_000)).toEqual({
       name: 'shop',
@@ -277,7 +277,7 @@ describe('leases', () => {
     expect(store.leases()).toEqual([]);
   });
 
-  it('a broken lease is lost for its owner', () => {
+  it('cannot be renewed after they are broken', () => {
     const store = open();
     store.acquire('shop', 'a', 100, 0);
     store.breakLease('shop');
@@ -286,64 +286,64 @@ describe('leases', () => {
   });
 });
 
-describe('two at once', () => {
-  it('each sees what the other one wrote, deleted and forgot', () => {
-    const one = open();
-    const two = open();
-    expect(one.applied('shop')).toBeNull();
-    expect(one.allApplied()).toEqual([]);
-    two.putApplied(sampleApplied('shop'));
-    expect(one.applied('shop')).toEqual(sampleApplied('shop'));
-    expect(one.allApplied()).toHaveLength(1);
-    one.putApplied(sampleApplied('shop', 1));
-    expect(two.allApplied()[0]?.desired.services).toHaveLength(1);
-    two.putHold('shop', hold);
-    one.putHold('shop', { ...hold, service: 'web' });
-    expect(two.holds('shop')).toHaveLength(2);
-    two.forget('shop');
-    expect(one.applied('shop')).toBeNull();
-    expect(one.allApplied()).toEqual([]);
-    expect(one.holds('shop')).toEqual([]);
-    one.putConditions('shop', [condition]);
-    two.putConditions('shop', [{ ...condition, status: 'False' }]);
-    one.putConditions('shop', [condition]);
-    expect(two.allConditions().get('shop')).toEqual([condition]);
+describe('concurrent connections', () => {
+  it('see each other’s writes and deletions', () => {
+    const first = open();
+    const second = open();
+    expect(first.applied('shop')).toBeNull();
+    expect(first.allApplied()).toEqual([]);
+    second.putApplied(sampleApplied('shop'));
+    expect(first.applied('shop')).toEqual(sampleApplied('shop'));
+    expect(first.allApplied()).toHaveLength(1);
+    first.putApplied(sampleApplied('shop', 1));
+    expect(second.allApplied()[0]?.desired.services).toHaveLength(1);
+    second.putHold('shop', hold);
+    first.putHold('shop', { ...hold, service: 'web' });
+    expect(second.holds('shop')).toHaveLength(2);
+    second.forget('shop');
+    expect(first.applied('shop')).toBeNull();
+    expect(first.allApplied()).toEqual([]);
+    expect(first.holds('shop')).toEqual([]);
+    first.putConditions('shop', [condition]);
+    second.putConditions('shop', [{ ...condition, status: 'False' }]);
+    first.putConditions('shop', [condition]);
+    expect(second.allConditions().get('shop')).toEqual([condition]);
   });
 
-  it('the change counter grows by the writes of others only', () => {
-    const one = open();
-    const two = open();
-    const start = one.changeCounter();
-    one.putValue('a', 1);
-    expect(one.changeCounter()).toBe(start);
-    two.putValue('a', 2);
-    expect(one.changeCounter()).toBeGreaterThan(start);
-    const now = one.changeCounter();
-    one.applied('x');
-    expect(one.changeCounter()).toBe(now);
+  it('only writes by other connections increase the change counter', () => {
+    const first = open();
+    const second = open();
+    const start = first.changeCounter();
+    first.putValue('a', 1);
+    expect(first.changeCounter()).toBe(start);
+    second.putValue('a', 2);
+    expect(first.changeCounter()).toBeGreaterThan(start);
+    const now = first.changeCounter();
+    first.applied('x');
+    expect(first.changeCounter()).toBe(now);
   });
 
   it('a put that changes nothing writes nothing', () => {
-    const one = open();
-    const two = open();
+    const first = open();
+    const second = open();
     const all = () => {
-      one.putApplied(sampleApplied('shop'));
-      one.putAttempt(attempt);
-      one.putWritten('shop', { a: 'b' });
-      one.putResolved(sampleApplied('shop').desired);
-      one.putConditions('shop', [condition]);
-      one.putRun(run('1'));
-      one.putValue('v', { deep: [1] });
+      first.putApplied(sampleApplied('shop'));
+      first.putAttempt(attempt);
+      first.putWritten('shop', { a: 'b' });
+      first.putResolved(sampleApplied('shop').desired);
+      first.putConditions('shop', [condition]);
+      first.putRun(run('1'));
+      first.putValue('v', { deep: [1] });
     };
     all();
-    const before = two.changeCounter();
+    const before = second.changeCounter();
     all();
-    one.deleteAttempt('other');
-    one.deleteValue('other');
-    expect(two.changeCounter()).toBe(before);
+    first.deleteAttempt('other');
+    first.deleteValue('other');
+    expect(second.changeCounter()).toBe(before);
   });
 
-  it('processes that start together on a new directory and count under a lease lose nothing', async () => {
+  it('processes that create the store together and count under a lease lose no update', async () => {
     const children = ['a', 'b', 'c'].map((owner) =>
       spawn(process.execPath, [join(import.meta.dirname, 'opener.ts'), directory, owner], { stdio: 'inherit' }),
     );
@@ -359,25 +359,25 @@ describe('crash safety', () => {
       const child = spawn(process.execPath, [join(import.meta.dirname, 'writer.ts'), directory, `run-${round}`], {
         stdio: ['ignore', 'pipe', 'inherit'],
       });
-      let said = '';
+      let output = '';
       child.stdout.on('data', (chunk) => {
-        said += chunk;
+        output += chunk;
       });
       await once(child.stdout, 'data');
       await new Promise((resolve) => setTimeout(resolve, Math.random() * 25));
       child.kill('SIGKILL');
       await once(child, 'close');
-      const acknowledged = said.split('\n').slice(0, -1).length;
+      const acknowledged = output.split('\n').slice(0, -1).length;
 
       const store = openStore({ directory });
-      const steps = store.journalOf(`run-${round}`).map((one) => Number(one.step));
+      const steps = store.journalOf(`run-${round}`).map((row) => Number(row.step));
       store.close();
       expect(steps.length).toBeGreaterThanOrEqual(acknowledged);
-      expect(steps).toEqual(steps.map((_, at) => at));
+      expect(steps).toEqual(steps.map((_, index) => index));
     }
   }, 60_000);
 
-  it('a log left by a dead process is checked, and removed at the next clean close', () => {
+  it('a log left by a crash is checked, and removed at the next clean close', () => {
     leaveLog();
     const store = open();
     expect(store.value('a')).toBe(1);
@@ -385,16 +385,16 @@ describe('crash safety', () => {
     expect(readdirSync(directory)).toEqual(['windlass.db']);
   });
 
-  it('a second process beside a living one opens without waiting for a check', () => {
-    const one = open();
-    one.putValue('a', 1);
+  it('a database in use opens without waiting for an integrity check', () => {
+    const first = open();
+    first.putValue('a', 1);
     const start = performance.now();
     expect(open().value('a')).toBe(1);
     expect(performance.now() - start).toBeLessThan(1_000);
   });
 });
 
-/** The files of a process that was killed: copied while it had them open. */
+/** Simulates a crash by restoring copies of the files that were made while they were open. */
 function leaveLog(): void {
   const store = openStore({ directory });
   store.putValue('a', 1);
@@ -408,69 +408,69 @@ function leaveLog(): void {
   }
 }
 
-describe('refusals', () => {
+describe('database errors', () => {
   it('a file of a newer schema', () => {
     open().close();
     const raw = new DatabaseSync(file());
     raw.exec(`PRAGMA user_version=${STORE_SCHEMA.length + 1}`);
     raw.close();
-    expect(codeOf(() => open())).toBe('STATE_TOO_NEW');
+    expect(catchCode(() => open())).toBe('STATE_TOO_NEW');
   });
 
-  it('a write after a newer program has migrated the file under this one', () => {
+  it('a write after a newer version migrated the open file', () => {
     const store = open();
     const raw = new DatabaseSync(file());
     raw.exec(`PRAGMA user_version=${STORE_SCHEMA.length + 1}`);
     raw.close();
-    expect(codeOf(() => store.putValue('a', 1))).toBe('STATE_TOO_NEW');
+    expect(catchCode(() => store.putValue('a', 1))).toBe('STATE_TOO_NEW');
     expect(store.value('a')).toBeUndefined();
   });
 
-  it('a file that is no database, which is left as it is', () => {
+  it('a file that is not a database stays unmodified', () => {
     mkdirSync(directory, { recursive: true });
     const text = 'these are not the bytes you are looking for\n'.repeat(200);
     writeFileSync(file(), text);
-    expect(codeOf(() => open())).toBe('STATE_CORRUPT');
+    expect(catchCode(() => open())).toBe('STATE_CORRUPT');
     expect(readFileSync(file(), 'utf8')).toBe(text);
   });
 
-  it('a damaged file after an unclean end', () => {
+  it('a damaged file after a crash', () => {
     const store = openStore({ directory });
-    for (let at = 0; at < 50; at += 1) store.putApplied(sampleApplied(`s${at}`, 4));
+    for (let index = 0; index < 50; index += 1) store.putApplied(sampleApplied(`s${index}`, 4));
     store.close();
     const bytes = readFileSync(file());
     bytes.fill(0xff, bytes.length >> 1, (bytes.length >> 1) + 8_192);
     writeFileSync(file(), bytes);
     writeFileSync(`${file()}-wal`, 'left open');
-    expect(codeOf(() => open())).toBe('STATE_CORRUPT');
+    expect(catchCode(() => open())).toBe('STATE_CORRUPT');
   });
 
-  it('a damaged page that is met later', () => {
+  it('a damaged page found by a later read', () => {
     const store = openStore({ directory });
-    for (let at = 0; at < 50; at += 1) store.putApplied(sampleApplied(`s${at}`, 4));
+    for (let index = 0; index < 50; index += 1) store.putApplied(sampleApplied(`s${index}`, 4));
     store.close();
     truncateSync(file(), 3 * 4_096);
-    expect(codeOf(() => open().allApplied())).toBe('STATE_CORRUPT');
+    expect(catchCode(() => open().allApplied())).toBe('STATE_CORRUPT');
   });
 
-  it('a directory that cannot be made', () => {
+  it('a directory that cannot be created', () => {
     writeFileSync(directory, 'a file');
-    expect(codeOf(() => open())).toBe('FILES_FAILED');
+    expect(catchCode(() => open())).toBe('FILES_FAILED');
   });
 
-  it('a full disk, after which what was there is still there', () => {
+  it('a full disk loses no existing data', () => {
     const database = openDatabase({ directory, name: 'windlass.db', schema: STORE_SCHEMA });
     const put = database.prepare('INSERT OR REPLACE INTO named_values VALUES (?, ?)');
     database.write('disk', () => put.run('a', '1'));
     const pages = Number(database.prepare('PRAGMA page_count').get()?.['page_count']);
     database.prepare(`PRAGMA max_page_count=${pages + 2}`).get();
-    expect(codeOf(() => database.write('disk', () => put.run('b', 'x'.repeat(100_000))))).toBe('FILES_FAILED');
+    expect(catchCode(() => database.write('disk', () => put.run('b', 'x'.repeat(100_000))))).toBe('FILES_FAILED');
     database.write('disk', () => put.run('c', '3'));
     expect(database.prepare('SELECT key FROM named_values ORDER BY key').all()).toEqual([{ key: 'a' }, { key: 'c' }]);
     database.close();
   });
 
-  it('to be opened on a full or a read-only disk says which it is', ({ skip }) => {
+  it('a full disk is distinguished from a read-only disk', ({ skip }) => {
     open().close();
     opened = [];
     const small = `${directory}-small`;
@@ -495,7 +495,7 @@ describe('refusals', () => {
     const raw = new DatabaseSync(file());
     raw.exec('BEGIN IMMEDIATE');
     const store = open({ busyTimeoutMs: 20 });
-    expect(codeOf(() => store.putValue('a', 1))).toBe('LOCK_HELD');
+    expect(catchCode(() => store.putValue('a', 1))).toBe('LOCK_HELD');
     raw.exec('ROLLBACK');
     raw.close();
     store.putValue('a', 1);
@@ -515,7 +515,7 @@ describe('files', () => {
     expect(statSync(file()).mode & 0o777).toBe(0o600);
   });
 
-  it('a migration keeps a copy of the file before it, and nothing else', () => {
+  it('each migration first backs up the file', () => {
     const first = { what: 'one', sql: 'CREATE TABLE a (x INTEGER) STRICT' };
     const second = { what: 'two', sql: 'ALTER TABLE a ADD COLUMN y INTEGER' };
     const third = { what: 'three', sql: 'CREATE TABLE b (x INTEGER) STRICT' };
@@ -535,7 +535,7 @@ describe('files', () => {
     copy.close();
   });
 
-  it('a hold of an older version is given what it is for, and all others stay as they are', () => {
+  it('the hold migration derives known causes and leaves other holds unchanged', () => {
     const held = (reason: string, more: Partial<Hold> = {}): Hold => ({
       kind: 'held',
       reason,
@@ -568,7 +568,7 @@ describe('files', () => {
       );
   });
 
-  it('a new file is at the newest version at once, and there are no copies of it', () => {
+  it('a new file starts at the latest version, without backups', () => {
     const first = { what: 'one', sql: 'CREATE TABLE a (x INTEGER) STRICT' };
     const second = { what: 'two', sql: 'ALTER TABLE a ADD COLUMN y INTEGER' };
     const schema = [first, second, second];
@@ -592,10 +592,10 @@ describe('files', () => {
   });
 });
 
-describe('speed', () => {
+describe('a large fleet', () => {
   it('reads 1,000 stacks, and what another process wrote to one of them', () => {
     const writer = openStore({ directory });
-    for (let at = 0; at < 1_000; at += 1) writer.putApplied(sampleApplied(`stack-${at}`));
+    for (let index = 0; index < 1_000; index += 1) writer.putApplied(sampleApplied(`stack-${index}`));
     writer.close();
     const store = open();
     expect(store.allApplied()).toHaveLength(1_000);

@@ -2,15 +2,15 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { REDACTED, Redactor } from '../../../src/adapters/process/redact.ts';
 
-function hiding(...values: string[]): Redactor {
+function createRedactor(...values: string[]): Redactor {
   const redactor = new Redactor();
   for (const value of values) redactor.add(value);
   return redactor;
 }
 
-describe('a secret value is unprintable', () => {
+describe('a secret is redacted', () => {
   const value = 'p@ss w$rd/&"ü';
-  const redactor = hiding(value);
+  const redactor = createRedactor(value);
   test.each([
     ['as it is', value],
     ['URL-encoded', encodeURIComponent(value)],
@@ -42,9 +42,9 @@ describe('a secret value is unprintable', () => {
     }
   });
 
-  test('each line of a value with several lines, but not its frame', () => {
+  test('in each line of a multi-line value, except PEM delimiters', () => {
     const key = '-----BEGIN KEY-----\nAAAABBBBCCCCDDDD\nEEEEFFFFGGGGHHHH\n-----END KEY-----\n';
-    const shown = hiding(key).redact('-----BEGIN KEY-----\nx EEEEFFFFGGGGHHHH');
+    const shown = createRedactor(key).redact('-----BEGIN KEY-----\nx EEEEFFFFGGGGHHHH');
     expect(shown).toBe(`-----BEGIN KEY-----\nx ${REDACTED}`);
   });
 });
@@ -56,38 +56,40 @@ test.each([
   ['and not where there is none', 'one\ncorrect\n\nhorse\n', 'one\ncorrect\n\nhorse\n'],
   ['beside one in a single line', 'a\ncorrect-horse\nb corr\nect-horse', `a\n${REDACTED}\nb ${REDACTED}\n`],
 ])('a secret broken over lines is hidden: %s', (_where, printed, shown) => {
-  expect(hiding('correct-horse').redact(printed)).toBe(shown);
+  expect(createRedactor('correct-horse').redact(printed)).toBe(shown);
 });
 
 test('the longest of two overlapping secrets is hidden whole', () => {
-  expect(hiding('token', 'token-long-one').redact('a token-long-one b token c')).toBe(`a ${REDACTED} b ${REDACTED} c`);
+  expect(createRedactor('token', 'token-long-one').redact('a token-long-one b token c')).toBe(
+    `a ${REDACTED} b ${REDACTED} c`,
+  );
 });
 
 test('values under four characters are left alone', () => {
-  expect(hiding('abc', '').redact('abc abc')).toBe('abc abc');
+  expect(createRedactor('abc', '').redact('abc abc')).toBe('abc abc');
 });
 
 test('a text without secrets is returned as it is', () => {
-  expect(hiding('secret-value').redact('nothing here')).toBe('nothing here');
+  expect(createRedactor('secret-value').redact('nothing here')).toBe('nothing here');
   expect(new Redactor().redact('nothing here')).toBe('nothing here');
 });
 
-test('whatever surrounds it, the value never comes through', () => {
+test('a secret is redacted regardless of the surrounding text', () => {
   fc.assert(
     fc.property(fc.string({ minLength: 4, unit: 'grapheme' }), fc.string(), fc.string(), (value, before, after) => {
-      const redactor = hiding(value);
+      const redactor = createRedactor(value);
       const shown = redactor.redact(`${before}${value}${after}`);
-      // The mark itself, or what surrounds it, may happen to hold a short value.
+      // The placeholder, alone or with adjacent text, may contain a short value by chance.
       return shown.replaceAll(REDACTED, '\u0000').includes(value) === false || value.includes('\u0000');
     }),
   );
 });
 
-test('redacting is quick with thousands of secrets', () => {
+test('thousands of secrets with a common prefix are redacted without changing other text', () => {
   const redactor = new Redactor();
-  for (let at = 0; at < 2_000; at += 1) redactor.add(`secret-number-${at}-${at * 7919}`);
-  const text = 'a line of a log without anything to hide, as most of them are\n'.repeat(16_000);
-  const startedAt = performance.now();
-  redactor.redact(text);
-  console.log(`redact 1 MB with 2,000 secrets: ${Math.round(performance.now() - startedAt)} ms`);
+  for (let index = 0; index < 2_000; index += 1) redactor.add(`secret-number-${index}-${index * 7919}`);
+  const line = 'a log line with secret-number-none\n';
+  expect(redactor.redact(`${line}secret-number-0-0 secret-number-1999-${1999 * 7919}`)).toBe(
+    `${line}${REDACTED} ${REDACTED}`,
+  );
 });

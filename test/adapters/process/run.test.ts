@@ -9,7 +9,7 @@ import { cleanEnvironment, ProcessError, type RunInput, run, spawnStream } from 
 const folder = mkdtempSync(join(tmpdir(), 'windlass-run-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A small program of the tests: `sh` is only the child here, given as an argument list like any other program. */
+/** Runs `sh` as an ordinary child program. `run` itself never uses a shell. */
 function script(text: string, more: Partial<RunInput> = {}): RunInput {
   return {
     program: 'sh',
@@ -22,7 +22,7 @@ function script(text: string, more: Partial<RunInput> = {}): RunInput {
   };
 }
 
-async function failureOf(work: Promise<unknown>): Promise<ProcessError> {
+async function catchProcessError(work: Promise<unknown>): Promise<ProcessError> {
   const error = await work.then(
     () => undefined,
     (thrown: unknown) => thrown,
@@ -53,7 +53,7 @@ describe('running a program', () => {
     expect(result).toMatchObject({ exitCode: 3, stdout: 'out\n', stderr: 'err', signal: null });
   });
 
-  test('the environment is complete: nothing of ours is inherited', async () => {
+  test('no environment variable is inherited', async () => {
     process.env['WINDLASS_TEST_INHERITED'] = 'yes';
     const { stdout } = await run({
       ...script(''),
@@ -82,28 +82,28 @@ describe('running a program', () => {
     expect(stdout).toBe('$(id); `id` | "\n');
   });
 
-  test('a program that is not there, may not run, or has no folder to run in are told apart', async () => {
-    expect((await failureOf(run({ ...script(''), program: 'no-such-program' }))).kind).toBe('missing');
-    expect((await failureOf(run({ ...script(''), program: folder }))).kind).toBe('refused');
-    expect((await failureOf(run(script('true', { cwd: join(folder, 'gone') })))).kind).toBe('directory');
+  test('distinguishes a missing program, a non-executable one and a missing working directory', async () => {
+    expect((await catchProcessError(run({ ...script(''), program: 'no-such-program' }))).kind).toBe('missing');
+    expect((await catchProcessError(run({ ...script(''), program: folder }))).kind).toBe('refused');
+    expect((await catchProcessError(run(script('true', { cwd: join(folder, 'gone') })))).kind).toBe('directory');
   });
 
-  test('a program killed by somebody else says by which signal', async () => {
+  test('reports the signal that killed a program', async () => {
     expect(await run(script('kill -KILL $$'))).toMatchObject({ exitCode: -1, signal: 'SIGKILL' });
   });
 });
 
-describe('ending a program', () => {
+describe('terminating a program', () => {
   test('a deadline ends the program and its grandchildren, also those that ignore TERM', async () => {
     const text = `trap '' TERM; sh -c "trap '' TERM; echo \\$\\$ > grandchild; while :; do sleep 1; done" & wait; sleep 60`;
-    const failure = await failureOf(run(script(text, { deadlineMs: 700 })));
+    const failure = await catchProcessError(run(script(text, { deadlineMs: 700 })));
     expect(failure.kind).toBe('deadline');
     expect(isRunning(Number(await waitForFile('grandchild')))).toBe(false);
     expect(failure.durationMs).toBeLessThan(3_000);
   });
 
-  test('TERM comes first, so that a program can say goodbye', async () => {
-    const failure = await failureOf(
+  test('SIGTERM comes first, so that a program can clean up', async () => {
+    const failure = await catchProcessError(
       run(
         script(`trap 'echo goodbye >&2; exit 0' TERM; while :; do sleep 0.02; done`, {
           deadlineMs: 200,
@@ -117,18 +117,18 @@ describe('ending a program', () => {
   test('an abort ends it and keeps the reason', async () => {
     const controller = new AbortController();
     setTimeout(() => controller.abort(new Error('superseded')), 50);
-    const failure = await failureOf(run(script('sleep 60', { signal: controller.signal })));
+    const failure = await catchProcessError(run(script('sleep 60', { signal: controller.signal })));
     expect(failure.kind).toBe('cancelled');
     expect((failure.cause as Error).message).toBe('superseded');
-    expect((await failureOf(run(script('true', { signal: controller.signal })))).kind).toBe('cancelled');
+    expect((await catchProcessError(run(script('true', { signal: controller.signal })))).kind).toBe('cancelled');
   });
 
   test('output over the limit ends it', async () => {
-    const failure = await failureOf(run(script('yes', { maxOutputBytes: 100_000 })));
+    const failure = await catchProcessError(run(script('yes', { maxOutputBytes: 100_000 })));
     expect(failure.kind).toBe('output');
   });
 
-  test('a leftover in the background does not hold us, and is ended', async () => {
+  test('a background descendant is killed and does not block the result', async () => {
     const result = await run(script('sleep 60 & echo $! > leftover; echo done'));
     expect(result.stdout).toBe('done\n');
     expect(result.durationMs).toBeLessThan(3_000);
@@ -136,14 +136,14 @@ describe('ending a program', () => {
   });
 });
 
-describe('what it prints', () => {
-  test('lines of both streams are handed out whole', async () => {
+describe('program output', () => {
+  test('both streams are delivered as complete lines', async () => {
     const lines: string[] = [];
     await run(script('printf "a\\r\\nb"; echo c >&2', { onLine: (stream, line) => lines.push(`${stream} ${line}`) }));
     expect(lines.sort()).toEqual(['stderr c', 'stdout a', 'stdout b']);
   });
 
-  test('a mistake in a listener ends the program and comes out where it was called', async () => {
+  test('a listener error kills the program and is thrown to the caller', async () => {
     const running = run(
       script('echo one; sleep 60', {
         onLine: () => {
@@ -154,21 +154,21 @@ describe('what it prints', () => {
     await expect(running).rejects.toThrow('a mistake');
   });
 
-  test('endless standard error keeps its head and tail', async () => {
+  test('long stderr is reduced to its head and tail', async () => {
     const { stderr } = await run(script('i=0; while [ $i -lt 30000 ]; do echo "line $i"; i=$((i+1)); done >&2'));
     expect(stderr.startsWith('line 0\n')).toBe(true);
     expect(stderr.endsWith('line 29999')).toBe(true);
-    expect(stderr).toMatch(/\[\d+ lines left out\]/);
+    expect(stderr).toMatch(/\[\d+ lines omitted\]/);
     expect(stderr.length).toBeLessThan(200_000);
   });
 
-  test('endless standard output may keep only its ends', async () => {
+  test('long stdout can be reduced to its head and tail', async () => {
     const { stdout } = await run(script('seq 1 50000', { keepStdout: 'ends', maxOutputBytes: 1_000 }));
     expect(stdout.startsWith('1\n2\n')).toBe(true);
     expect(stdout.endsWith('50000')).toBe(true);
   });
 
-  test('an endless line is cut, and its cut does not halve a secret', async () => {
+  test('a long line is truncated without exposing part of a secret', async () => {
     redactor.add('cut-secret-value');
     const lines: string[] = [];
     const pad = 16 * 1024 - 5;
@@ -190,15 +190,15 @@ describe('what it prints', () => {
     );
     expect(lines).toEqual(['[redacted]', '[redacted]']);
     expect(result.stderr).toBe('[redacted]');
-    const failure = await failureOf(run(script('echo hunter2-run >&2; sleep 60', { deadlineMs: 200 })));
+    const failure = await catchProcessError(run(script('echo hunter2-run >&2; sleep 60', { deadlineMs: 200 })));
     expect(JSON.stringify([failure.message, failure.args, failure.stderr, failure.stack])).not.toContain('hunter2-run');
-    const missing = await failureOf(run({ ...script(''), program: '/nowhere/hunter2-run' }));
+    const missing = await catchProcessError(run({ ...script(''), program: '/nowhere/hunter2-run' }));
     expect(`${missing.message} ${missing.program} ${missing.stack}`).not.toContain('hunter2-run');
   });
 });
 
 describe('a program with open streams', () => {
-  test('it answers as long as it is written to, and ends with its input', async () => {
+  test('streams output and exits when its input closes', async () => {
     const child = await spawnStream({ program: 'cat', args: [], cwd: folder, env: cleanEnvironment() });
     child.stdin.write('one\n');
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -209,7 +209,7 @@ describe('a program with open streams', () => {
     expect(await child.exited).toEqual({ exitCode: 0, signal: null });
   });
 
-  test('it is ended on demand with all that it started', async () => {
+  test('is killed together with its descendants', async () => {
     const child = await spawnStream({
       program: 'sh',
       args: ['-c', 'sleep 60 & echo $! > streamed; wait'],
@@ -224,14 +224,14 @@ describe('a program with open streams', () => {
     child.stdin.write('to a dead program');
   });
 
-  test('a program that is not there is refused at once', async () => {
-    const failure = await failureOf(
+  test('fails immediately if it is not installed', async () => {
+    const failure = await catchProcessError(
       spawnStream({ program: 'no-such-program', args: [], cwd: folder, env: cleanEnvironment() }),
     );
     expect(failure.kind).toBe('missing');
   });
 
-  test('programs still running when we exit are ended', async () => {
+  test('is killed when the parent exits', async () => {
     const text = `
       import { spawnStream } from ${JSON.stringify(join(import.meta.dirname, '../../../src/adapters/process/run.ts'))};
       const child = await spawnStream({ program: 'sleep', args: ['60'], cwd: '/', env: { PATH: process.env.PATH } });
