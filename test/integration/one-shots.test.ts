@@ -314,7 +314,7 @@ describe.each([
     await expect(start({ volumes: ['a:b:c:d'] })).rejects.toThrow('a:b:c:d');
   });
 
-  test('the hook ports scale by stopping and starting, so that nothing of a container is lost', async () => {
+  test('the hook ports scale by stopping and starting, which preserves the containers', async () => {
     const stack = await createStack();
     const { ports } = stack;
     await stack.up();
@@ -327,7 +327,7 @@ describe.each([
     await ports.scale('app', 1, signal());
     const after = (await observeProject(stack.project)).containers;
     expect(after).toMatchObject([{ id: before?.id, state: 'running' }]);
-    // Beyond what there is: made by Compose, and the first stays as it is.
+    // Compose creates the additional replicas and leaves the first one unchanged.
     await ports.scale('app', 3, signal());
     const three = (await observeProject(stack.project)).containers;
     expect(three).toHaveLength(3);
@@ -340,19 +340,23 @@ describe.each([
     expect(await idsOf()).toEqual(three.map((resource) => resource.id).sort());
     await ports.removeOthers('app', [1], signal());
     expect(await idsOf()).toEqual([before?.id]);
-    // What runs is never removed.
+    // A running container is never removed.
     await ports.removeOthers('app', [], signal());
     expect(await idsOf()).toEqual([before?.id]);
-    // A misspelled service would be "down" while the work runs beside the live one.
+    // A misspelled service must not count as stopped while the real one still runs.
     for (const work of [
       () => ports.replicas('ap', signal()),
       () => ports.scale('ap', 0, signal()),
       () => ports.unhealthy(['app', 'ap'], signal()),
     ])
-      await expect(work()).rejects.toThrow('the stack has no service ap');
+      await expect(work()).rejects.toMatchObject({
+        code: 'HOOK_FAILED',
+        data: { service: 'ap' },
+        message: expect.stringContaining('no service'),
+      });
   });
 
-  test('the hook ports run a job with its secrets opened, and an exec', async () => {
+  test('the hook ports run a job with resolved secrets, and an exec', async () => {
     const stack = await createStack();
     await stack.up();
     const job: ContainerJob = {
