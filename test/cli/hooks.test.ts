@@ -1,4 +1,4 @@
-// `windlass hooks show|graph|log` over a simulated house: what a person reads of the sequences that a commit declares.
+// Tests the output of `windlass hooks show|graph|log` on the simulated engine.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -6,23 +6,23 @@ import { SimHouse } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 const APPS = resolve(import.meta.dirname, '../../apps');
-const filesOf = (app: string): Record<string, string> =>
+const readAppFiles = (app: string): Record<string, string> =>
   Object.fromEntries(
     readdirSync(join(APPS, app)).map((name) => [`apps/${app}/${name}`, readFileSync(join(APPS, app, name), 'utf8')]),
   );
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function fleet(files: Record<string, string> = {}) {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push({
-    ...filesOf('postgres'),
-    ...filesOf('keycloak'),
+    ...readAppFiles('postgres'),
+    ...readAppFiles('keycloak'),
     'stacks/pg.yaml': stack('app: postgres\n'),
     'stacks/sso.yaml': stack('app: keycloak\nintegrate: {database: pg}\n'),
     ...files,
@@ -30,14 +30,14 @@ function fleet(files: Record<string, string> = {}) {
   return {
     sim,
     run: (line: string) => windlass(sim, line.split(' ')),
-    // biome-ignore lint/suspicious/noExplicitAny: each test says what it expects of it
+    // biome-ignore lint/suspicious/noExplicitAny: each test asserts the shape that it expects
     json: async (line: string): Promise<any> =>
       JSON.parse((await windlass(sim, [...line.split(' '), '-o', 'json'])).out),
   };
 }
 
 describe('hooks show', () => {
-  it('prints the sequence of every phase that has one, and asks the engine for nothing', async () => {
+  it('prints every phase that has actions without calling the engine', async () => {
     const { sim, run } = fleet();
     const sequence = `#  ACTION                             TIMEOUT
 1  job keycloak-init                  2m       container like keycloak
@@ -59,7 +59,7 @@ describe('hooks show', () => {
     expect(sim.world.calls.length).toBe(0);
   });
 
-  it('merges the actions of the app and of the stack by weight, and says what is unusual of each', async () => {
+  it('merges app and stack actions by weight and shows non-default options', async () => {
     const { run } = fleet({
       'stacks/sso.yaml': stack(`app: keycloak
 integrate: {database: pg}
@@ -84,7 +84,7 @@ hooks:
     ]);
   });
 
-  it('shows both ways of a condition, numbered below it', async () => {
+  it('shows both branches of a condition with nested numbers', async () => {
     const { run } = fleet({
       'plain/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
       'plain/stack.yaml': stack(`hooks:
@@ -106,7 +106,7 @@ hooks:
     ]);
   });
 
-  it('gives the whole of each action as JSON, with secrets as refs and runtime refs as they are', async () => {
+  it('prints complete actions as JSON without resolving secret or runtime refs', async () => {
     const { json } = fleet({
       'plain/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
       'plain/stack.yaml': stack('hooks: {post_deployed: [{job: tell}]}\n'),
@@ -131,7 +131,7 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
     });
   });
 
-  it('of a stack without hooks says so; in JSON it is an empty list', async () => {
+  it('reports a stack without hooks, as an empty list in JSON', async () => {
     const { run, json } = fleet({
       'plain/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
     });
@@ -140,7 +140,7 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
     expect(await json('hooks show plain')).toEqual([]);
   });
 
-  it('of a broken stack shows what is wrong with it, with its place', async () => {
+  it('shows the error and its position for an invalid stack', async () => {
     const { run } = fleet({
       'stacks/sso.yaml': stack(
         'app: keycloak\nintegrate: {database: pg}\nhooks: {post_update: [{job: keycloak-int}]}\n',
@@ -151,10 +151,10 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
     expect(err).toMatch(/error\[JOB_UNKNOWN\][\s\S]*stacks\/sso\.yaml:5:\d+[\s\S]*did you mean `keycloak-init`/);
   });
 
-  it('shows what is wrong with a template in a job', async () => {
+  it('shows a template error in a job', async () => {
     const { run } = fleet({
       ...Object.fromEntries(
-        Object.entries(filesOf('keycloak')).map(([path, text]) => [
+        Object.entries(readAppFiles('keycloak')).map(([path, text]) => [
           path,
           path.endsWith('recover-admin.job.yaml')
             ? text.replace('ref+hook://outputs/admin', '{{ vars.nobody.name }}')
@@ -178,14 +178,14 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
       /there is no hook phase post_updates; did you mean post_update[?]\n[\s\S]*post_update,/,
     ],
     ['hooks graph sso', 3, /STACK PHASE/],
-  ])('%s is refused', async (line, expected, words) => {
+  ])('%s is refused', async (line, expected, pattern) => {
     const { code, err } = await fleet().run(line);
-    expect([code, err]).toEqual([expected, expect.stringMatching(words)]);
+    expect([code, err]).toEqual([expected, expect.stringMatching(pattern)]);
   });
 });
 
-describe('the phase before a backup', () => {
-  it('shows the jobs that backup.yaml calls dump, which run in it', async () => {
+describe('the pre_backup phase', () => {
+  it('includes the dump jobs from backup.yaml', async () => {
     const { run, json } = fleet();
     expect((await run('hooks show pg pre_backup')).out).toMatch(/^pre_backup\n.*\n1 +job postgres-dump/);
     expect(await json('hooks graph pg pre_backup')).toMatchObject({ id: 'pg:pre_backup', initial: 'a1' });
@@ -199,16 +199,19 @@ describe('hooks log', () => {
     'stacks/shop/say.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: ${JSON.stringify(script)}\n`,
   });
 
-  it('prints the whole of what each action printed in the newest run of a phase, or of one action', async () => {
-    const lines = Array.from({ length: 40 }, (_, at) => `line ${at}`);
+  it('prints the full log of one or all actions from the latest run of a phase', async () => {
+    const lines = Array.from({ length: 40 }, (_, index) => `line ${index}`);
     const { sim, run, json } = fleet(files(lines.map((line) => `echo ${line}`).join('; ')));
     await sim.apply();
     expect((await run('hooks log shop test')).err).toBe('test of shop has not run\n');
     expect((await run('stack test shop')).code).toBe(0);
     const { code, out } = await run('hooks log shop test 1');
     expect([code, out]).toEqual([0, `${lines.join('\n')}\n`]);
-    expect((await json('hooks log shop test')).map((one: { name: string }) => one.name)).toEqual(['job say', 'again']);
-    // A run that ends earlier leaves nothing of the one before.
+    expect((await json('hooks log shop test')).map((entry: { name: string }) => entry.name)).toEqual([
+      'job say',
+      'again',
+    ]);
+    // The new run fails at the first action, so the old log of the second action must not appear.
     sim.source.push(files('echo no; exit 3'));
     await sim.apply();
     expect((await run('stack test shop')).code).toBe(1);
@@ -219,21 +222,21 @@ describe('hooks log', () => {
     ['hooks log nobody test', /NOT_FOUND/],
     ['hooks log sso tests', /there is no hook phase tests/],
     ['hooks log sso test 7', /NOT_FOUND.*no action 7 ran when test of sso last did/],
-  ])('%s is refused', async (line, words) => {
+  ])('%s is refused', async (line, pattern) => {
     const { code, err } = await fleet().run(line);
-    expect([code, err]).toEqual([3, expect.stringMatching(words)]);
+    expect([code, err]).toEqual([3, expect.stringMatching(pattern)]);
   });
 });
 
-describe('what a failed action said', () => {
+describe('the output of a failed action', () => {
   const files = (hooks: string, script: string) => ({
     'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }',
     'stacks/shop/stack.yaml': stack(`hooks: { ${hooks} }\n`),
     'stacks/shop/say.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: ${JSON.stringify(script)}\n`,
   });
-  const many = `${Array.from({ length: 30 }, (_, at) => `echo line ${at}`).join('; ')}; exit 3`;
+  const many = `${Array.from({ length: 30 }, (_, index) => `echo line ${index}`).join('; ')}; exit 3`;
 
-  it('is shown below the failure of a test and in the history of its stack: the last lines, and where there are more', async () => {
+  it('is shown as a tail in the error and the stack history, with the command for the full log', async () => {
     const { sim, run } = fleet(files('test: [{ job: say }]', many));
     await sim.apply();
     const { code, err } = await run('stack test shop');
@@ -251,7 +254,7 @@ describe('what a failed action said', () => {
     expect((await run('history')).out).not.toContain('line 29');
   });
 
-  it.each([[false], [true]])('moves no cursor and turns no line round, on a terminal: %s', async (tty) => {
+  it.each([[false], [true]])('is stripped of control and bidirectional characters (terminal: %s)', async (tty) => {
     const { sim } = fleet(files('test: [{ job: say, name: "a\\u202eb" }]', 'echo x\u001b[2Jy\u0085z\u202ew; exit 3'));
     await sim.apply();
     const { err } = await windlass(sim, ['stack', 'test', 'shop'], { tty });
@@ -259,20 +262,18 @@ describe('what a failed action said', () => {
     expect(err.replaceAll(/\u001b\[\d+m/g, '')).not.toMatch(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e]/);
   });
 
-  it('that is passed over is not hidden by the success of its phase', async () => {
+  it('is reported even when `on_failure: continue` lets the phase succeed', async () => {
     const { sim, run } = fleet(files('test: [{ job: say, on_failure: continue }]', 'exit 3'));
     await sim.apply();
     const { code, err } = await run('stack test shop');
     expect(code).toBe(0);
-    expect(err).toContain('test of shop: succeeded (job say failed and was passed over: exit code 3)\n');
-    expect((await run('history shop')).out).toContain(
-      'test succeeded (job say failed and was passed over: exit code 3)',
-    );
+    expect(err).toContain('test of shop: succeeded (job say failed and was ignored: exit code 3)\n');
+    expect((await run('history shop')).out).toContain('test succeeded (job say failed and was ignored: exit code 3)');
   });
 });
 
 describe('suspend', () => {
-  it('says what becomes of a deploy that is under way, and says nothing of one when there is none', async () => {
+  it('explains the effect on a deploy only while one is running', async () => {
     const { sim, run } = fleet({ 'plain/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }' });
     await sim.apply();
     expect((await run('suspend plain')).err).toBe('plain is suspended\n');
@@ -293,11 +294,11 @@ describe('rollback', () => {
   const compose = (image: string) => `services:\n  web:\n    image: windlass-test/${image}\n`;
 
   it.each([
-    ['of what was deployed', false],
-    ['of what failed', true],
-  ])('%s shows the hooks around it before it asks, and runs those', async (_what, isFailing) => {
+    ['a successful deploy', false],
+    ['a failed deploy', true],
+  ])('of %s previews its hooks before confirmation, then runs them', async (_what, isFailing) => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     const files = { 'stacks/shop/stack.yaml': stack(`hooks:\n${hooks}`), 'stacks/shop/say.job.yaml': say };
     sim.source.push({ ...files, 'stacks/shop/compose.yaml': compose('busybox:1') });
     const run = (line: string) => windlass(sim, line.split(' '));
@@ -314,12 +315,12 @@ describe('rollback', () => {
     expect(err.split('\n').filter((line) => /^ {4,}(hook|\d\.)/.test(line))).toEqual(shown);
     expect((await run('rollback shop --yes')).code).toBe(0);
     const [newest] = sim.house.store.runs({ stack: 'shop', limit: 1 });
-    expect(newest?.hooks?.map((one) => one.phase)).toEqual(['pre_rollback', 'post_rollback']);
+    expect(newest?.hooks?.map((entry) => entry.phase)).toEqual(['pre_rollback', 'post_rollback']);
   });
 });
 
 describe('hooks graph', () => {
-  it('draws the machine that would run: every way out passes restoring', async () => {
+  it('draws the state machine, in which every exit goes through restoring', async () => {
     const { code, out } = await fleet().run('hooks graph sso post_update');
     expect(code).toBe(0);
     expect(out).toMatch(/^stateDiagram-v2\n {2}\[\*\] --> a1\n {2}a1: 1 job keycloak-init\n/);
@@ -330,12 +331,12 @@ describe('hooks graph', () => {
     expect(edges.filter(([from, to]) => endings.includes(to ?? '') && from !== 'restoring')).toEqual([]);
   });
 
-  it('gives the machine itself as JSON', async () => {
+  it('prints the statechart as JSON', async () => {
     const chart = await fleet().json('hooks graph sso post_install');
     expect(chart).toMatchObject({ id: 'sso:post_install', initial: 'a1', states: { a5: { invoke: { src: 'job' } } } });
   });
 
-  it('of a phase in which nothing runs says so', async () => {
+  it('reports a phase without actions', async () => {
     const { code, out, err } = await fleet().run('hooks graph sso pre_update');
     expect([code, out, err]).toEqual([0, '', 'no hook runs in pre_update for sso\n']);
   });

@@ -1,5 +1,5 @@
-// The driving case of hooks on the real engine: Keycloak's administrator is put right when, and only when, the database holds another password.
-// The server is a stand-in with Keycloak's commands; its accounts are in a real PostgreSQL.
+// Tests on a real engine that the Keycloak hooks reset the admin password only when the database has a different one.
+// The server is a stand-in that implements Keycloak's commands and stores its accounts in a real PostgreSQL database.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ const SEQUENCE = [
 const APP = resolve(import.meta.dirname, '../../apps/keycloak');
 const read = (name: string): string => readFileSync(join(APP, name), 'utf8');
 
-/** The bundled app with a neighbour: a change of it is an update that leaves the server alone. */
+/** Adds a second service to the bundled app, so that a test can trigger an update without recreating the server. */
 const app = (neighbour: string): Record<string, string> => ({
   ...Object.fromEntries(readdirSync(APP).map((name) => [`apps/keycloak/${name}`, read(name)])),
   'apps/keycloak/compose.yaml': read('compose.yaml').replace(
@@ -35,7 +35,7 @@ interface Hook {
   readonly actions: readonly { readonly name: string; readonly result: string; readonly tail: readonly string[] }[];
 }
 
-interface Seen {
+interface ServerState {
   readonly id: string;
   readonly startedAt: string;
   readonly status: string;
@@ -50,17 +50,18 @@ const sql = (statement: string, database = 'app'): string =>
   docker('exec', `${DB}-postgres-1`, 'psql', '-qtAX', '-U', 'app', '-d', database, '-c', statement);
 const diverge = (): string => sql("update account set password = 'of somebody else' where name = 'admin'");
 const accounts = (): readonly string[] => sql('select name from account order by id').split('\n');
-const servers = (): readonly Seen[] =>
+const servers = (): readonly ServerState[] =>
   SERVERS.map((name) => {
     const { Id, State } = inspect(name);
     return { id: Id, startedAt: State.StartedAt, status: State.Status };
   });
-const statuses = (): readonly string[] => servers().map((one) => one.status);
+const statuses = (): readonly string[] => servers().map((server) => server.status);
 const adminPassword = (): string => {
   const { Env } = inspect(SERVERS[0]!)['Config'] as { Env: readonly string[] };
   return Env.find((line) => line.startsWith('KC_BOOTSTRAP_ADMIN_PASSWORD='))?.replace(/^[^=]*=/, '') ?? '';
 };
-const isAdminRight = (): boolean => sql("select password from account where name = 'admin'") === adminPassword();
+const adminPasswordMatches = (): boolean =>
+  sql("select password from account where name = 'admin'") === adminPassword();
 
 async function lastHooks(): Promise<readonly Hook[]> {
   const { out } = await fleet.windlass('history', SSO, '-o', 'json');
@@ -68,10 +69,14 @@ async function lastHooks(): Promise<readonly Hook[]> {
   return run?.hooks ?? [];
 }
 
-const shortly = (hooks: readonly Hook[]) =>
-  hooks.map(({ phase, outcome, actions }) => [phase, outcome, ...actions.map((one) => `${one.name}: ${one.result}`)]);
+const summarizeHooks = (hooks: readonly Hook[]) =>
+  hooks.map(({ phase, outcome, actions }) => [
+    phase,
+    outcome,
+    ...actions.map((action) => `${action.name}: ${action.result}`),
+  ]);
 
-/** Asks every server 20 times a second. */
+/** Sends each server 20 requests per second. */
 function poll(): { end(): Promise<{ readonly answers: number; readonly failures: readonly string[] }> } {
   const addresses = SERVERS.map((name) => {
     const { Networks } = inspect(name)['NetworkSettings'] as { Networks: Record<string, { IPAddress: string }> };
@@ -80,7 +85,7 @@ function poll(): { end(): Promise<{ readonly answers: number; readonly failures:
   let answers = 0;
   const failures: string[] = [];
   let isOver = false;
-  const asking = addresses.map(async (address) => {
+  const pollers = addresses.map(async (address) => {
     while (!isOver) {
       try {
         const answer = await fetch(`http://${address}:8080/`, { signal: AbortSignal.timeout(2_000) });
@@ -95,14 +100,16 @@ function poll(): { end(): Promise<{ readonly answers: number; readonly failures:
   return {
     async end() {
       isOver = true;
-      await Promise.all(asking);
+      await Promise.all(pollers);
       return { answers, failures };
     },
   };
 }
 
-/** What happened to containers of the stack, in order: `start wlt-sso-keycloak-1`; job containers by the name of their job. */
-async function lifeDuring(work: () => Promise<unknown>): Promise<readonly string[]> {
+/**
+ * Lists the stack's container events in order, such as `start wlt-sso-keycloak-1`. Jobs appear under their job name.
+ */
+async function recordEventsDuring(work: () => Promise<unknown>): Promise<readonly string[]> {
   const watch = await watchEvents();
   await work();
   return (await watch.end())
@@ -123,7 +130,7 @@ beforeAll(async () => {
   fleet = new Fleet();
   fleet.owns(SSO, DB);
   fleet.removeLeftovers();
-  // The database of a killed run of this test has another password.
+  // A database left by a killed run of this test would have a different password.
   const volumes = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${DB}`)
     .split('\n')
     .filter(Boolean);
@@ -143,105 +150,109 @@ replicas: { keycloak: 2 }
 afterAll(() => fleet?.dispose());
 
 describe('keycloak', () => {
-  it('runs post_install at its first deploy: the password fits, so the realm is made and the sequence halts', async () => {
-    const ran = await apply();
-    expect([ran.code, ran.err]).toEqual([0, ran.err]);
+  it('creates the realm in post_install and halts because the password matches', async () => {
+    const result = await apply();
+    expect([result.code, result.err]).toEqual([0, result.err]);
     expect(statuses()).toEqual(['running', 'running']);
-    expect(shortly(await lastHooks())).toEqual([['post_install', 'halted', 'job keycloak-init: halted']]);
+    expect(summarizeHooks(await lastHooks())).toEqual([['post_install', 'halted', 'job keycloak-init: halted']]);
     expect(sql('select name from realm order by name').split('\n')).toEqual(['main', 'master']);
-    expect(isAdminRight()).toBe(true);
+    expect(adminPasswordMatches()).toBe(true);
   });
 
-  it('bears bootstrap-admin only while no server runs: so the stand-in asks as much of the sequence as the real one', () => {
+  it('rejects bootstrap-admin while a server is running, as real Keycloak does', () => {
     const command =
       'kc.sh bootstrap-admin user --no-prompt --username intruder --password:env KC_BOOTSTRAP_ADMIN_PASSWORD';
     expect(() => docker('exec', SERVERS[0]!, 'sh', '-c', `/opt/keycloak/bin/${command}`)).toThrow(/a server runs/);
     expect(accounts()).toEqual(['admin']);
   });
 
-  it('stops nothing at an update while the password fits: one job, and every request is answered', async () => {
+  it('updates without downtime when the password matches', async () => {
     const before = servers();
     const polled = poll();
     update();
-    const life = await lifeDuring(async () => expect((await apply()).code).toBe(0));
+    const events = await recordEventsDuring(async () => expect((await apply()).code).toBe(0));
     const { answers, failures } = await polled.end();
     expect(failures).toEqual([]);
     expect(answers).toBeGreaterThan(40);
     expect(servers()).toEqual(before);
-    expect(life).toEqual(['start keycloak-init', 'die keycloak-init', 'destroy keycloak-init']);
-    expect(shortly(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
+    expect(events).toEqual(['start keycloak-init', 'die keycloak-init', 'destroy keycloak-init']);
+    expect(summarizeHooks(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
   });
 
-  it('when the database holds another password: down, a temporary administrator, up again, recovered, as many as before', async () => {
+  it('stops the servers, recovers a diverged password and restores the replica count', async () => {
     const before = servers();
     diverge();
     update();
-    const life = await lifeDuring(async () => expect((await apply()).code).toBe(0));
-    expect(shortly(await lastHooks())).toEqual([
+    const events = await recordEventsDuring(async () => expect((await apply()).code).toBe(0));
+    expect(summarizeHooks(await lastHooks())).toEqual([
       ['post_update', 'succeeded', ...SEQUENCE.map((name) => `${name}: done`)],
     ]);
-    expect(isAdminRight()).toBe(true);
+    expect(adminPasswordMatches()).toBe(true);
     expect(accounts()).toEqual(['admin']);
 
     const [first = '', second = ''] = SERVERS;
-    const order = life.filter((line) => !line.startsWith('destroy'));
-    const at = (line: string): number => order.indexOf(line);
-    const bootstrap = at('start keycloak-bootstrap-admin');
-    expect(at('die keycloak-init')).toBeLessThan(Math.min(at(`die ${first}`), at(`die ${second}`)));
-    expect(Math.max(at(`die ${first}`), at(`die ${second}`))).toBeLessThan(bootstrap);
-    expect(at('die keycloak-bootstrap-admin')).toBeLessThan(Math.min(at(`start ${first}`), at(`start ${second}`)));
-    expect(Math.max(at(`start ${first}`), at(`start ${second}`))).toBeLessThan(at('start keycloak-recover-admin'));
+    const order = events.filter((line) => !line.startsWith('destroy'));
+    const position = (line: string): number => order.indexOf(line);
+    const bootstrap = position('start keycloak-bootstrap-admin');
+    expect(position('die keycloak-init')).toBeLessThan(Math.min(position(`die ${first}`), position(`die ${second}`)));
+    expect(Math.max(position(`die ${first}`), position(`die ${second}`))).toBeLessThan(bootstrap);
+    expect(position('die keycloak-bootstrap-admin')).toBeLessThan(
+      Math.min(position(`start ${first}`), position(`start ${second}`)),
+    );
+    expect(Math.max(position(`start ${first}`), position(`start ${second}`))).toBeLessThan(
+      position('start keycloak-recover-admin'),
+    );
     expect(order).toHaveLength(10);
 
-    // The same containers: nothing of them was lost.
+    // The containers were restarted, not recreated.
     expect(statuses()).toEqual(['running', 'running']);
-    expect(servers().map((one) => one.id)).toEqual(before.map((one) => one.id));
+    expect(servers().map((server) => server.id)).toEqual(before.map((server) => server.id));
   });
 
   it('has nothing to do afterwards, and the next update halts again', async () => {
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
     update();
     expect((await apply()).code).toBe(0);
-    expect(shortly(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
+    expect(summarizeHooks(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
   });
 
-  it('stops nothing when it cannot know: no database, the first job fails, and so does the update', async () => {
+  it('fails the update without stopping the servers when the database is unavailable', async () => {
     const before = servers();
     sql('alter database app allow_connections false', 'postgres');
     sql("select count(pg_terminate_backend(pid)) from pg_stat_activity where datname = 'app'", 'postgres');
     update();
     let code = -1;
-    let words = '';
-    const life = await lifeDuring(async () => {
-      const ran = await apply();
-      code = ran.code;
-      words = ran.out + ran.err;
+    let output = '';
+    const events = await recordEventsDuring(async () => {
+      const result = await apply();
+      code = result.code;
+      output = result.out + result.err;
     });
     sql('alter database app allow_connections true', 'postgres');
-    expect([code, words]).toEqual([1, expect.stringMatching(/HOOK_FAILED.*keycloak-init/s)]);
+    expect([code, output]).toEqual([1, expect.stringMatching(/HOOK_FAILED.*keycloak-init/s)]);
     expect(servers()).toEqual(before);
-    expect(life).toEqual(['start keycloak-init', 'die keycloak-init']);
+    expect(events).toEqual(['start keycloak-init', 'die keycloak-init']);
     const [hook] = await lastHooks();
-    expect(shortly(hook ? [hook] : [])).toEqual([['post_update', 'failed', 'job keycloak-init: failed']]);
+    expect(summarizeHooks(hook ? [hook] : [])).toEqual([['post_update', 'failed', 'job keycloak-init: failed']]);
     expect(hook?.actions[0]?.tail.join('\n')).toMatch(/unknown_error/);
   });
 
-  it('runs the phase that failed, and only that, when it is tried again', async () => {
+  it('retries only the failed phase', async () => {
     const before = servers();
-    const life = await lifeDuring(async () => expect((await apply()).code).toBe(0));
+    const events = await recordEventsDuring(async () => expect((await apply()).code).toBe(0));
     expect(servers()).toEqual(before);
-    expect(life.filter((line) => line.startsWith('start'))).toEqual(['start keycloak-init']);
-    expect(shortly(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
+    expect(events.filter((line) => line.startsWith('start'))).toEqual(['start keycloak-init']);
+    expect(summarizeHooks(await lastHooks())).toEqual([['post_update', 'halted', 'job keycloak-init: halted']]);
   });
 
-  it('brings the server back when the work in the middle fails; the next try recovers it', async () => {
+  it('restarts the servers when a job fails midway, and recovers on the next attempt', async () => {
     diverge();
     sql('alter table account add constraint none check (not temporary)');
     update();
     const failed = await apply();
     expect([failed.code, failed.err]).toEqual([1, expect.stringMatching(/keycloak-bootstrap-admin/)]);
     expect(statuses()).toEqual(['running', 'running']);
-    expect(shortly(await lastHooks())).toEqual([
+    expect(summarizeHooks(await lastHooks())).toEqual([
       [
         'post_update',
         'failed',
@@ -250,16 +261,16 @@ describe('keycloak', () => {
         'job keycloak-bootstrap-admin: failed',
       ],
     ]);
-    expect(isAdminRight()).toBe(false);
+    expect(adminPasswordMatches()).toBe(false);
     sql('alter table account drop constraint none');
     expect((await apply()).code).toBe(0);
-    expect(shortly(await lastHooks())).toEqual([
+    expect(summarizeHooks(await lastHooks())).toEqual([
       ['post_update', 'succeeded', ...SEQUENCE.map((name) => `${name}: done`)],
     ]);
-    expect(isAdminRight()).toBe(true);
+    expect(adminPasswordMatches()).toBe(true);
   });
 
-  it('is brought back and recovered by the controller that starts next when Windlass is killed while the server is down', async () => {
+  it('recovers after Windlass is killed while the servers are down', async () => {
     diverge();
     update();
     await fleet.killed(['apply', '--yes'], () => statuses().every((status) => status === 'exited'));
@@ -272,20 +283,20 @@ describe('keycloak', () => {
       await controller.kill('SIGTERM');
     }
     expect(statuses()).toEqual(['running', 'running']);
-    expect(isAdminRight()).toBe(true);
+    expect(adminPasswordMatches()).toBe(true);
     expect(accounts()).toEqual(['admin']);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   });
 
-  it('tells the password to nobody: not in the history, not in events, not in the plan', async () => {
+  it('never prints the password in history, events, render or plan', async () => {
     const password = adminPassword();
     expect(password.length).toBeGreaterThan(16);
-    for (const words of [
+    for (const args of [
       ['history', SSO, '-o', 'json'],
       ['events', '-o', 'json'],
       ['render', SSO],
     ])
-      expect((await fleet.windlass(...words)).out).not.toContain(password);
+      expect((await fleet.windlass(...args)).out).not.toContain(password);
     update();
     const planned = await fleet.windlass('plan', '--steps');
     expect(planned.code).toBe(0);

@@ -16,14 +16,14 @@ describe('the plan cache', () => {
     expect(cache.get(hosts.at('a'))).toBeUndefined();
   });
 
-  test('tells false from not known', () => {
+  test('distinguishes false from missing', () => {
     const cache = new PlanCache();
     expect(cache.bool(exists.at('a'))).toBeUndefined();
     cache.set(exists.at('a'), false);
     expect(cache.bool(exists.at('a'))).toBe(false);
   });
 
-  test('never mixes up two keys, though their names or parts be alike', () => {
+  test('keeps keys with equal names or parts separate', () => {
     const cache = new PlanCache();
     cache.set(planKey<number>('same'), 1);
     expect(cache.get(planKey<number>('same'))).toBeUndefined();
@@ -33,14 +33,14 @@ describe('the plan cache', () => {
     expect(cache.get(key.at('a/b'))).toBeUndefined();
   });
 
-  test('is not reached by a raw name', () => {
+  test('does not accept a plain string as a key', () => {
     // @ts-expect-error a key comes from planKey
     new PlanCache().get('host');
-    // @ts-expect-error a key knows what it holds
+    // @ts-expect-error a key fixes the type of its value
     new PlanCache().set(hosts, 7);
   });
 
-  test('loads once for all who ask meanwhile, and keeps the value', async () => {
+  test('shares one load between concurrent readers and caches the value', async () => {
     const cache = new PlanCache();
     let loads = 0;
     const load = async () => `load ${++loads}`;
@@ -52,7 +52,7 @@ describe('the plan cache', () => {
     expect(await cache.read(hosts, asked, load)).toBe('load 1');
   });
 
-  test('loads anew for a fresh look, which others then share', async () => {
+  test('reloads for a fresh context and caches the new value', async () => {
     const cache = new PlanCache();
     cache.set(hosts, 'old');
     expect(await cache.read(hosts, { fresh: true }, () => 'new')).toBe('new');
@@ -84,7 +84,7 @@ describe('the plan cache', () => {
     expect(cache.get(hosts)).toBe('set');
   });
 
-  test('is shared by probe and execute, so that both look once', async () => {
+  test('is shared by probe and execute, so a value is loaded once', async () => {
     let looks = 0;
     const plan = planOf([
       step('s', [], {
@@ -102,8 +102,8 @@ describe('the plan cache', () => {
   });
 });
 
-describe('what is registered for closing', () => {
-  test('is closed in reverse, exactly once, all of it even when one fails', async () => {
+describe('a registered resource', () => {
+  test('is closed once, in reverse order, even if another fails to close', async () => {
     const cache = new PlanCache();
     const closed: string[] = [];
     cache.registerCloser(() => closed.push('first'));
@@ -118,7 +118,7 @@ describe('what is registered for closing', () => {
     expect(errors.map((error) => error.message)).toEqual(['stuck']);
   });
 
-  test('too late is closed at once', async () => {
+  test('is closed immediately if the run has ended', async () => {
     const cache = new PlanCache();
     await cache.close();
     let closed = 0;
@@ -142,7 +142,7 @@ describe('what is registered for closing', () => {
     expect(closed).toEqual(['closed']);
   });
 
-  test('and cannot be closed fails a run that was well, and does not hide the error of one that was not', async () => {
+  test('that fails to close fails a successful run but does not hide an earlier error', async () => {
     const failing = (boom?: Error) =>
       planOf([
         step('s', [], {
@@ -160,7 +160,7 @@ describe('what is registered for closing', () => {
     expect((await failing(new Error('boom'))).error?.message).toBe('boom');
   });
 
-  test('by a probe alone is closed by it, unless the cache was given to it', async () => {
+  test('is closed by a probe unless the caller supplied the cache', async () => {
     let closed = 0;
     const plan = planOf([
       step('s', [], {

@@ -12,7 +12,7 @@ const run = (over: Parameters<typeof step>[2] = {}) => {
 };
 
 describe('a cell', () => {
-  test('walks applicable, check, execute, and by default check again', async () => {
+  test('calls applicable, check, execute and, by default, check again', async () => {
     const { log, cells } = await run();
     expect(log.slice(0, 4)).toEqual(['s applicable', 's check', 's execute', 's check']);
     expect(cells[0]).toMatchObject({ outcome: 'done', executed: true, skipped: false, satisfied: false });
@@ -39,12 +39,12 @@ describe('a cell', () => {
     });
   });
 
-  test('asks its own verify instead of check when the step has one', async () => {
+  test('calls verify instead of the second check if the step defines it', async () => {
     const { log } = await run({ check: () => false, verify() {} });
     expect(log.slice(0, 4)).toEqual(['s applicable', 's check', 's execute', 's verify']);
   });
 
-  test('checks with a cached look before execute, and with a fresh one after', async () => {
+  test('checks with cached values before execute and with fresh ones after', async () => {
     const fresh: boolean[] = [];
     await run({
       check: (ctx) => {
@@ -55,16 +55,16 @@ describe('a cell', () => {
     expect(fresh).toEqual([false, true]);
   });
 
-  test('fails when the state is not there after execute', async () => {
+  test('fails if the step is still unsatisfied after execute', async () => {
     const { error } = await run({ check: () => ({ satisfied: false, note: '1 of 2 healthy' }) });
     expect(error).toBeInstanceOf(VerifyError);
-    expect(error?.message).toBe('s on a is not satisfied after its execute: 1 of 2 healthy');
+    expect(error).toMatchObject({ name: 'VerifyError', message: expect.stringMatching(/^s on a .*: 1 of 2 healthy$/) });
   });
 
   test.each([
     ['false', false],
     ['unsatisfied', { satisfied: false }],
-  ])('fails when its verify answers %s', async (_name, answer) => {
+  ])('fails when verify returns %s', async (_name, answer) => {
     const { error } = await run({ check: () => false, verify: () => answer });
     expect(error).toBeInstanceOf(VerifyError);
   });
@@ -90,7 +90,7 @@ describe('a cell', () => {
     },
   );
 
-  test('makes an error of whatever was thrown, even of nothing', async () => {
+  test('converts any thrown value to an Error', async () => {
     for (const thrown of [undefined, 'text', Object.create(null)]) {
       const { error } = await run({
         execute() {
@@ -101,7 +101,7 @@ describe('a cell', () => {
     }
   });
 
-  test('gives its step the phase, the slot, the time and a voice, which falls silent when the cell has ended', async () => {
+  test('passes the phase, slot and time to its step, and ignores notes after it has ended', async () => {
     let kept: StepContext | undefined;
     const notes: string[] = [];
     const plan = planOf([

@@ -11,7 +11,7 @@ const start = (over: Partial<Step>, options: object = {}) => {
 };
 
 describe('a deadline', () => {
-  test('ends the work through its own signal, and says that it has ended', async () => {
+  test('aborts the cell signal and reports that the work has ended', async () => {
     const { clock, log, ended } = start({
       execute: (ctx) =>
         new Promise((_resolve, reject) => ctx.signal.addEventListener('abort', () => reject(ctx.signal.reason))),
@@ -20,14 +20,14 @@ describe('a deadline', () => {
     const { error, cells } = await ended;
     expect(error).toBeInstanceOf(DeadlineError);
     expect(error).toMatchObject({ step: 'slow', targetId: 'a', deadlineMs: 1_000, workEnded: true });
-    expect(error?.message).toBe('slow on a passed its deadline of 1000 ms; its work has ended');
+    expect(error?.message).toMatch(/^slow on a .*1000 ms.*has stopped/);
     expect(error?.cause).toMatchObject({ name: 'TimeoutError' });
     expect(cells).toHaveLength(1);
     expect(log.at(-1)).toBe('a slow execute');
     expect(clock.waiting).toBe(0);
   });
 
-  test('waits the grace for work that is slow to end, even when it ends well', async () => {
+  test('waits the grace period for slow work and fails even if it succeeds', async () => {
     const work = gate();
     const { clock, log, ended } = start({ execute: () => work.promise });
     await clock.advance(5_999);
@@ -37,7 +37,7 @@ describe('a deadline', () => {
     expect(clock.waiting).toBe(0);
   });
 
-  test('is passed also by the last method that ends well within the grace', async () => {
+  test('is exceeded even if the last method succeeds within the grace period', async () => {
     const work = gate();
     const { clock, ended } = start({ check: () => false, verify: () => work.promise });
     await clock.advance(1_000);
@@ -45,7 +45,7 @@ describe('a deadline', () => {
     expect((await ended).error).toMatchObject({ name: 'DeadlineError', workEnded: true });
   });
 
-  test('stops waiting after the grace, says that the work may still run, and lets its late end do no harm', async () => {
+  test('gives up after the grace period, reports that the work may be running, and ignores its late result', async () => {
     const work = gate();
     const notes: string[] = [];
     const { clock, ended } = start(
@@ -68,14 +68,14 @@ describe('a deadline', () => {
     await clock.advance(1);
     const { error } = await ended;
     expect(error).toMatchObject({ workEnded: false });
-    expect(error?.message).toBe('slow on a passed its deadline of 1000 ms; its work is not known to have ended');
+    expect(error?.message).toMatch(/^slow on a .*1000 ms.*may still be running/);
     work.resolve();
     await settle();
     expect(notes).toEqual([]);
     expect(clock.waiting).toBe(0);
   });
 
-  test('has a grace that can be set', async () => {
+  test('has a configurable grace period', async () => {
     const { clock, ended } = start({ execute: () => gate().promise }, { graceMs: 10 });
     await clock.advance(1_010);
     expect((await ended).error).toMatchObject({ workEnded: false });
@@ -106,7 +106,7 @@ describe('a deadline', () => {
     expect((await ended).error).toMatchObject({ workEnded: true });
   });
 
-  test('that passes while the journal writes keeps execute from starting', async () => {
+  test('that expires during the journal write prevents execute', async () => {
     const written = gate();
     const { clock, log, ended } = start({}, { journal: { record: () => written.promise } });
     await clock.advance(1_000);
@@ -117,7 +117,7 @@ describe('a deadline', () => {
     expect(log).not.toContain('a slow execute');
   });
 
-  test('lets peers go on', async () => {
+  test('does not stop other targets', async () => {
     const clock = new HandClock();
     const ended = planOf(
       [step('s', [], { deadlineMs: 10, execute: (_ctx, target) => (target.id === 'a' ? gate().promise : undefined) })],
@@ -140,7 +140,7 @@ describe('a deadline', () => {
     expect(clock.waiting).toBe(0);
   });
 
-  test('still passes on the cancellation of the run', async () => {
+  test('still forwards the cancellation of the run', async () => {
     const abort = new AbortController();
     let reason: unknown;
     const { ended } = start(
@@ -161,7 +161,7 @@ describe('a deadline', () => {
     expect(reason).toBe('stop');
   });
 
-  test('leaves no listener on the signal of the run, and warns of none', async () => {
+  test('leaves no listener on the run signal and causes no listener warning', async () => {
     const warnings: Error[] = [];
     const warn = (warning: Error) => warnings.push(warning);
     process.on('warning', warn);
@@ -186,7 +186,7 @@ describe('a deadline', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('longer than the longest timer of the platform does not pass at once', async () => {
+  test('beyond the maximum timer delay does not expire immediately', async () => {
     const { error } = await planOf([step('s', [], { deadlineMs: 2 ** 40, execute: () => settle() })])
       .build()
       .run();

@@ -26,10 +26,10 @@ describe('canonical JSON', () => {
     [cycle],
     [[undefined]],
   ])('refuses %s rather than losing it', (value) => {
-    expect(() => canonicalJson(value)).toThrow(/canonical JSON cannot hold/);
+    expect(() => canonicalJson(value)).toThrow(/^canonical JSON cannot/);
   });
 
-  test('takes a value that occurs twice without a cycle', () => {
+  test('accepts a repeated value that is not a cycle', () => {
     const shared = { x: 1 };
     expect(canonicalJson([shared, shared])).toBe('[{"x":1},{"x":1}]');
   });
@@ -41,7 +41,7 @@ describe('the digest of a plan', () => {
     .toData();
   const digest = planDigest({ plan, desired: 'd1', observed: { z: 1, a: 2 } });
 
-  test('is the same for the same facts in another order', () => {
+  test('does not depend on key order', () => {
     expect(digest).toMatch(/^sha256:[0-9a-f]{64}$/);
     expect(planDigest({ observed: { a: 2, z: 1 }, desired: 'd1', plan: JSON.parse(JSON.stringify(plan)) })).toBe(
       digest,

@@ -1,4 +1,4 @@
-// The runnable example of src/engine/README.md: files with a wanted content, in a folder of their own.
+// The runnable example from src/engine/README.md, which ensures that files have the desired content.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ interface Wanted {
   readonly content: string;
 }
 
-// what a file holds now: read once for probe, check and every later step, and again after an execute
+// Caches a file's content. It is read once for the probe and all checks, and again after an execute.
 const contents = planKey<string | null>('content of a file');
 
 const writeContent: Step<Wanted> = {
@@ -48,7 +48,7 @@ const planFor = (folder: string) => {
   return plan;
 };
 
-test('a plan makes true what is not yet so, and the second run finds nothing to do', async () => {
+test('a plan writes the files that differ, and a second run changes nothing', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'plan-example-'));
   try {
     await writeFile(join(folder, 'two.txt'), 'old');

@@ -1,9 +1,9 @@
-// Things that the engine's tests share: a clock moved by hand, and steps that write down what was asked of them.
+// Shared fixtures for the plan engine tests: a manual clock, and steps that log their calls.
 import type { Clock } from '../../src/engine/clock.ts';
 import { Plan } from '../../src/engine/plan.ts';
 import type { Step, Target } from '../../src/engine/step.ts';
 
-/** Lets everything that is ready run, without real time. */
+/** Runs pending callbacks without waiting for real time to pass. */
 export const settle = async () => {
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
 };

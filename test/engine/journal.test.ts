@@ -10,7 +10,7 @@ const journal = (log: (string | JournalRecord)[]) => ({
 });
 
 describe('the journal', () => {
-  test('has the start before execute and the end after verify', async () => {
+  test('records the start before execute and the end after verify', async () => {
     const log: string[] = [];
     await planOf([step('s', log, { check: () => false, verify() {} })])
       .build()
@@ -25,7 +25,7 @@ describe('the journal', () => {
     ]);
   });
 
-  test('is told the plan, the phase, the time and the error', async () => {
+  test('receives the plan, phase, time and error', async () => {
     const entries: JournalRecord[] = [];
     const plan = planOf([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]).build();
     await plan.run({
@@ -40,7 +40,7 @@ describe('the journal', () => {
     ]);
   });
 
-  test('says nothing of cells that change nothing', async () => {
+  test('omits cells that change nothing', async () => {
     const log: string[] = [];
     await planOf([step('s', [], { check: () => true }), step('t', [], { applicable: () => false })])
       .build()
@@ -48,7 +48,7 @@ describe('the journal', () => {
     expect(log).toEqual([]);
   });
 
-  test('says nothing of a cell that was cancelled while it checked', async () => {
+  test('omits a cell that was cancelled during its check', async () => {
     const log: string[] = [];
     const abort = new AbortController();
     const check = () => {
@@ -68,7 +68,10 @@ describe('the journal', () => {
       .build()
       .run({ journal: { record: () => Promise.reject(cause) } });
     expect(error).toBeInstanceOf(JournalError);
-    expect(error?.message).toBe('the journal did not take the start of s on a: disk full');
+    expect(error).toMatchObject({
+      entry: { event: 'start', step: 's', target: 'a' },
+      message: expect.stringContaining('disk full'),
+    });
     expect(error?.cause).toBe(cause);
     expect(log).not.toContain('a s execute');
   });
@@ -89,7 +92,7 @@ describe('the journal', () => {
     expect((await broken.run({ journal: failsAtEnd })).error?.message).toBe('boom');
   });
 
-  test('learns that work past its deadline may still run', async () => {
+  test('records that work past its deadline may still be running', async () => {
     const log: string[] = [];
     const clock = new HandClock();
     const ended = planOf([step('s', [], { deadlineMs: 5, execute: () => gate().promise })])

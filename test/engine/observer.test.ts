@@ -62,7 +62,7 @@ describe('observers', () => {
     expect(seen).toEqual(whole);
   });
 
-  test('are called as methods of themselves', async () => {
+  test('are called with `this` bound to the observer', async () => {
     class Counting implements Observer {
       count = 0;
       onStepEnd() {
@@ -74,7 +74,7 @@ describe('observers', () => {
     expect(counting.count).toBe(1);
   });
 
-  test('hear the notes of a barrier', async () => {
+  test('receive the notes of a barrier', async () => {
     const seen: string[] = [];
     const waiting = planOf([step('s')]);
     waiting.phases[0]!.barrier = { name: 'ready', evaluate: (ctx) => ctx.note('1 of 2') };

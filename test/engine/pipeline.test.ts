@@ -36,13 +36,13 @@ describe('the pipeline', () => {
     expect(outcome.cells.map((cell) => cell.outcome)).toEqual(['done']);
   });
 
-  test('takes silence for yes when nobody is there to confirm', async () => {
+  test('executes without asking if no confirm callback is given', async () => {
     const { log, plan } = setUp();
     await execWithConfirm(plan);
     expect(log).toContain('a s execute');
   });
 
-  test('executes nothing when declined, and says so with its own error', async () => {
+  test('executes nothing and throws DeclinedError when declined', async () => {
     const { log, plan } = setUp();
     expect(await errorOf(execWithConfirm(plan, { confirm: () => false }))).toBeInstanceOf(DeclinedError);
     expect(log).not.toContain('a s execute');
@@ -67,7 +67,7 @@ describe('the pipeline', () => {
     expect(log.at(-1)).toBe('test\n└─ only\n   └─ a\n      └─ …\n1 would e…\n');
   });
 
-  test('rejects with what is wrong with the plan, the question or the run', async () => {
+  test('rejects with the error from the build, the confirmation or the run', async () => {
     expect(await errorOf(execWithConfirm(new Plan()))).toBeInstanceOf(BuildError);
     const asked = execWithConfirm(setUp().plan, { confirm: () => Promise.reject(new Error('no terminal')) });
     expect((await errorOf(asked)).message).toBe('no terminal');

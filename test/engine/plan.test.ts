@@ -56,7 +56,7 @@ describe('a plan that is built', () => {
     [
       'a step that is nothing',
       (_, phase) => phase.addStep(undefined as unknown as Step),
-      'phase "only" has a step that is nothing',
+      'phase "only" has a null or undefined step',
     ],
     [
       'a step that touches an unknown thing',
@@ -86,7 +86,7 @@ describe('a plan that is built', () => {
     [
       'a barrier without a name',
       (_, phase) => Object.assign(phase, { barrier: { name: '', evaluate() {} } }),
-      'phase "only" has a barrier without a name or evaluate',
+      'phase "only" has a barrier without a name or evaluate method',
     ],
   ])('is refused for %s', (_name, change, problem) => {
     expect(broken(change)).toEqual([problem]);
@@ -98,7 +98,7 @@ describe('a plan that is built', () => {
     expect(problems(plan)).toHaveLength(3);
   });
 
-  test('has a concurrency of 4 unless it says otherwise', () => {
+  test('has a default concurrency of 4', () => {
     const plan = new Plan();
     plan
       .addPhase('p')
@@ -107,7 +107,7 @@ describe('a plan that is built', () => {
     expect(plan.build().phases[0]!.concurrency).toBe(4);
   });
 
-  test('reports planning once per phase and step, whatever the number of targets, even past a watcher that throws', () => {
+  test('reports planning once per phase and step, even if an observer throws', () => {
     const plan = planOf([new NoopStep('one'), new NoopStep('two')], ['a', 'b', 'c']);
     plan
       .addPhase('later')
@@ -123,7 +123,7 @@ describe('a plan that is built', () => {
     expect(seen).toEqual(['only/one', 'only/two', 'later/one']);
   });
 
-  test('does not see what is done to the builder afterwards', () => {
+  test('is unaffected by later changes to the builder', () => {
     const plan = planOf([new NoopStep('look')]);
     const built = plan.build();
     plan.phases[0]!.addTargets(...targets('b'));
@@ -168,23 +168,23 @@ describe('a plan as data', () => {
       { operation: 'x', phases: [{ name: 'p', steps: ['up'], targets: targets('a'), barrier: 'none' }] },
       'phase "p" names the barrier "none", which is unknown; known: all-ready',
     ],
-    ['null', null, 'it is not {operation, phases: [{name, steps, targets}]}'],
+    ['null', null, 'expected {operation, phases: [{name, steps, targets}]}'],
     [
       'another shape',
       { operation: 'x', phases: [{ name: 'p', steps: 'up', targets: [] }] },
-      'it is not {operation, phases: [{name, steps, targets}]}',
+      'expected {operation, phases: [{name, steps, targets}]}',
     ],
   ])('is refused for %s', (_name, value, problem) => {
     expect(() => Plan.fromData(value as PlanData, registry)).toThrow(BuildError);
     expect(() => Plan.fromData(value as PlanData, registry)).toThrow(problem);
   });
 
-  test('is refused for a concurrency that is no number', () => {
+  test('is refused for a non-numeric concurrency', () => {
     const odd = { operation: 'x', phases: [{ name: 'p', steps: ['up'], targets: targets('a'), concurrency: '2' }] };
     expect(() => Plan.fromData(odd as unknown as PlanData, registry).build()).toThrow('has concurrency 2');
   });
 
-  test('is refused when its registry holds a name twice', () => {
+  test('is refused if its registry has a duplicate name', () => {
     expect(() => Plan.fromData(data, { ...registry, steps: [...registry.steps, new NoopStep('up')] })).toThrow(
       'the registry has two steps called "up"',
     );

@@ -30,7 +30,7 @@ const everyStatus = (log: string[] = []) => {
 };
 
 describe('a probe', () => {
-  test('names every status exactly, goes on past errors, and changes nothing', async () => {
+  test('reports every status, continues after errors and changes nothing', async () => {
     const log: string[] = [];
     const preview = await everyStatus(log).probe({ skipPhases: ['layer 2'] });
     const row = ['satisfied', 'will execute', 'not applicable', 'applicable: no such node', 'check: engine is down'];
@@ -40,14 +40,14 @@ describe('a probe', () => {
     expect(countPreview(preview)).toEqual({ execute: 2, satisfied: 2, notApplicable: 2, skipped: 1, errors: 4 });
   });
 
-  test('of a dry run says would execute', async () => {
+  test('reports `would execute` in a dry run', async () => {
     const preview = await planOf([step('s')])
       .build()
       .probe({ dryRun: true });
     expect(preview).toEqual([{ phase: 'only', targetId: 'a', step: 's', touches: 'runtime', status: 'would execute' }]);
   });
 
-  test('carries title, note, detail and error along', async () => {
+  test('includes the title, note, detail and error', async () => {
     const [seen, broken] = await planOf([
       step('s', [], { title: 'See', touches: 'data', check: () => ({ satisfied: true, note: 'n', detail: [1] }) }),
       step('t', [], { check: fail('x') }),
@@ -58,7 +58,7 @@ describe('a probe', () => {
     expect(broken?.error?.message).toBe('x');
   });
 
-  test('that is cancelled rejects and asks nothing more', async () => {
+  test('rejects and stops checking when cancelled', async () => {
     const abort = new AbortController();
     const log: string[] = [];
     const plan = planOf([

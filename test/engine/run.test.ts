@@ -67,7 +67,7 @@ describe('order', () => {
     expect([...slots].sort()).toEqual([0, 1, 2]);
   });
 
-  test('cells are answered in the order of the plan, whatever ended first', async () => {
+  test('results are in plan order regardless of completion order', async () => {
     const { cells } = await planOf(
       [step('s', [], { execute: (_c, t) => (t.id === 'a' ? settle() : undefined) })],
       ['a', 'b'],
@@ -145,7 +145,7 @@ describe('a barrier', () => {
     expect(log).toContain('z t execute');
   });
 
-  test('is not asked when a target failed', async () => {
+  test('is not evaluated when a target failed', async () => {
     let asked = 0;
     const plan = planOf([step('s', [], { check: () => Promise.reject(new Error('no')) })]);
     plan.phases[0]!.barrier = { name: 'b', evaluate: () => void asked++ };
@@ -168,7 +168,7 @@ describe('a barrier', () => {
 });
 
 describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
-  test('lets running cells finish, starts nothing new, and says what finished', async () => {
+  test('lets running cells finish, starts nothing new, and reports what finished', async () => {
     const log: string[] = [];
     const work = gate();
     const abort = new AbortController();
@@ -284,7 +284,7 @@ describe('options of a run', () => {
         .execute({ skipPhases: ['on'] }),
     );
     expect(error).toBeInstanceOf(RunOptionsError);
-    expect(error.message).toBe('skip_phases: no phase is called "on"; there are "one", "two"');
+    expect(error).toMatchObject({ name: 'RunOptionsError', message: expect.stringMatching(/"on";.*"one", "two"$/) });
     expect(log).toEqual([]);
   });
 

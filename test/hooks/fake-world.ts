@@ -1,5 +1,4 @@
-// A world for hooks: services with counts, job containers that follow scripts, a journal that survives, and a process that can die at
-// any call. Time is simulated; everything else is memory.
+// In-memory hook ports with scripted jobs, a simulated clock, and a journal that survives a crash at any call.
 import { SimulatedClock } from '../../src/adapters/clock/simulated-clock.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { HookAction } from '../../src/core/hook/action.ts';
@@ -21,7 +20,7 @@ import { node } from '../../src/refs/node.ts';
 import { createRefs } from '../../src/refs/registry.ts';
 import { stack } from '../../src/refs/stack.ts';
 
-/** Not a Fault: what a process that is gone cannot catch. */
+/** Simulates a crash. It is not a Fault, because a crashed process cannot handle errors. */
 export class CrashError extends Error {
   override readonly name = 'CrashError';
 }
@@ -30,11 +29,11 @@ export interface JobScript {
   readonly lines?: readonly string[] | Iterable<string>;
   readonly exitCode?: number;
   readonly durationMs?: number;
-  /** What it prints when it is told to end. */
+  /** The lines that the job prints when it is killed. */
   readonly lastWords?: readonly string[];
   /** A kill has no effect. */
   readonly unkillable?: boolean;
-  /** What it does to the world when it ends. */
+  /** A side effect that runs when the job exits. */
   readonly effect?: (world: FakeWorld) => void;
 }
 
@@ -53,28 +52,28 @@ export const at = (text: string): LogLine => ({ stream: 'stdout', text });
 
 export class FakeWorld {
   readonly clock = new SimulatedClock({ seed: 1 });
-  /** What survives a crash of the controller. */
+  /** The running replicas of each service. Like the other state here, they survive a controller crash. */
   readonly counts = new Map<string, number>();
-  /** Containers there are, running or not. */
+  /** The number of containers of each service, including stopped ones. */
   readonly there = new Map<string, number>();
   readonly containers = new Map<string, FakeContainer>();
   readonly runs = new Map<string, string>();
   readonly ran = new Map<string, RanOnce>();
   readonly logs = new Map<string, KeptLog>();
-  /** What happened to the world, in order. */
+  /** The observable effects, in order. */
   readonly story: string[] = [];
   readonly scripts = new Map<string, JobScript | ((world: FakeWorld, request: JobRequest) => JobScript)>();
   reachable = true;
   unhealthy: string[] = [];
-  /** Answers instead of an effect. */
+  /** Makes a scale call fail if it returns a Fault. */
   scaleFault: ((service: string, count: number) => Fault | null) | null = null;
   removeFault: ((service: string) => Fault | null) | null = null;
   exec: (command: readonly string[], signal: AbortSignal) => Promise<number> | number = () => 0;
   httpStatus = 200;
-  /** Runs at each call, before its effect: people, outages. */
+  /** Runs before each call takes effect, so that a test can inject manual changes and outages. */
   onCall: (name: string) => void = () => {};
   calls = 0;
-  /** That was planned last. */
+  /** The phase that was planned most recently. */
   phase: HookPhase = 'post_install';
   process = new FakeProcess(this, null);
 
@@ -85,7 +84,7 @@ export class FakeWorld {
     }
   }
 
-  /** The process is gone, a new one begins; it dies at the `crashAt`-th of its calls, before or after the effect. */
+  /** Replaces the process with a new one, which crashes before or after call number `crash.at`. */
   restart(crash: { readonly at: number; readonly when: 'before' | 'after' } | null = null): FakeProcess {
     this.process.dead = true;
     this.process = new FakeProcess(this, crash);
@@ -93,25 +92,27 @@ export class FakeWorld {
   }
 
   settle(): void {
-    for (const one of this.containers.values())
-      if (one.state === 'running' && one.endsAtMs <= this.clock.nowMs()) {
-        one.state = 'ended';
-        one.exitCode = one.script.exitCode ?? 0;
-        this.story.push(`${one.job} ended ${one.exitCode}`);
-        one.script.effect?.(this);
+    for (const container of this.containers.values())
+      if (container.state === 'running' && container.endsAtMs <= this.clock.nowMs()) {
+        container.state = 'ended';
+        container.exitCode = container.script.exitCode ?? 0;
+        this.story.push(`${container.job} ended ${container.exitCode}`);
+        container.script.effect?.(this);
       }
   }
 
   running(): readonly string[] {
     this.settle();
-    return [...this.containers.values()].filter((one) => one.state === 'running').map((one) => one.job);
+    return [...this.containers.values()]
+      .filter((container) => container.state === 'running')
+      .map((container) => container.job);
   }
 
   journaled(): readonly HookState[] {
     return [...this.runs.values()].map((text) => JSON.parse(text) as HookState);
   }
 
-  /** Lets time pass until the work ends, or nothing moves any more. */
+  /** Advances the clock until the work finishes, and throws if it stalls. */
   async run<T>(work: Promise<T>): Promise<T> {
     let ended = false;
     const end = () => {
@@ -122,7 +123,7 @@ export class FakeWorld {
       await new Promise((resolve) => setImmediate(resolve));
       if (ended) return work;
       const next = this.clock.nextWakeMs();
-      if (next === null && turns > 50) throw new Error('nothing moves any more');
+      if (next === null && turns > 50) throw new Error('the work stalled with no pending timers');
       if (next !== null) {
         turns = 0;
         await this.clock.advance(Math.max(0, next - this.clock.nowMs()));
@@ -130,17 +131,17 @@ export class FakeWorld {
     }
   }
 
-  /** Like `run`, and stops when the process dies. Null when it did. */
+  /** Works like `run`, but returns null if the process crashes. */
   async runOrDie<T>(work: Promise<T>): Promise<T | null> {
     const { process } = this;
-    const death = new Promise<null>((resolve) => {
+    const crash = new Promise<null>((resolve) => {
       process.onDeath = () => resolve(null);
     });
     const alive = work.catch((error: unknown) => {
       if (error instanceof CrashError) return null;
       throw error;
     });
-    return this.run(Promise.race([alive, death]));
+    return this.run(Promise.race([alive, crash]));
   }
 
   jobs(declared: Readonly<Record<string, Partial<Job>>>): ReadonlyMap<string, JobSpec> {
@@ -186,7 +187,7 @@ export const RUN: HookRun = {
   attempt: 1,
 };
 
-/** One life of the controller. */
+/** One controller process, from its start to its crash. */
 export class FakeProcess {
   readonly world: FakeWorld;
   readonly crash: { readonly at: number; readonly when: 'before' | 'after' } | null;
@@ -205,23 +206,23 @@ export class FakeProcess {
     this.onDeath();
   }
 
-  #die(): never {
+  #throwCrash(): never {
     this.die();
-    throw new CrashError('the process is dead');
+    throw new CrashError('the process has crashed');
   }
 
   enter(name: string): () => void {
-    if (this.dead) throw new CrashError('the process is dead');
+    if (this.dead) throw new CrashError('the process has crashed');
     this.calls++;
     this.world.calls++;
     this.world.settle();
     this.world.onCall(name);
-    if (this.dead) throw new CrashError('the process is dead');
+    if (this.dead) throw new CrashError('the process has crashed');
     const isHere = this.crash?.at === this.calls;
-    if (isHere && this.crash?.when === 'before') this.#die();
+    if (isHere && this.crash?.when === 'before') this.#throwCrash();
     return () => {
-      if (this.dead) throw new CrashError('the process is dead');
-      if (isHere) this.#die();
+      if (this.dead) throw new CrashError('the process has crashed');
+      if (isHere) this.#throwCrash();
     };
   }
 
@@ -229,7 +230,7 @@ export class FakeProcess {
     await Promise.resolve();
     const leave = this.enter(name);
     if (signal.aborted) throw new Fault('CANCELLED', 'cancelled', { cause: signal.reason });
-    if (!this.world.reachable) throw new Fault('ENGINE_UNREACHABLE', 'the engine is away');
+    if (!this.world.reachable) throw new Fault('ENGINE_UNREACHABLE', 'no engine connection');
     const result = await effect();
     leave();
     return result;
@@ -279,7 +280,7 @@ export class FakeProcess {
       }),
     numbers: (service, signal) =>
       this.#call('numbers', signal, () =>
-        Array.from({ length: this.world.there.get(service) ?? 0 }, (_, at) => at + 1),
+        Array.from({ length: this.world.there.get(service) ?? 0 }, (_, index) => index + 1),
       ),
     removeOthers: (service, numbers, signal) =>
       this.#call('removeOthers', signal, () => {
@@ -292,9 +293,9 @@ export class FakeProcess {
       this.#call('startJob', signal, () => {
         const { containers, scripts, clock, story } = this.world;
         if (containers.has(request.name)) return;
-        for (const [name, one] of containers) if (one.owner === request.owner) containers.delete(name);
-        const told = scripts.get(request.job.name) ?? {};
-        const script = typeof told === 'function' ? told(this.world, request) : told;
+        for (const [name, container] of containers) if (container.owner === request.owner) containers.delete(name);
+        const configured = scripts.get(request.job.name) ?? {};
+        const script = typeof configured === 'function' ? configured(this.world, request) : configured;
         story.push(`${request.job.name} started`);
         containers.set(request.name, {
           name: request.name,
@@ -314,8 +315,8 @@ export class FakeProcess {
         for (const line of found.script.lines ?? []) onLine(at(line));
         while (found.state !== 'ended') {
           await this.world.clock.sleep(Math.min(1_000, Math.max(1, found.endsAtMs - this.world.clock.nowMs())), signal);
-          if (this.dead) throw new CrashError('the process is dead');
-          if (!this.world.reachable) throw new Fault('ENGINE_UNREACHABLE', 'the engine is away');
+          if (this.dead) throw new CrashError('the process has crashed');
+          if (!this.world.reachable) throw new Fault('ENGINE_UNREACHABLE', 'no engine connection');
           this.world.settle();
         }
         if (found.exitCode === 137) for (const line of found.script.lastWords ?? []) onLine(at(line));

@@ -14,7 +14,7 @@ function memory() {
   };
 }
 
-it('keeps runs until they are cleared, and logs beyond', () => {
+it('keeps runs until they are cleared, and keeps their logs afterwards', () => {
   const journal = storeJournal(memory());
   const state = { version: 1, run: RUN } as unknown as HookState;
   expect(journal.load('k')).toBeNull();
@@ -25,13 +25,13 @@ it('keeps runs until they are cleared, and logs beyond', () => {
   expect(journal.all()).toEqual([state]);
   journal.clear('k');
   expect(journal.all()).toEqual([]);
-  expect(journal.logs('sso', 'post_install').map((one) => one.id)).toEqual(['3', '3/then/1', '10']);
+  expect(journal.logs('sso', 'post_install').map((log) => log.id)).toEqual(['3', '3/then/1', '10']);
   journal.clearLogs(RUN);
   expect(journal.logs('sso', 'post_install')).toEqual([]);
   expect(journal.logs('sso', 'post_update')).toEqual([{ id: '1', name: 'job', text: 'other' }]);
 });
 
-it('remembers `once` for the newest wording of an action only', () => {
+it('keeps the `once` marker only for the latest definition of an action', () => {
   const journal = storeJournal(memory());
   const ran = { digest: 'd', halted: false, outputs: {} };
   journal.saveRanOnce('sso/post_install/3/aaa', ran);

@@ -1,4 +1,4 @@
-// What docs/hooks.md says is true: it names every phase, action, key and job field, its limits are the code's, its example runs.
+// Checks docs/hooks.md against the code: its phases, actions, fields and limits, and that its example runs.
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -11,36 +11,36 @@ import { SimHouse } from '../sim/sim-house.ts';
 
 const HOOKS = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/hooks.md'), 'utf8');
 const prose = HOOKS.replaceAll(/```[\s\S]*?```/g, '');
-const words = new Set([...prose.matchAll(/`([^`]+)`/g)].flatMap((match) => match[1]!.split(/[:\s]/)));
+const terms = new Set([...prose.matchAll(/`([^`]+)`/g)].flatMap((match) => match[1]!.split(/[:\s]/)));
 const examples = [...HOOKS.matchAll(/```yaml\n([\s\S]*?)```/g)].map((match) => match[1]!);
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
-describe('the page about hooks', () => {
+describe('the hooks documentation', () => {
   it('names every phase', () => {
-    const told = new Set([
-      ...words,
-      ...OPERATIONS.flatMap((one) => (words.has(one) ? [`pre_${one}`, `post_${one}`] : [])),
+    const documented = new Set([
+      ...terms,
+      ...OPERATIONS.flatMap((operation) => (terms.has(operation) ? [`pre_${operation}`, `post_${operation}`] : [])),
     ]);
-    expect(PHASES.filter((phase) => !told.has(phase))).toEqual([]);
+    expect(PHASES.filter((phase) => !documented.has(phase))).toEqual([]);
   });
 
-  it('names every action and the keys that all have', () => {
-    expect(ACTIONS.filter((verb) => !words.has(verb))).toEqual([]);
+  it('names every action and the common keys', () => {
+    expect(ACTIONS.filter((verb) => !terms.has(verb))).toEqual([]);
     const keys = ['name', 'timeout', 'retries', 'on_failure', 'weight', 'once'];
-    expect(keys.filter((key) => !words.has(key))).toEqual([]);
+    expect(keys.filter((key) => !terms.has(key))).toEqual([]);
   });
 
   it('names every field of a job', () => {
     const { properties } = schemaOf('Job') as { readonly properties: Readonly<Record<string, unknown>> };
     const fields = Object.keys(properties).filter((key) => key !== 'apiVersion' && key !== 'kind');
-    expect(fields.filter((key) => !words.has(key))).toEqual([]);
+    expect(fields.filter((key) => !terms.has(key))).toEqual([]);
   });
 
-  it('tells the limits that hold', () => {
+  it('states the actual limits', () => {
     const { $defs, properties } = schemaOf('Stack') as {
       readonly $defs: unknown;
       readonly properties: Readonly<
@@ -49,15 +49,15 @@ describe('the page about hooks', () => {
     };
     expect($defs).toBeDefined();
     const actions = properties['hooks']?.properties?.['test']?.maxItems;
-    const many = (count: number, name: (at: number) => string) => {
+    const logLines = (count: number, name: (index: number) => string) => {
       const log = new ActionLog((text) => text);
-      for (let at = 0; at < count; at++) log.take({ stream: 'stdout', text: name(at) });
+      for (let index = 0; index < count; index++) log.take({ stream: 'stdout', text: name(index) });
       return log.text();
     };
-    const lines = many(10_000, (at) => `${at}`)
+    const lines = logLines(10_000, (index) => `${index}`)
       .split('\n')
       .filter((line) => /^\d+$/.test(line)).length;
-    const bytes = Buffer.byteLength(many(1_000, () => 'x'.repeat(1_000)));
+    const bytes = Buffer.byteLength(logLines(1_000, () => 'x'.repeat(1_000)));
     const { retries } = (
       $defs as {
         readonly action: {
@@ -80,11 +80,11 @@ describe('the page about hooks', () => {
     const [stack = '', job = ''] = examples;
     expect(checkText('Job', 'migrate.job.yaml', job).diagnostics).toEqual([]);
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     const image = (version: number) => ({
       'stacks/shop/compose.yaml': `services:\n  web:\n    image: windlass-test/web:${version}\n  worker:\n    image: windlass-test/busybox:1\n`,
     });
-    // The simulated engine knows a few words of a shell only.
+    // The simulated engine supports only a few shell commands.
     const script = job.replace(/script: .*/, 'script: "echo ::windlass:set schema=7::"');
     expect(script).not.toBe(job);
     sim.source.push({ ...image(1), 'stacks/shop/stack.yaml': stack, 'stacks/shop/migrate.job.yaml': script });
@@ -93,11 +93,11 @@ describe('the page about hooks', () => {
     await sim.apply();
     const [run] = sim.house.store.runs({ stack: 'shop', limit: 1 });
     expect(run?.outcome).toBe('succeeded');
-    expect(run?.hooks?.map((one) => `${one.phase} ${one.outcome}`)).toEqual([
+    expect(run?.hooks?.map((record) => `${record.phase} ${record.outcome}`)).toEqual([
       'pre_update succeeded',
       'post_deployed succeeded',
     ]);
-    expect(run?.hooks?.[0]?.actions.map((one) => `${one.name} ${one.result}`)).toEqual([
+    expect(run?.hooks?.[0]?.actions.map((record) => `${record.name} ${record.result}`)).toEqual([
       'scale worker to 0 done',
       'job migrate done',
       'scale worker to ref+hook://previous done',

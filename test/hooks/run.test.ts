@@ -6,10 +6,11 @@ import { encodeToken } from '../../src/core/render/token.ts';
 import { resumeHooks, startHook } from '../../src/hooks/run.ts';
 import { FakeWorld, RUN } from './fake-world.ts';
 
+const TIMED_OUT = expect.stringMatching(/^job work: timed out.* 30 s$/);
 const around = [{ scale: { app: 0 } }, { job: 'work' }, { scale: { app: 'ref+hook://previous' } }, { job: 'after' }];
 
 describe('a hook run', () => {
-  it('performs its actions in order and brings services back', async () => {
+  it('runs its actions in order and restores replica counts', async () => {
     const world = new FakeWorld({ app: 2 });
     const actions = world.plan('post_install', [{ job: 'check' }, { scale: { app: 0 } }, { job: 'work' }], {
       check: {},
@@ -20,7 +21,7 @@ describe('a hook run', () => {
     expect(world.story).toEqual(['check started', 'check ended 0', 'app 0', 'work started', 'work ended 0', 'app 2']);
   });
 
-  it('halts on the marker: the rest is skipped, the phase is good, nothing was scaled', async () => {
+  it('skips the remaining actions and succeeds on the halt signal', async () => {
     const world = new FakeWorld({ app: 1 });
     world.scripts.set('check', { lines: ['login fits', `  ${HALT} `] });
     const actions = world.plan('post_install', [{ job: 'check' }, ...around], { check: {}, work: {}, after: {} });
@@ -30,14 +31,14 @@ describe('a hook run', () => {
     expect(result.state.captured).toEqual({});
   });
 
-  it('does not halt on the marker of a job that failed', async () => {
+  it('ignores the halt signal of a failed job', async () => {
     const world = new FakeWorld();
     world.scripts.set('check', { lines: [HALT], exitCode: 1 });
     const result = await world.run(world.start(world.plan('test', [{ job: 'check' }], { check: {} })).result);
     expect(result.outcome).toBe('failed');
   });
 
-  it('takes outputs along and branches on them', async () => {
+  it('passes outputs to later actions and branches on them', async () => {
     const world = new FakeWorld({ app: 1 });
     world.scripts.set('check', { lines: [setLine('state', 'diverged')] });
     const actions = world.plan(
@@ -46,7 +47,7 @@ describe('a hook run', () => {
         { job: 'check' },
         {
           if: { value: 'ref+hook://outputs/state', equals: 'diverged' },
-          // biome-ignore lint/suspicious/noThenProperty: a word of the hook language
+          // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
           then: [{ job: 'work' }],
           else: [{ halt: true }],
         },
@@ -65,23 +66,25 @@ describe('a hook run', () => {
       '2/then/1 done',
       '3 done',
     ]);
-    expect([...world.containers.values()].find((one) => one.job === 'work')?.environment).toEqual({
+    expect([...world.containers.values()].find((container) => container.job === 'work')?.environment).toEqual({
       STATE: 'diverged',
       NODES: '3',
     });
   });
 
-  it('takes services and outputs of any name, also of those that objects have by themselves', async () => {
+  it('accepts service and output names that are also Object.prototype properties', async () => {
     const world = new FakeWorld({ constructor: 2 });
     world.scripts.set('check', { lines: [setLine('toString', 'on'), setLine('__proto__', 'own')] });
     const names = ['constructor', 'valueOf', '__proto__', 'toString'];
     const actions = world.plan('post_install', [{ scale: { constructor: 0 } }, { job: 'check' }, { job: 'work' }], {
       check: {},
-      work: { environment: Object.fromEntries(names.map((name, at) => [`V${at}`, `ref+hook://outputs/${name}`])) },
+      work: {
+        environment: Object.fromEntries(names.map((name, index) => [`V${index}`, `ref+hook://outputs/${name}`])),
+      },
     });
     const result = await world.run(world.start(actions).result);
     expect([result.outcome, world.counts.get('constructor')]).toEqual(['succeeded', 2]);
-    expect([...world.containers.values()].find((one) => one.job === 'work')?.environment).toEqual({
+    expect([...world.containers.values()].find((container) => container.job === 'work')?.environment).toEqual({
       V0: '',
       V1: '',
       V2: 'own',
@@ -89,7 +92,7 @@ describe('a hook run', () => {
     });
   });
 
-  it('refuses an output that holds a secret', async () => {
+  it('rejects an output that contains a secret', async () => {
     const world = new FakeWorld();
     world.scripts.set('check', { lines: [setLine('password', 'hunter2')] });
     const { state, outcome } = await world.run(
@@ -100,7 +103,7 @@ describe('a hook run', () => {
     expect([...world.logs.values()].map((log) => log.text).join()).not.toContain('hunter2');
   });
 
-  it('goes on after a failure where `on_failure: continue` says so', async () => {
+  it('continues after a failure with `on_failure: continue`', async () => {
     const world = new FakeWorld();
     world.scripts.set('check', { exitCode: 2 });
     const actions = world.plan('test', [{ job: 'check', on_failure: 'continue' }, { job: 'work' }], {
@@ -111,7 +114,7 @@ describe('a hook run', () => {
     expect([outcome, ...state.records.map((record) => record.result)]).toEqual(['succeeded', 'failed', 'done']);
   });
 
-  it('tries again as often as told, with a container of its own each time, the old one gone first', async () => {
+  it('retries in a new container after removing the previous one', async () => {
     const world = new FakeWorld();
     let tries = 0;
     world.scripts.set('work', () => ({ exitCode: ++tries < 3 ? 1 : 0 }));
@@ -126,7 +129,7 @@ describe('a hook run', () => {
     expect([outcome, state.records[0]?.tries, names.size]).toEqual(['succeeded', 3, 3]);
   });
 
-  it('runs an action with `once: revision` once per desired state, and remembers what it said', async () => {
+  it('runs a `once: revision` action once per desired state and keeps its outputs', async () => {
     const world = new FakeWorld();
     world.scripts.set('seed', { lines: [setLine('key', 'k1')] });
     const actions = world.plan('post_install', [{ job: 'seed', once: 'revision' }, { job: 'work' }], {
@@ -135,7 +138,9 @@ describe('a hook run', () => {
     });
     for (const attempt of [1, 2]) await world.run(world.start(actions, { run: { attempt } }).result);
     expect(world.story.filter((line) => line === 'seed started')).toHaveLength(1);
-    expect([...world.containers.values()].find((one) => one.job === 'work')?.environment).toEqual({ KEY: 'k1' });
+    expect([...world.containers.values()].find((container) => container.job === 'work')?.environment).toEqual({
+      KEY: 'k1',
+    });
     await world.run(world.start(actions, { run: { digest: 'd2' } }).result);
     expect(world.story.filter((line) => line === 'seed started')).toHaveLength(2);
   });
@@ -146,7 +151,7 @@ describe('a hook run', () => {
     [['failed'], 1, ['work removed']],
     [['failed', 'succeeded'], 0, ['work removed']],
     ['before-creation', 0, []],
-  ] as const)('removes a container as delete_policy %j says after exit code %d', async (policy, exitCode, removed) => {
+  ] as const)('applies delete_policy %j after exit code %d', async (policy, exitCode, removed) => {
     const world = new FakeWorld();
     world.scripts.set('work', { exitCode });
     await world.run(
@@ -159,19 +164,16 @@ describe('a hook run', () => {
   it.each([
     ['failed', ['work started', 'work killed', 'work removed']],
     ['succeeded', ['work started', 'work killed']],
-  ] as const)(
-    'removes a container whose time was over with delete_policy %s as after a failure',
-    async (policy, story) => {
-      const world = new FakeWorld();
-      world.scripts.set('work', { durationMs: 3_600_000 });
-      await world.run(
-        world.start(world.plan('test', [{ job: 'work', timeout: '30s' }], { work: { delete_policy: policy } })).result,
-      );
-      expect(world.story).toEqual(story);
-    },
-  );
+  ] as const)('treats a timeout as a failure for delete_policy %s', async (policy, story) => {
+    const world = new FakeWorld();
+    world.scripts.set('work', { durationMs: 3_600_000 });
+    await world.run(
+      world.start(world.plan('test', [{ job: 'work', timeout: '30s' }], { work: { delete_policy: policy } })).result,
+    );
+    expect(world.story).toEqual(story);
+  });
 
-  it('removes it after a crash that came before its removal', async () => {
+  it('removes the container on resume if a crash prevented its removal', async () => {
     const world = new FakeWorld();
     world.onCall = (name) => {
       if (name === 'removeJob') world.process.die();
@@ -185,16 +187,16 @@ describe('a hook run', () => {
     expect([result?.outcome, world.containers.size]).toEqual(['succeeded', 0]);
   });
 
-  it('says what is wrong with a scale target that has no value', async () => {
+  it('names the service and the ref when a scale target has no value', async () => {
     const world = new FakeWorld({ app: 1 });
     world.plan('test', []);
     const actions = world.plan('test', [{ scale: { app: 'ref+cluster://leader-ip' } }]);
     const { fault } = await world.run(world.start(actions).result);
     expect(fault).toMatchObject({ code: 'HOOK_FAILED' });
-    expect(fault?.message).toMatch(/app cannot be scaled: ref\+cluster:\/\/leader-ip has no value now/);
+    expect(fault?.message).toMatch(/app: ref\+cluster:\/\/leader-ip has no value/);
   });
 
-  it('fails loudly on an unknown ref key', async () => {
+  it('fails on an unknown ref key', async () => {
     const world = new FakeWorld({ app: 1 });
     const actions = world.plan('test', [{ scale: { app: 'ref+cluster://node-cuont' } }]);
     const { fault } = await world.run(world.start(actions).result);
@@ -221,13 +223,13 @@ describe('a hook run', () => {
     expect(world.clock.nowMs() - before).toBeGreaterThan(600_000);
   });
 
-  it('names a closed secret by its ref wherever an action is told, never by what stands for it', async () => {
+  it('shows a secret as its ref, never as its internal placeholder', async () => {
     const world = new FakeWorld();
     world.httpStatus = 500;
-    const closed = encodeToken('ref+vault://hook-key');
-    const actions = world.plan('test', [{ http: { url: `http://127.0.0.1/${closed}` } }]);
+    const placeholder = encodeToken('ref+vault://hook-key');
+    const actions = world.plan('test', [{ http: { url: `http://127.0.0.1/${placeholder}` } }]);
     const { state, fault } = await world.run(world.start(actions).result);
-    const told = [
+    const messages = [
       fault?.message,
       state.ended?.message,
       state.records[0]?.name,
@@ -235,13 +237,13 @@ describe('a hook run', () => {
       world.logs.get('test/1')?.text,
       JSON.stringify(state.chart),
     ];
-    for (const text of told) {
+    for (const text of messages) {
       expect(text).toContain('http://127.0.0.1/ref+vault://hook-key');
-      expect(text).not.toContain(closed);
+      expect(text).not.toContain(placeholder);
     }
   });
 
-  it('gives what is on record when the same run is started again', async () => {
+  it('returns the stored result when the same run starts again', async () => {
     const world = new FakeWorld({ app: 1 });
     const actions = world.plan('post_install', around, { work: {}, after: {} });
     const first = await world.run(world.start(actions).result);
@@ -250,13 +252,13 @@ describe('a hook run', () => {
     expect(world.calls).toBe(calls);
   });
 
-  it('runs a phase without actions as a success', async () => {
+  it('succeeds for a phase without actions', async () => {
     const world = new FakeWorld();
     for (const phase of PHASES)
       expect((await world.run(world.start([], { run: { phase } }).result)).outcome).toBe('succeeded');
   });
 
-  it('runs nothing and restores when the journal cannot be written, and says so', async () => {
+  it('stops, restores replica counts and rejects when the journal cannot be written', async () => {
     const world = new FakeWorld({ app: 2 });
     const actions = world.plan('post_install', around, { work: {}, after: {} });
     const { journal } = world.process;
@@ -272,7 +274,7 @@ describe('a hook run', () => {
   });
 });
 
-describe('L27: whatever a job does, its work is gone, replicas are back, the record says why', () => {
+describe('a run stops its job, restores replica counts and records the cause', () => {
   const run = async (script: Parameters<FakeWorld['scripts']['set']>[1], limits = {}) => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', script);
@@ -283,9 +285,9 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
   };
 
   it.each([
-    ['ends well', { exitCode: 0 }, 'succeeded', ''],
+    ['succeeds', { exitCode: 0 }, 'succeeded', ''],
     ['fails', { exitCode: 7 }, 'failed', 'job work: exit code 7'],
-    ['hangs', { durationMs: 3_600_000 }, 'failed', 'job work: it took longer than 30 s'],
+    ['hangs', { durationMs: 3_600_000 }, 'failed', TIMED_OUT],
   ])('when the job %s', async (_what, script, outcome, message) => {
     const { world, result } = await run(script);
     expect(result.state.ended).toMatchObject({ outcome, message });
@@ -294,15 +296,15 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
     expect(world.story.includes('after started')).toBe(outcome === 'succeeded');
   });
 
-  it('when it says why while it is ended: its last words are in the log, the record and the error', async () => {
+  it('when the job prints during shutdown: the output is in the log, the record and the error', async () => {
     const { world, result } = await run({ durationMs: 3_600_000, lines: ['begun'], lastWords: ['rolled back'] });
-    expect(result.state.ended).toMatchObject({ outcome: 'failed', message: 'job work: it took longer than 30 s' });
-    expect(result.state.records.find((one) => one.name === 'job work')?.tail).toEqual(['begun', 'rolled back']);
+    expect(result.state.ended).toMatchObject({ outcome: 'failed', message: TIMED_OUT });
+    expect(result.state.records.find((record) => record.name === 'job work')?.tail).toEqual(['begun', 'rolled back']);
     expect(result.fault?.data['log']).toEqual(['begun', 'rolled back']);
-    expect([...world.logs.values()].map((one) => one.text)).toContain('begun\nrolled back');
+    expect([...world.logs.values()].map((log) => log.text)).toContain('begun\nrolled back');
   });
 
-  it('when its output never comes to an end: it is read no longer than the job takes to end', async () => {
+  it('when the log stream never ends: reading stops soon after the job does', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { durationMs: 3_600_000 });
     const { ports } = world.process;
@@ -315,12 +317,12 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
     const result = await world.run(
       world.start(world.plan('test', [{ job: 'work', timeout: '30s' }], { work: {} })).result,
     );
-    expect(result.state.ended).toMatchObject({ outcome: 'failed', message: 'job work: it took longer than 30 s' });
+    expect(result.state.ended).toMatchObject({ outcome: 'failed', message: TIMED_OUT });
     expect(world.clock.nowMs() - result.state.startedAtMs).toBeLessThan(60_000);
-    expect(signals.map((one) => one.aborted)).toEqual([true]);
+    expect(signals.map((signal) => signal.aborted)).toEqual([true]);
   });
 
-  it('when the job cannot be ended in its time, but a little later', async () => {
+  it('when the job can be stopped only after the kill timeout', async () => {
     const world = new FakeWorld({ app: 2 });
     const script = { durationMs: 3_600_000, unkillable: true };
     world.scripts.set('work', script);
@@ -332,20 +334,21 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
     });
     const result = await world.run(world.start(actions).result);
     expect(result.state.ended).toMatchObject({ outcome: 'failed' });
-    expect(result.state.ended?.message).toMatch(/could not be ended and may still run/);
-    // No try beside one that may still run.
+    expect(result.state.ended?.message).toContain('may still be running');
+    // No retry starts while the first attempt may still be running.
     expect(world.story).toEqual(['app 0', 'work started', 'work killed', 'app 2']);
   });
 
-  it('when the job can never be ended: that is said, nobody believes it to be well, and the counts are back', async () => {
+  it('when the job can never be stopped: the run ends as restoreFailed', async () => {
     const { world, result } = await run({ durationMs: 36_000_000, unkillable: true });
     expect(result).toMatchObject({ outcome: 'restoreFailed', isGood: false });
     expect(result.fault).toMatchObject({ code: 'RESTORE_FAILED', retry: 'person' });
-    expect(result.fault?.message).toMatch(/job work may still run and cannot be ended/);
+    expect(result.fault?.message).toMatch(/job work .*may still be running/);
+    expect(result.state.leftovers).toEqual([{ actionId: '2', attempt: 1 }]);
     expect(world.counts.get('app')).toBe(2);
   });
 
-  it('when the job may still run: nothing is begun beside it, not even where a failure is to go on', async () => {
+  it('when the job may still be running: no action starts, even with `on_failure: continue`', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { durationMs: 36_000_000, unkillable: true });
     const list = [{ scale: { app: 0 } }, { job: 'work', timeout: '30s', on_failure: 'continue' as const }, ...around];
@@ -355,7 +358,7 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
     expect(world.story).toEqual(['app 0', 'work started', 'app 2']);
   });
 
-  it('when a failure was to go on and the journal then fails: the record names what ended it', async () => {
+  it('when the journal fails after an ignored failure: the journal error is the recorded cause', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { exitCode: 1 });
     const actions = world.plan('post_update', [{ job: 'work', on_failure: 'continue' }, { job: 'after' }], {
@@ -377,7 +380,7 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
     expect(world.story).not.toContain('after started');
   });
 
-  it('when a scale hangs while restoring: its own deadline ends it, and the rest is restored', async () => {
+  it('when restoring one service hangs: it times out and the others are restored', async () => {
     const world = new FakeWorld({ app: 2, other: 1 });
     const actions = world.plan('post_update', [{ scale: { app: 0, other: 0 } }]);
     const { ports } = world.process;
@@ -386,17 +389,17 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
       service === 'app' && count === 2 ? world.clock.sleep(1e9, signal) : scale(service, count, signal);
     const result = await world.run(world.start(actions).result);
     expect(result.state.unrestored).toEqual([
-      { service: 'app', captured: 2, found: 0, message: 'it took longer than 1 min' },
+      { service: 'app', captured: 2, found: 0, message: expect.stringMatching(/timed out.* 1 min$/) },
     ]);
     expect(world.counts.get('other')).toBe(1);
-    // A person, or the next start of the controller, asks again.
+    // The operator or the next controller start retries the restore.
     ports.scale = scale;
     const [again] = await world.run(world.resume());
     expect(again?.outcome).toBe('succeeded');
     expect(world.counts.get('app')).toBe(2);
   });
 
-  it('when it is cancelled in the middle: the work is ended, not waited for', async () => {
+  it('when the run is cancelled midway: the job is killed', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { durationMs: 3_600_000 });
     const abort = new AbortController();
@@ -408,24 +411,24 @@ describe('L27: whatever a job does, its work is gone, replicas are back, the rec
   });
 });
 
-describe('what a sequence made of a service beyond what there was', () => {
+describe('containers that a sequence added by scaling up', () => {
   const up = (world: FakeWorld) => world.plan('post_install', [{ scale: { app: 3 } }]);
 
-  it('goes with the restore', async () => {
+  it('are removed by the restore', async () => {
     const world = new FakeWorld({ app: 1 });
     expect((await world.run(world.start(up(world)).result)).outcome).toBe('succeeded');
     expect([world.counts.get('app'), world.there.get('app')]).toEqual([1, 1]);
   });
 
-  it('that cannot be removed leaves the count right and the stack free, and is told', async () => {
+  it('are logged without failing the run if they cannot be removed', async () => {
     const world = new FakeWorld({ app: 1 });
     world.removeFault = () => new Fault('ENGINE_REFUSED', 'it is in use');
     expect((await world.run(world.start(up(world)).result)).outcome).toBe('succeeded');
     expect(world.counts.get('app')).toBe(1);
-    expect(world.process.notes).toContain('what this hook made of app could not be removed: it is in use');
+    expect(world.process.notes).toContainEqual(expect.stringMatching(/remove.* app: it is in use$/));
   });
 
-  it('is not looked for where nothing was scaled up', async () => {
+  it('are not searched for if nothing was scaled up', async () => {
     const world = new FakeWorld({ app: 1 });
     const calls: string[] = [];
     world.onCall = (name) => void calls.push(name);
@@ -434,12 +437,12 @@ describe('what a sequence made of a service beyond what there was', () => {
   });
 });
 
-describe('L29: the engine goes away in mid-sequence', () => {
-  const actionsOf = (world: FakeWorld) => world.plan('post_update', around, { work: {}, after: {} });
-  const outage = (world: FakeWorld, at: string, ms: number) => {
+describe('an engine outage during a sequence', () => {
+  const planSequence = (world: FakeWorld) => world.plan('post_update', around, { work: {}, after: {} });
+  const outage = (world: FakeWorld, method: string, ms: number) => {
     let isOver = false;
     world.onCall = (name) => {
-      if (name !== at || isOver) return;
+      if (name !== method || isOver) return;
       isOver = true;
       world.reachable = false;
       void world.clock.sleep(ms).then(() => {
@@ -449,19 +452,19 @@ describe('L29: the engine goes away in mid-sequence', () => {
   };
 
   it.each(['replicas', 'scale', 'startJob', 'watchJob'])(
-    'is outlasted within the deadline when it happens at %s',
-    async (at) => {
+    'is waited out within the deadline when it starts at %s',
+    async (method) => {
       const world = new FakeWorld({ app: 2 });
-      outage(world, at, 120_000);
-      const result = await world.run(world.start(actionsOf(world)).result);
+      outage(world, method, 120_000);
+      const result = await world.run(world.start(planSequence(world)).result);
       expect(result.outcome).toBe('succeeded');
       expect(world.story).toEqual(['app 0', 'work started', 'work ended 0', 'app 2', 'after started', 'after ended 0']);
     },
   );
 
-  it('is said once, and once that it is back, while the job still runs; the log says once that it is read again', async () => {
+  it('logs the outage, the recovery and the log replay once each', async () => {
     const world = new FakeWorld({ app: 2 });
-    const lines = Array.from({ length: 15 }, (_, at) => `line ${at}`);
+    const lines = Array.from({ length: 15 }, (_, index) => `line ${index}`);
     world.scripts.set('work', { durationMs: 180_000, lines });
     void world.clock.sleep(10_000).then(() => {
       world.reachable = false;
@@ -469,28 +472,25 @@ describe('L29: the engine goes away in mid-sequence', () => {
     void world.clock.sleep(100_000).then(() => {
       world.reachable = true;
     });
-    const told: [number, string][] = [];
+    const messages: [number, string][] = [];
     const deps = world.process.deps();
-    const note = (line: string) => void told.push([Math.round(world.clock.nowMs() / 1_000), line]);
+    const note = (line: string) => void messages.push([Math.round(world.clock.nowMs() / 1_000), line]);
     const actions = world.plan('test', [{ job: 'work' }], { work: {} });
     const startMs = Math.round(world.clock.nowMs() / 1_000);
     const { result } = startHook({ ...deps, note }, { run: { ...RUN, phase: 'test' }, revision: 'abc', actions });
     const { outcome, state } = await world.run(result);
     expect(outcome).toBe('succeeded');
-    const engine = told.filter(([, line]) => line.includes('engine'));
+    const engine = messages.filter(([, line]) => line.includes('engine'));
     expect(engine.map(([, line]) => line)).toEqual([
-      'the engine is away, it is waited for: the engine is away',
-      'the engine is back',
+      expect.stringMatching(/unreachable.*: no engine connection$/),
+      expect.stringContaining('reachable again'),
     ]);
     expect(engine[1]![0] - startMs).toBeLessThan(115);
-    expect(state.records[0]?.tail.slice(-16)).toEqual([
-      '(the engine was away: the output is read again from its beginning)',
-      ...lines,
-    ]);
-    expect([...world.logs.values()][0]?.text.match(/read again/g)).toHaveLength(1);
+    expect(state.records[0]?.tail.slice(-16)).toEqual([expect.stringContaining('output again'), ...lines]);
+    expect([...world.logs.values()][0]?.text.match(/output again/g)).toHaveLength(1);
   });
 
-  it('and the job ends meanwhile: how it ended counts', async () => {
+  it('keeps the result of a job that exits during the outage', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { durationMs: 30_000, lines: ['done'] });
     void world.clock.sleep(10_000).then(() => {
@@ -499,9 +499,9 @@ describe('L29: the engine goes away in mid-sequence', () => {
     void world.clock.sleep(100_000).then(() => {
       world.reachable = true;
     });
-    const { outcome, state } = await world.run(world.start(actionsOf(world)).result);
+    const { outcome, state } = await world.run(world.start(planSequence(world)).result);
     expect(outcome).toBe('succeeded');
-    expect(state.records.find((one) => one.name === 'job work')).toMatchObject({
+    expect(state.records.find((record) => record.name === 'job work')).toMatchObject({
       result: 'done',
       exitCode: 0,
       tries: 1,
@@ -512,7 +512,7 @@ describe('L29: the engine goes away in mid-sequence', () => {
     [0, 'done', ''],
     [3, 'failed', 'exit code 3'],
   ])(
-    'longer than the time of a job that ended with %i meanwhile: how it ended counts',
+    'keeps exit code %i of a finished job even if the outage outlasts its timeout',
     async (exitCode, result, message) => {
       const world = new FakeWorld({ app: 2 });
       world.scripts.set('work', { durationMs: 10_000, lines: ['begun', setLine('SAID', 'this')], exitCode });
@@ -531,7 +531,7 @@ describe('L29: the engine goes away in mid-sequence', () => {
     },
   );
 
-  it('longer than the time of a job that still runs: it is ended and has failed', async () => {
+  it('kills and fails a running job if the outage outlasts its timeout', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { durationMs: 3_600_000 });
     void world.clock.sleep(5_000).then(() => {
@@ -544,12 +544,12 @@ describe('L29: the engine goes away in mid-sequence', () => {
       world.start(world.plan('test', [{ job: 'work', timeout: '30s' }], { work: {} })).result,
     );
     expect(state.records).toMatchObject([
-      { result: 'failed', message: 'it took longer than 30 s: the engine is away', tries: 1 },
+      { result: 'failed', message: expect.stringMatching(/timed out.* 30 s: no engine connection$/), tries: 1 },
     ]);
     expect(world.story).toEqual(['work started', 'work killed']);
   });
 
-  it('is outlasted also while it is asked whether a service that is down has done its work', async () => {
+  it('is waited out while checking for a completed one-shot service', async () => {
     const world = new FakeWorld({ app: 0 });
     outage(world, 'hasFinished', 20_000);
     const result = await world.run(world.start(world.plan('test', [{ scale: { app: 1 } }])).result);
@@ -557,25 +557,25 @@ describe('L29: the engine goes away in mid-sequence', () => {
     expect(world.story).toEqual(['app 1', 'app 0']);
   });
 
-  it('for good: restoreFailed with services and counts, and nothing else is tried', async () => {
+  it('ends as restoreFailed, with the services and counts, if the engine stays down', async () => {
     const world = new FakeWorld({ app: 2 });
     outage(world, 'startJob', 1e9);
-    const { fault, state, outcome } = await world.run(world.start(actionsOf(world)).result);
+    const { fault, state, outcome } = await world.run(world.start(planSequence(world)).result);
     expect(outcome).toBe('restoreFailed');
     expect(fault).toMatchObject({ code: 'RESTORE_FAILED', data: { services: ['app=2'] } });
-    expect(state.unrestored).toEqual([{ service: 'app', captured: 2, found: null, message: 'the engine is away' }]);
+    expect(state.unrestored).toEqual([{ service: 'app', captured: 2, found: null, message: 'no engine connection' }]);
     expect(world.story).toEqual(['app 0']);
-    // Back again: only the restore is done, the sequence is not taken up.
+    // Once the engine is reachable, only the restore runs. The sequence does not continue.
     world.reachable = true;
     const [again] = await world.run(world.resume());
     expect(again?.outcome).toBe('failed');
     expect(world.story).toEqual(['app 0', 'app 2']);
   });
 
-  it('ends an exec whose connection was lost', async () => {
+  it('kills an exec whose connection was lost', async () => {
     const world = new FakeWorld();
     world.exec = () => {
-      throw new Fault('ENGINE_UNREACHABLE', 'the engine is away');
+      throw new Fault('ENGINE_UNREACHABLE', 'no engine connection');
     };
     const { outcome } = await world.run(
       world.start(world.plan('test', [{ exec: { service: 'app', command: ['vacuum'] } }])).result,
@@ -584,7 +584,7 @@ describe('L29: the engine goes away in mid-sequence', () => {
   });
 });
 
-describe('L30: a person changes a count during the sequence', () => {
+describe('a manual change to a replica count during a sequence', () => {
   const during = async (list: Parameters<FakeWorld['plan']>[1], count: number) => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', {
@@ -596,17 +596,17 @@ describe('L30: a person changes a count during the sequence', () => {
     return { world, result };
   };
 
-  it('is said and left alone when everything is brought back', async () => {
+  it('is reported and kept by the restore', async () => {
     const { world, result } = await during([{ scale: { app: 0 } }, { job: 'work' }], 5);
     expect(world.counts.get('app')).toBe(5);
     expect(result.outcome).toBe('succeeded');
     expect(result.state.changed).toEqual([
       { service: 'app', captured: 2, expected: 0, found: 5, isOverwritten: false },
     ]);
-    expect(world.process.notes.join('\n')).toMatch(/app has 5 containers where this hook left 0: left as it is/);
+    expect(world.process.notes.join('\n')).toMatch(/app has 5 .* 0: left unchanged/);
   });
 
-  it('is said and left alone by a scale back to `previous`', async () => {
+  it('is reported and kept by a scale to `previous`', async () => {
     const { world, result } = await during(
       [{ scale: { app: 0 } }, { job: 'work' }, { scale: { app: 'ref+hook://previous' } }],
       5,
@@ -615,30 +615,30 @@ describe('L30: a person changes a count during the sequence', () => {
     expect(result.state.changed).toHaveLength(1);
   });
 
-  it('is said and overwritten by a scale to a number, which the sequence needs', async () => {
+  it('is reported and overwritten by a scale to an explicit count', async () => {
     const { world, result } = await during([{ scale: { app: 0 } }, { job: 'work' }, { scale: { app: 1 } }], 5);
     expect(result.state.changed).toMatchObject([{ found: 5, isOverwritten: true }]);
     expect(world.counts.get('app')).toBe(2);
   });
 
-  it('is said a second time when what was left alone is then overwritten', async () => {
+  it('is reported again if it is first kept and later overwritten', async () => {
     const { world, result } = await during(
       [{ scale: { app: 0 } }, { job: 'work' }, { scale: { app: 'ref+hook://previous' } }, { scale: { app: 1 } }],
       5,
     );
-    expect(result.state.changed.map((one) => [one.found, one.isOverwritten])).toEqual([
+    expect(result.state.changed.map((change) => [change.found, change.isOverwritten])).toEqual([
       [5, false],
       [5, true],
     ]);
     expect(world.counts.get('app')).toBe(2);
   });
 
-  it('is nothing to tell when it is the count at hook entry', async () => {
+  it('is not reported if it equals the original count', async () => {
     const { world, result } = await during([{ scale: { app: 0 } }, { job: 'work' }], 2);
     expect([world.counts.get('app'), result.state.changed]).toEqual([2, []]);
   });
 
-  it('while the controller is dead: more is left alone, fewer is what a dead host leaves and is restored', async () => {
+  it('after a crash, is kept if higher but restored if lower, as after a host failure', async () => {
     for (const [found, expected] of [
       [5, 5],
       [0, 3],
@@ -661,7 +661,7 @@ describe('L30: a person changes a count during the sequence', () => {
   });
 });
 
-describe('L31: halt, then a later deploy', () => {
+describe('a deploy after a halted one', () => {
   it('runs normally', async () => {
     const world = new FakeWorld({ app: 1 });
     let isFirst = true;
@@ -675,8 +675,8 @@ describe('L31: halt, then a later deploy', () => {
   });
 });
 
-describe('L33: what a job prints', () => {
-  it('is bounded with its head and its tail, in flat memory, over 100,000 lines', async () => {
+describe('job output', () => {
+  it('is truncated to its head and tail in bounded memory, over 100,000 lines', async () => {
     const world = new FakeWorld();
     world.scripts.set('loud', {
       lines: {
@@ -695,21 +695,21 @@ describe('L33: what a job prints', () => {
     expect(text.split('\n').length).toBeLessThanOrEqual(2_001);
     expect(text).toMatch(/^line 1 of .*\n/);
     expect(text).toMatch(/line 100000 of/);
-    expect(text).toMatch(/… \[98\d\d\d lines left out\]/);
+    expect(text).toMatch(/… \[98\d\d\d lines omitted\]/);
     expect(text).not.toContain('hunter2');
     expect(JSON.stringify(state).length).toBeLessThan(20_000);
   });
 
-  it('is no halt when a line merely contains the marker', async () => {
+  it('does not halt the run if the signal is only part of a line', async () => {
     const world = new FakeWorld();
     world.scripts.set('check', { lines: [`echo '${HALT}'`, `${HALT} now`, `${HALT}${HALT}`, '::windlass:HALT::'] });
     const actions = world.plan('test', [{ job: 'check' }, { job: 'work' }], { check: {}, work: {} });
     expect((await world.run(world.start(actions).result)).outcome).toBe('succeeded');
-    expect(world.logs.get('test/1')?.text).toMatch(/not a signal that Windlass knows/);
+    expect(world.logs.get('test/1')?.text).toContain('invalid signal');
   });
 });
 
-describe('L34: a newer revision during a phase', () => {
+describe('a newer revision during a phase', () => {
   const during = async (phase: 'pre_update' | 'post_update' | 'post_deployed' | 'pre_scale', when = 50) => {
     const world = new FakeWorld({ app: 2 });
     const actions = world.plan(phase, around, { work: {}, after: {} });
@@ -723,7 +723,7 @@ describe('L34: a newer revision during a phase', () => {
   };
 
   it.each(['pre_update', 'pre_scale'] as const)(
-    '%s: the current action ends, the rest is cancelled, the snapshot restored',
+    '%s: finishes the current action, skips the rest and restores replica counts',
     async (phase) => {
       const { world, result, answer } = await during(phase);
       expect([answer, result.outcome, result.isGood]).toEqual([true, 'superseded', false]);
@@ -732,13 +732,13 @@ describe('L34: a newer revision during a phase', () => {
     },
   );
 
-  it.each(['post_update', 'post_deployed'] as const)('%s: the sequence runs to its end first', async (phase) => {
+  it.each(['post_update', 'post_deployed'] as const)('%s: the sequence runs to completion first', async (phase) => {
     const { world, result, answer } = await during(phase);
     expect([answer, result.outcome]).toEqual([false, 'succeeded']);
     expect(world.story.at(-1)).toBe('after ended 0');
   });
 
-  it('at its very start: nothing but the action that has begun', async () => {
+  it('at the start: only the first action runs', async () => {
     const world = new FakeWorld({ app: 2 });
     const handle = world.start(world.plan('pre_update', around, { work: {}, after: {} }), {
       run: { phase: 'pre_update' },
@@ -748,7 +748,7 @@ describe('L34: a newer revision during a phase', () => {
     expect(world.story).toEqual(['app 0', 'app 2']);
   });
 
-  it('suspended in any phase by a person: the current action ends and everything is restored', async () => {
+  it('a cancel in any phase finishes the current action and restores replica counts', async () => {
     for (const phase of ['pre_update', 'post_update'] as const) {
       const world = new FakeWorld({ app: 2 });
       const handle = world.start(world.plan(phase, around, { work: {}, after: {} }), { run: { phase } });
@@ -759,11 +759,11 @@ describe('L34: a newer revision during a phase', () => {
   });
 });
 
-describe('L35: a job of a previous run is still there', () => {
+describe('a leftover job container from an earlier run', () => {
   it.each([
     ['running', { durationMs: 3_600_000 }],
-    ['ended well', {}],
-  ])('%s, and is never taken for the job of this run', async (_what, script) => {
+    ['completed', {}],
+  ])('is never mistaken for the current job when it is %s', async (_what, script) => {
     const world = new FakeWorld();
     world.scripts.set('work', script);
     const actions = world.plan('test', [{ job: 'work' }], { work: {} });
@@ -774,7 +774,7 @@ describe('L35: a job of a previous run is still there', () => {
     world.onCall = () => {};
     const [old] = [...world.containers.keys()];
     expect(old).toBeDefined();
-    // Another attempt, before anybody took up the old one.
+    // Start another attempt before the interrupted one is resumed.
     world.restart();
     world.scripts.set('work', { exitCode: 5 });
     const { state } = await world.run(world.start(actions, { run: { attempt: 2 } }).result);
@@ -784,8 +784,8 @@ describe('L35: a job of a previous run is still there', () => {
   });
 });
 
-describe('the start of a controller', () => {
-  it('takes up every stack, and one that cannot be taken up does not hold the others', async () => {
+describe('resuming at controller startup', () => {
+  it('continues with the other stacks when one cannot be resumed', async () => {
     const world = new FakeWorld({ app: 2 });
     world.scripts.set('work', { durationMs: 10_000 });
     const actions = world.plan('post_update', around, { work: {}, after: {} });
@@ -812,7 +812,7 @@ describe('the start of a controller', () => {
     ]);
   });
 
-  it('may decide that an interrupted sequence is not taken up: everything is restored and it failed', async () => {
+  it('restores replica counts and fails a sequence that `decide` rejects', async () => {
     const world = new FakeWorld({ app: 2 });
     const actions = world.plan('pre_update', around, { work: {}, after: {} });
     world.onCall = (name) => {

@@ -1,5 +1,5 @@
-// kill -9 of the controller at random moments of a ten-stack rollout: after every restart it goes on, and in the end exactly what was
-// declared runs. WINDLASS_KILLS=50 for the long form; the moments come from the printed seed.
+// Kills the controller at random moments of a ten-stack rollout and checks that it converges after restarting.
+// Set WINDLASS_KILLS=50 for a longer run, and WINDLASS_SEED to repeat the timing of the printed seed.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
@@ -8,7 +8,8 @@ const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 12);
 const SEED = Number(process.env['WINDLASS_SEED'] ?? Date.now() % 1_000_000);
 
 /** Every other stack has a second service. */
-const servicesOf = (name: string): readonly string[] => (STACKS.indexOf(name) % 2 === 0 ? ['web'] : ['beside', 'web']);
+const listServices = (name: string): readonly string[] =>
+  STACKS.indexOf(name) % 2 === 0 ? ['web'] : ['beside', 'web'];
 
 const compose = (name: string, round: number): string => `services:
   web: &base
@@ -18,7 +19,7 @@ const compose = (name: string, round: number): string => `services:
     init: true
     stop_grace_period: 0s
     environment: {ROUND: "${round}"}
-${servicesOf(name).length > 1 ? '  beside: *base\n' : ''}`;
+${listServices(name).length > 1 ? '  beside: *base\n' : ''}`;
 
 interface Status {
   readonly name: string;
@@ -41,7 +42,7 @@ describe('a controller that is killed', () => {
         return state / 2_147_483_648;
       };
       for (let kill = 0; kill < KILLS; kill++) {
-        // A new rollout every fourth kill: the kills between hit its first, second and third continuation.
+        // Start a new rollout before every fourth kill, so that the other kills interrupt resumed rollouts.
         if (kill % 4 === 0)
           fleet.push(Object.fromEntries(STACKS.map((name) => [`stacks/${name}/compose.yaml`, compose(name, kill)])));
         const controller = fleet.start('--interval', '1h');
@@ -56,14 +57,16 @@ describe('a controller that is killed', () => {
         (all) =>
           STACKS.every((name) =>
             all
-              .find((one) => one.name === name)
-              ?.conditions.some((one) => one.type === 'Ready' && one.status === 'True' && one.revision === head),
+              .find((status) => status.name === name)
+              ?.conditions.some(
+                (condition) => condition.type === 'Ready' && condition.status === 'True' && condition.revision === head,
+              ),
           ),
         90_000,
       );
       await controller.kill('SIGTERM');
       for (const name of STACKS) {
-        const declared = servicesOf(name).map((service) => `${name}-${service}-1`);
+        const declared = listServices(name).map((service) => `${name}-${service}-1`);
         expect(Object.keys(containersOf(name)).sort()).toEqual(declared);
         for (const container of declared)
           expect(docker('exec', container, 'sh', '-c', 'echo $ROUND')).toBe(String(last));

@@ -1,4 +1,4 @@
-// What hooks name is held against the resolved stack when a deploy is planned: nothing is changed when something of it is wrong.
+// Tests that invalid references in hooks are reported at plan time, before anything changes.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { runByHand } from '../../src/operations/hook-by-hand.ts';
@@ -16,14 +16,14 @@ networks: { inner: {} }
 volumes: { data: {} }
 `;
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function fleet(hooks: string, jobs: Record<string, string> = {}, files: Record<string, string> = {}) {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push({
     'apps/shop/app.yaml': app(hooks),
     'apps/shop/compose.yaml': template,
@@ -34,7 +34,7 @@ function fleet(hooks: string, jobs: Record<string, string> = {}, files: Record<s
   return { sim, plan: () => sim.run(windlass(sim, ['plan'])) };
 }
 
-describe('the plan of an app refuses, before anything is changed,', () => {
+describe('planning an app validates, before any change,', () => {
   it.each([
     ['a service that is scaled', '{test: [{scale: {wb: 0}}]}', {}, /SERVICE_UNKNOWN.*`wb`[\s\S]*did you mean `web`/],
     [
@@ -66,29 +66,29 @@ describe('the plan of an app refuses, before anything is changed,', () => {
       'a one-shot that would run again',
       '{test: [{scale: {migrate: 3}}]}',
       {},
-      /ONE_SHOT_SCALED[\s\S]*write what is to run again as a job/,
+      /ONE_SHOT_SCALED.*`migrate`[\s\S]*a job/,
     ],
     [
-      'a URL that a template made wrong',
+      'a URL that is invalid after templating',
       '{test: [{http: {url: "http://{{ vars.host }}:port/"}}]}',
       {},
       /HOOK_CALL_INVALID[\s\S]*http:\/\/web:port/,
     ],
     [
-      'a header that a template made two of',
+      'a header with a newline after templating',
       '{test: [{http: {url: "http://a/", headers: {A: "{{ \\"b\\\\nC: d\\" }}"}}}]}',
       {},
       /HOOK_CALL_INVALID[\s\S]*header A/,
     ],
-  ])('%s', async (_what, hooks, jobs, words) => {
+  ])('%s', async (_what, hooks, jobs, pattern) => {
     const { sim, plan } = fleet(hooks, jobs as Record<string, string>);
     const { err, out } = await plan();
-    expect(`${err}${out}`).toMatch(words);
+    expect(`${err}${out}`).toMatch(pattern);
     expect(await sim.apply()).toBeNull();
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('nothing of what is right', async () => {
+  it('and accepts, valid references', async () => {
     const { sim } = fleet(
       '{post_install: [{job: say}, {scale: {migrate: "ref+hook://previous", web: 0}}], test: [{http: {url: "http://{{ vars.host }}/{{ vars.pw }}"}}]}',
       { say: 'service: web\nnetworks: [inner]\nvolumes: ["data:/data:ro", "./x:/x", /cache]\nscript: "true"' },
@@ -99,7 +99,7 @@ describe('the plan of an app refuses, before anything is changed,', () => {
   });
 });
 
-it('a volume that a job names where there are none is told so', async () => {
+it('reports that the project has no volumes when a job mounts one', async () => {
   const jobs = { say: 'service: web\nvolumes: ["data:/x"]' };
   const { plan } = fleet('{test: [{job: say}]}', jobs, {
     'apps/shop/compose.yaml': `services: { web: { image: ${IMAGE} } }\n`,
@@ -107,24 +107,24 @@ it('a volume that a job names where there are none is told so', async () => {
   expect((await plan()).out).toMatch(/VOLUME_UNKNOWN[^\n]*`data`[\s\S]*the project declares no volumes/);
 });
 
-it('a service that only what is deployed has may be named before a change, and not after it', async () => {
+it('lets a pre phase refer to a service that only the deployed revision has', async () => {
   const two = (more: string) => `services:\n  web:\n    image: ${IMAGE}\n${more}`;
   const files = (hooks: string, more: string) => ({
     'stacks/shop/compose.yaml': two(more),
     'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nhooks: ${hooks}\n`,
   });
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push(files('{}', `  old:\n    image: ${IMAGE}\n`));
   await sim.apply();
   sim.source.push(files('{pre_update: [{scale: {old: 0}}]}', '    environment: { A: b }\n'));
   expect([...((await sim.apply())?.failures.values() ?? [])].map(String)).toEqual([]);
-  expect(sim.house.store.applied('shop')?.desired.services.map((one) => one.name)).toEqual(['web']);
+  expect(sim.house.store.applied('shop')?.desired.services.map((service) => service.name)).toEqual(['web']);
 });
 
-it('a service that nobody called a one-shot, and that ended well, is not started again by a scale', async () => {
+it('does not restart a service that is inferred to be one-shot', async () => {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   const scale = (target: string) => ({
     'stacks/shop/compose.yaml': `services:\n  web:\n    image: ${IMAGE}\n  init:\n    image: ${IMAGE}\n    command: ["true"]\n`,
     'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nhooks: {test: [{scale: {init: ${target}}}]}\n`,
@@ -132,18 +132,20 @@ it('a service that nobody called a one-shot, and that ended well, is not started
   sim.source.push(scale('"ref+cluster://node-count"'));
   await sim.apply();
   expect(sim.house.store.applied('shop')?.roles).toMatchObject({ init: 'completed' });
-  const at = await sim.bench.reader.read(await sim.source.fetch());
+  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
   sim.world.clearCalls();
   const { signal } = new AbortController();
-  const failure = await sim.run(runByHand(sim.bench, at, 'shop', 'test', { signal }).catch((error: unknown) => error));
+  const failure = await sim.run(
+    runByHand(sim.bench, snapshot, 'shop', 'test', { signal }).catch((error: unknown) => error),
+  );
   expect(failure).toBeInstanceOf(Fault);
-  expect(String(failure)).toContain('init runs to its end once, and has: scaled to 1 it would run again');
+  expect(failure).toMatchObject({ code: 'HOOK_FAILED', message: expect.stringMatching(/init to 1: .*one-shot/) });
   expect(sim.world.mutatingCalls()).toEqual([]);
   sim.source.push(scale('1'));
-  expect((await sim.survey()).map((one) => one.kind)).toEqual(['invalid']);
+  expect((await sim.survey()).map((result) => result.kind)).toEqual(['invalid']);
 });
 
-describe('what hooks name wrongly has its line, in `plan` and in `validate` alike:', () => {
+describe('`plan` and `validate` report the position of an invalid hook reference', () => {
   const APP = `apiVersion: windlass/v1
 kind: App
 version: "1"
@@ -174,7 +176,7 @@ hooks:
     - wait-healthy: wz
 `;
   const JOB = 'apiVersion: windlass/v1\nkind: Job\nservice: wj\nnetworks:\n  - inner\n  - iner\nscript: a\n';
-  const OF_APP = [
+  const EXPECTED = [
     'ONE_SHOT_SCALED apps/shop/app.yaml:17:16',
     'SERVICE_UNKNOWN apps/shop/app.yaml:10:9',
     'SERVICE_UNKNOWN apps/shop/app.yaml:15:28',
@@ -189,58 +191,60 @@ hooks:
     'apps/shop/say.job.yaml': JOB,
     'stacks/shop.yaml': STACK,
   };
-  const told = (text: string): string[] =>
-    [...text.matchAll(/^(?:error|warning)\[(\w+)\]: .*\n {2}at +(\S+)$/gm)].map(([, code, at]) => `${code} ${at}`);
-  const both = async (files: Record<string, string>): Promise<{ plan: string; validate: string }> => {
+  const parseDiagnostics = (text: string): string[] =>
+    [...text.matchAll(/^(?:error|warning)\[(\w+)\]: .*\n {2}at +(\S+)$/gm)].map(
+      ([, code, position]) => `${code} ${position}`,
+    );
+  const planAndValidate = async (files: Record<string, string>): Promise<{ plan: string; validate: string }> => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     sim.source.push(files);
     const [plan, validate] = [await sim.run(windlass(sim, ['plan'])), await sim.run(windlass(sim, ['validate']))];
     expect([plan.code, validate.code]).toEqual([3, 3]);
     return { plan: plan.out, validate: validate.out };
   };
 
-  it('in an app, its stack and its job, in branches and whatever the weights', async () => {
-    const { plan, validate } = await both(FLEET);
-    expect(told(plan).sort()).toEqual([...OF_APP].sort());
-    expect(told(validate).sort()).toEqual([...OF_APP].sort());
+  it('in app, stack and job files, including branches and weighted actions', async () => {
+    const { plan, validate } = await planAndValidate(FLEET);
+    expect(parseDiagnostics(plan).sort()).toEqual([...EXPECTED].sort());
+    expect(parseDiagnostics(validate).sort()).toEqual([...EXPECTED].sort());
     expect(validate).toContain('error[SERVICE_UNKNOWN]: unknown service `wb`');
     expect(plan).toContain('error[SERVICE_UNKNOWN]: unknown service `wb`');
   });
 
-  it('in an app that came with Windlass', async () => {
+  it('in a bundled app', async () => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     const bundled = Object.fromEntries(
       Object.entries(FLEET).flatMap(([path, text]) => (path.startsWith('apps/') ? [[path.slice(5), text]] : [])),
     );
     Object.assign(sim.house.settings, { bundled });
     sim.source.push({ 'stacks/shop.yaml': STACK });
-    expect(told((await sim.run(windlass(sim, ['validate']))).out).sort()).toEqual([...OF_APP].sort());
+    expect(parseDiagnostics((await sim.run(windlass(sim, ['validate']))).out).sort()).toEqual([...EXPECTED].sort());
   });
 
   it('in a plain project, a one-shot that would run again', async () => {
-    const wrong = await both({
+    const outputs = await planAndValidate({
       'stacks/shop/compose.yaml': template,
       'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nhooks:\n  test:\n    - scale: { migrate: 3 }\n',
     });
-    for (const text of [wrong.plan, wrong.validate])
-      expect(told(text)).toEqual(['ONE_SHOT_SCALED stacks/shop/stack.yaml:5:16']);
+    for (const text of [outputs.plan, outputs.validate])
+      expect(parseDiagnostics(text)).toEqual(['ONE_SHOT_SCALED stacks/shop/stack.yaml:5:16']);
   });
 
-  it('before a backup, beside the jobs that stand in for its dumps', async () => {
-    const { plan } = await both({
+  it('in a pre_backup phase that also has dump jobs', async () => {
+    const { plan } = await planAndValidate({
       'apps/shop/app.yaml': app('{pre_backup: [{sleep: 1s}, {scale: {migrate: 3}, weight: 3}]}'),
       'apps/shop/compose.yaml': template,
       'apps/shop/dump.job.yaml': job('service: web\nscript: a'),
       'apps/shop/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nvolumes: { include: [data] }\ndump: [dump]\n',
       'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: shop\n',
     });
-    expect(told(plan)).toEqual(['ONE_SHOT_SCALED apps/shop/app.yaml:5:44']);
+    expect(parseDiagnostics(plan)).toEqual(['ONE_SHOT_SCALED apps/shop/app.yaml:5:44']);
   });
 });
 
-it('`validate` does not know what is deployed: before a change a service that is not declared is a warning, told once', async () => {
+it('`validate` warns once about an undeclared service in a pre phase, since it may be deployed', async () => {
   const hooks = 'hooks:\n  pre_update: [{ scale: { old: 0 } }]\n';
   for (const files of [
     {
@@ -254,7 +258,7 @@ it('`validate` does not know what is deployed: before a change a service that is
     },
   ]) {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     sim.source.push(files);
     const { code, out, err } = await sim.run(windlass(sim, ['validate']));
     expect(out.match(/warning\[SERVICE_UNKNOWN\]: unknown service `old`/g)).toHaveLength(1);

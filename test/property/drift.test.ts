@@ -1,5 +1,4 @@
-// Whatever a person does to the containers of a stack, one apply brings it back, the plan after it is empty, no deploy touches data,
-// and what is not ours is left alone.
+// Checks that one apply repairs any sequence of manual changes without touching data or external containers.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DeployRun } from '../../src/operations/deploy-run.ts';
@@ -25,10 +24,10 @@ describe('drift', () => {
       fc.asyncProperty(fc.array(act, { minLength: 1, maxLength: 6 }), fc.nat(), async (acts, seed) => {
         const sim = new SimHouse(seed);
         try {
-          const stranger = sim.world.addForeign('stranger', { network: 'bridge' });
+          const externalId = sim.world.addForeign('stranger', { network: 'bridge' });
           sim.source.push({ 'stacks/shop/compose.yaml': compose });
           await sim.apply();
-          for (const [what, which] of acts) bend(sim, what, which);
+          for (const [change, index] of acts) applyDrift(sim, change, index);
           const outcome = await sim.apply();
           expect([...(outcome?.failures.values() ?? [])].map(String)).toEqual([]);
           sim.world.clearCalls();
@@ -38,10 +37,10 @@ describe('drift', () => {
           expect(
             sim.world
               .containersOf('shop')
-              .map((one) => `${one.name.split('-')[1]} ${one.state}`)
+              .map((container) => `${container.name.split('-')[1]} ${container.state}`)
               .sort(),
           ).toEqual(['db running', 'side running', 'side running', 'web running']);
-          expect(sim.world.container('stranger').id).toBe(stranger);
+          expect(sim.world.container('stranger').id).toBe(externalId);
         } finally {
           sim.dispose();
         }
@@ -59,25 +58,25 @@ describe('drift', () => {
   });
 });
 
-function bend(sim: SimHouse, what: string, which: number): void {
+function applyDrift(sim: SimHouse, change: string, index: number): void {
   const all = sim.world.containersOf('shop');
-  const one = all[which % Math.max(1, all.length)];
-  if (!one) return;
+  const container = all[index % Math.max(1, all.length)];
+  if (!container) return;
   try {
-    if (what === 'kill') sim.world.kill(one.id);
-    if (what === 'stop') sim.world.stop(one.id);
-    if (what === 'remove') sim.world.remove(one.id);
-    if (what === 'rename') sim.world.rename(one.id, `mine-${which}`);
-    if (what === 'pause') sim.world.pause(one.id);
-    if (what === 'start') sim.world.start(one.id);
-    if (what === 'disconnect') sim.world.disconnect(one.id, 'shop_back');
-    if (what === 'reconnect') {
-      sim.world.disconnect(one.id, 'shop_default');
-      sim.world.connect(one.id, 'shop_default');
+    if (change === 'kill') sim.world.kill(container.id);
+    if (change === 'stop') sim.world.stop(container.id);
+    if (change === 'remove') sim.world.remove(container.id);
+    if (change === 'rename') sim.world.rename(container.id, `mine-${index}`);
+    if (change === 'pause') sim.world.pause(container.id);
+    if (change === 'start') sim.world.start(container.id);
+    if (change === 'disconnect') sim.world.disconnect(container.id, 'shop_back');
+    if (change === 'reconnect') {
+      sim.world.disconnect(container.id, 'shop_default');
+      sim.world.connect(container.id, 'shop_default');
     }
-    if (what === 'update') sim.world.update(one.id, { memoryBytes: 128 * 2 ** 20 });
-    if (what === 'moveTag') sim.world.moveTag('windlass-test/web:1', String(which));
+    if (change === 'update') sim.world.update(container.id, { memoryBytes: 128 * 2 ** 20 });
+    if (change === 'moveTag') sim.world.moveTag('windlass-test/web:1', String(index));
   } catch {
-    // not possible in this state: a person would be told so too
+    // The engine rejects a change that the container's state does not allow, as it would for an operator.
   }
 }

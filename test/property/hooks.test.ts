@@ -1,4 +1,4 @@
-// Random sequences in a random world: whatever fails, is cancelled, hangs, goes away or dies, the services come back to their counts.
+// Checks that random hook sequences restore replica counts despite failures, cancellations, hangs, outages and crashes.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { flattened, type HookAction } from '../../src/core/hook/action.ts';
@@ -49,7 +49,7 @@ const target = fc.oneof(
 );
 const job: fc.Arbitrary<Draft> = fc
   .tuple(common, script)
-  .map(([rest, told]) => ({ action: { job: 'later', ...rest } as Action, script: told, yes: [], no: [] }));
+  .map(([rest, jobScript]) => ({ action: { job: 'later', ...rest } as Action, script: jobScript, yes: [], no: [] }));
 const simple: fc.Arbitrary<Draft> = fc.oneof(
   { weight: 5, arbitrary: job },
   {
@@ -90,23 +90,23 @@ const chaos = fc.record({
   phase: fc.constantFrom('pre_update', 'post_install'),
 });
 
-/** Names each job, so that each has a script of its own. */
+/** Gives each job a unique name so that it can have its own script. */
 function declare(world: FakeWorld, list: readonly Draft[], jobs: Record<string, Partial<Job>>): Action[] {
-  return list.map(({ action, script: told, yes, no }) => {
+  return list.map(({ action, script: jobScript, yes, no }) => {
     if ('if' in action)
-      // biome-ignore lint/suspicious/noThenProperty: a word of the hook language
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
       return { ...action, then: declare(world, yes, jobs), else: declare(world, no, jobs) } as Action;
-    if (!told) return action;
+    if (!jobScript) return action;
     const name = `j${Object.keys(jobs).length}`;
     jobs[name] = { service: 'a' };
-    world.scripts.set(name, told);
+    world.scripts.set(name, jobScript);
     return { ...action, job: name } as Action;
   });
 }
 
-const jobNameOf = (action: HookAction): string | null => (action.kind === 'job' ? action.job.name : null);
+const getJobName = (action: HookAction): string | null => (action.kind === 'job' ? action.job.name : null);
 
-function expectSound(world: FakeWorld, before: ReadonlyMap<string, number>, state: HookState): void {
+function expectInvariants(world: FakeWorld, before: ReadonlyMap<string, number>, state: HookState): void {
   const { ended, records, actions } = state;
   expect(ended).not.toBeNull();
   expect(ended?.outcome).not.toBe('restoreFailed');
@@ -118,8 +118,8 @@ function expectSound(world: FakeWorld, before: ReadonlyMap<string, number>, stat
   const places = records.map((record) => order.indexOf(record.id));
   expect(places).toEqual([...places].sort((left, right) => left - right));
   expect(new Set(places).size).toBe(places.length);
-  // Nothing was begun that is not on record, and nothing is on record after the action that ended the sequence.
-  const byName = new Map(flattened(actions).map((action) => [jobNameOf(action), action.id]));
+  // Every started job has a record, and no record follows the action that ended the sequence.
+  const byName = new Map(flattened(actions).map((action) => [getJobName(action), action.id]));
   const recorded = new Set(records.map((record) => record.id));
   for (const line of world.story) {
     const started = /^(j\d+) started$/.exec(line)?.[1];
@@ -136,9 +136,9 @@ function expectSound(world: FakeWorld, before: ReadonlyMap<string, number>, stat
   const final = records[last];
   if (final?.result === 'cancelled') expect(['cancelled', 'superseded']).toContain(ended?.outcome);
   else if (final) expect(ended?.outcome).toBe(final.result);
-  // What ended well ended well once.
+  // No job runs more often than its retries allow.
   for (const action of flattened(actions)) {
-    const name = jobNameOf(action);
+    const name = getJobName(action);
     if (name === null) continue;
     const good = world.story.filter((line) => line === `${name} ended 0`).length;
     expect(good, name).toBeLessThanOrEqual(1 + (action.retries ?? 0));
@@ -147,7 +147,7 @@ function expectSound(world: FakeWorld, before: ReadonlyMap<string, number>, stat
   }
 }
 
-it(`brings every service back to its count, and runs nothing after a halt or a failure, in ${RUNS} random runs`, async () => {
+it(`restores every replica count and runs nothing after a halt or a failure, in ${RUNS} random runs`, async () => {
   const seen = new Map<string, number>();
   await fc.assert(
     fc.asyncProperty(
@@ -161,8 +161,8 @@ it(`brings every service back to its count, and runs nothing after a halt or a f
         const jobs: Record<string, Partial<Job>> = {};
         const actions = world.plan(phase as 'pre_update', declare(world, list, jobs), jobs);
         const abort = new AbortController();
-        const deaths = [...crashes] as { at: number; when: 'before' | 'after' }[];
-        world.restart(deaths.shift() ?? null);
+        const pendingCrashes = [...crashes] as { at: number; when: 'before' | 'after' }[];
+        world.restart(pendingCrashes.shift() ?? null);
         let handle: ReturnType<FakeWorld['start']> | null = null;
         world.onCall = () => {
           if (outage && world.calls === outage.at) {
@@ -182,23 +182,23 @@ it(`brings every service back to its count, and runs nothing after a halt or a f
           .runOrDie(handle.result)
           .then((result) => (result ? [result] : null));
         while (results === null) {
-          world.restart(deaths.shift() ?? null);
+          world.restart(pendingCrashes.shift() ?? null);
           results = await world.runOrDie(world.resume());
         }
-        const state = world.journaled().find((one) => one.run.stack === RUN.stack);
-        // It died before the first write: nothing happened.
+        const state = world.journaled().find((stored) => stored.run.stack === RUN.stack);
+        // The crash came before the first journal write, so nothing may have run.
         if (!state) {
           expect(world.story).toEqual([]);
           return;
         }
-        expectSound(world, before, state);
+        expectInvariants(world, before, state);
         const outcome = state.ended?.outcome ?? '';
         seen.set(outcome, (seen.get(outcome) ?? 0) + 1);
       },
     ),
     { numRuns: RUNS, seed: 42 },
   );
-  // The dice show every way out.
+  // The generated cases must cover every ending.
   for (const outcome of ['succeeded', 'halted', 'failed', 'cancelled', 'superseded'])
     expect(seen.get(outcome) ?? 0, outcome).toBeGreaterThan(10);
 }, 60_000);

@@ -56,24 +56,24 @@ type Scenario = typeof scenario extends fc.Arbitrary<infer T> ? T : never;
 
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-/** What a target's row must come to when nobody cancels. */
+/** Predicts a target's outcomes and method calls in a run that is not cancelled. */
 function expected(row: readonly CellPlan[]): { outcomes: CellOutcome[]; calls: Method[][] } {
   const outcomes: CellOutcome[] = [];
   const calls: Method[][] = [];
   for (const { applicable, satisfied, failAt } of row) {
-    const made: Method[] = ['applicable'];
-    calls.push(made);
+    const methods: Method[] = ['applicable'];
+    calls.push(methods);
     const end = (outcome: CellOutcome) => outcomes.push(outcome);
     if (failAt === 'applicable') end('failed');
     else if (!applicable) end('skipped');
     else {
-      made.push('check');
+      methods.push('check');
       if (failAt === 'check') end('failed');
       else if (satisfied) end('satisfied');
       else if (failAt === 'journal') end('failed');
       else {
-        made.push('execute');
-        if (failAt !== 'execute') made.push('verify');
+        methods.push('execute');
+        if (failAt !== 'execute') methods.push('verify');
         end(failAt === 'execute' || failAt === 'verify' ? 'failed' : 'done');
       }
     }
@@ -82,7 +82,7 @@ function expected(row: readonly CellPlan[]): { outcomes: CellOutcome[]; calls: M
   return { outcomes, calls };
 }
 
-async function play(given: Scenario) {
+async function runScenario(given: Scenario) {
   const abort = new AbortController();
   const problems: string[] = [];
   const must = (holds: boolean, rule: string) => {
@@ -103,8 +103,8 @@ async function play(given: Scenario) {
     const steps = shape.cells[0]!.map((_, s): Step<number> => {
       const called = async (method: Method, t: number) => {
         const key = `${p}/${t}/${s}`;
-        const made = calls.get(key) ?? [];
-        calls.set(key, made);
+        const methods = calls.get(key) ?? [];
+        calls.set(key, methods);
         if (method === 'applicable') {
           must(!abort.signal.aborted, 'no cell starts after an abort');
           must(!running.has(`${p}/${t}`), 'steps of a target never overlap');
@@ -112,7 +112,7 @@ async function play(given: Scenario) {
         }
         if (method === 'execute') must(!abort.signal.aborted, 'no execute starts after an abort');
         must(running.get(`${p}/${t}`) === s, 'a method runs within its own cell');
-        made.push(method);
+        methods.push(method);
         if (count++ === given.abortAt) abort.abort(new Error('stop'));
         const { turns, failAt } = shape.cells[t]![s]!;
         for (let i = 0; i < turns; i++) await turn();
@@ -131,10 +131,10 @@ async function play(given: Scenario) {
         },
         check: (ctx, { payload }) => ask(ctx.fresh, payload),
         async execute(ctx, { payload }) {
-          const mine = registered.push(registered.length) - 1;
+          const closerId = registered.push(registered.length) - 1;
           ctx.cache.registerCloser(() => {
-            closed.push(mine);
-            if (mine % 2) throw new Error('closer');
+            closed.push(closerId);
+            if (closerId % 2) throw new Error('closer');
           });
           must(ctx.slot >= 0 && ctx.slot < shape.concurrency, 'a slot is within the concurrency');
           must(slots.get(ctx.slot) === `t${payload}`, 'a cell runs in the slot of its target');
@@ -153,9 +153,9 @@ async function play(given: Scenario) {
         must(!abort.signal.aborted, 'no barrier starts after an abort');
         must(
           results.every((result) => !result.error),
-          'a barrier is asked only when no target failed',
+          'a barrier is evaluated only when no target failed',
         );
-        must(running.size === 0, 'a barrier is asked only after all targets ended');
+        must(running.size === 0, 'a barrier is evaluated only after all targets ended');
         barriers.push(name);
         if (shape.barrier === 'fails') throw new Error('not enough');
       },
@@ -174,19 +174,19 @@ async function play(given: Scenario) {
       if (outcome === 'failed') failed.push(`${name}/${id}`);
     },
   };
-  const where = (entry: JournalRecord) => `${entry.phase.slice(1)}/${entry.target.slice(1)}/${entry.step.slice(1)}`;
+  const cellKey = (entry: JournalRecord) => `${entry.phase.slice(1)}/${entry.target.slice(1)}/${entry.step.slice(1)}`;
   const outcome = await plan.build().run({
     [given.abortBy]: abort.signal,
     progress,
     skipPhases: given.skipFirst ? ['p0'] : [],
     journal: {
       async record(entry) {
-        const [p, t, s] = where(entry).split('/').map(Number) as [number, number, number];
+        const [p, t, s] = cellKey(entry).split('/').map(Number) as [number, number, number];
         if (given.phases[p]!.cells[t]![s]!.failAt === 'journal') throw new Error('journal');
         if (entry.event === 'start')
-          must(!calls.get(where(entry))!.includes('execute'), 'the start is recorded before execute');
+          must(!calls.get(cellKey(entry))!.includes('execute'), 'the start is recorded before execute');
         await turn();
-        journal.push(`${where(entry)} ${entry.event}`);
+        journal.push(`${cellKey(entry)} ${entry.event}`);
       },
     },
   });
@@ -196,20 +196,20 @@ async function play(given: Scenario) {
 test('any plan keeps the contract, whatever fails and whenever it is cancelled', async () => {
   await fc.assert(
     fc.asyncProperty(scenario, async (given) => {
-      const seen = await play(given);
+      const seen = await runScenario(given);
       const { outcome, calls } = seen;
       expect(seen.problems).toEqual([]);
 
-      for (const [key, made] of calls) {
+      for (const [key, methods] of calls) {
         const [p, t, s] = key.split('/').map(Number) as [number, number, number];
         const result = outcome.cells.find(
-          (one) => one.phase === `p${p}` && one.targetId === `t${t}` && one.step === `s${s}`,
+          (cell) => cell.phase === `p${p}` && cell.targetId === `t${t}` && cell.step === `s${s}`,
         )!;
         const { failAt } = given.phases[p]!.cells[t]![s]!;
-        expect(made.includes('verify')).toBe(made.includes('execute') && failAt !== 'execute');
-        expect(result.executed).toBe(made.includes('execute'));
-        if (made.includes('execute')) {
-          expect(made.indexOf('check')).toBeLessThan(made.indexOf('execute'));
+        expect(methods.includes('verify')).toBe(methods.includes('execute') && failAt !== 'execute');
+        expect(result.executed).toBe(methods.includes('execute'));
+        if (methods.includes('execute')) {
+          expect(methods.indexOf('check')).toBeLessThan(methods.indexOf('execute'));
           expect(given.phases[p]!.cells[t]![s]!.satisfied).toBe(false);
           expect(seen.journal.filter((line) => line.startsWith(`${key} `))).toEqual([`${key} start`, `${key} end`]);
         }
@@ -225,7 +225,7 @@ test('any plan keeps the contract, whatever fails and whenever it is cancelled',
         return;
       }
 
-      // nobody cancelled: everything about the run is known beforehand
+      // Without a cancellation, the whole result is predictable.
       const cells: string[] = [];
       const barriers: string[] = [];
       let error: string | undefined;
@@ -233,18 +233,19 @@ test('any plan keeps the contract, whatever fails and whenever it is cancelled',
         if ((p === 0 && given.skipFirst) || error !== undefined) continue;
         for (const [t, row] of shape.cells.entries()) {
           const { outcomes, calls: wanted } = expected(row);
-          outcomes.forEach((one, s) => void cells.push(`${p}/${t}/${s} ${one}`));
-          wanted.forEach((made, s) => void expect(calls.get(`${p}/${t}/${s}`)).toEqual(made));
+          outcomes.forEach((cellOutcome, s) => void cells.push(`${p}/${t}/${s} ${cellOutcome}`));
+          wanted.forEach((methods, s) => void expect(calls.get(`${p}/${t}/${s}`)).toEqual(methods));
         }
         const first = seen.failed.find((line) => line.startsWith(`p${p}/`));
         if (first)
-          error = outcome.cells.find((one) => `${one.phase}/${one.targetId}` === first && one.error)!.error!.message;
+          error = outcome.cells.find((cell) => `${cell.phase}/${cell.targetId}` === first && cell.error)!.error!
+            .message;
         else if (shape.barrier !== 'none') barriers.push(`p${p}`);
         if (!first && shape.barrier === 'fails') error = 'barrier "b": not enough';
       }
       expect(
         outcome.cells.map(
-          (one) => `${one.phase.slice(1)}/${one.targetId.slice(1)}/${one.step.slice(1)} ${one.outcome}`,
+          (cell) => `${cell.phase.slice(1)}/${cell.targetId.slice(1)}/${cell.step.slice(1)} ${cell.outcome}`,
         ),
       ).toEqual(cells);
       expect(calls.size).toBe(cells.length);

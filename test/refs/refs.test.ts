@@ -70,21 +70,19 @@ describe('a runtime ref', () => {
     ['ref+Hook://previous', /unknown scheme/],
     ['ref+dns://db.example.org/mx', /unknown key/],
     ['ref+dns://db.example.org', /unknown key/],
-    ['ref+dns://a;b/a', /no host name/],
-    ['ref+stack://nobody/revision', /no stack nobody/],
+    ['ref+dns://a;b/a', /a;b.*host name/],
+    ['ref+stack://nobody/revision', /nobody not found/],
     ['ref+stack://pg/commit', /unknown key/],
-  ])('%s fails loudly', async (text, message) => {
+  ])('%s is rejected', async (text, message) => {
     const failure = await refs.resolve(text, inHook).catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(Fault);
-    expect((failure as Fault).message).toMatch(message);
+    expect(failure).toMatchObject({ code: 'USAGE', message: expect.stringMatching(message) });
   });
 
-  it('of a hook has no meaning outside of one', async () =>
-    await expect(refs.resolve('ref+hook://previous', { ...inHook, hook: null })).rejects.toThrow(
-      /only inside of a hook/,
-    ));
+  it('with the hook scheme is rejected outside a hook', async () =>
+    await expect(refs.resolve('ref+hook://previous', { ...inHook, hook: null })).rejects.toThrow(/only .* in a hook/));
 
-  it('`previous` is the count of the service in context, "" when the run did not touch it', async () => {
+  it('`previous` is empty for a service that the run has not scaled', async () => {
     expect(await refs.resolve('ref+hook://previous', { ...inHook, service: 'web' })).toBe('');
     expect(await refs.resolve('ref+hook://previous', { ...inHook, service: null })).toBe('');
   });

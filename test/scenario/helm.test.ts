@@ -1,4 +1,4 @@
-// What people who come from Helm rely on, over the whole corridor on the simulated world. The table is in src/hooks/README.md.
+// Tests the hook behaviour that Helm users expect, through the CLI. The comparison table is in src/hooks/README.md.
 import { afterEach, describe, expect, it } from 'vitest';
 import { behaviours } from '../../src/adapters/sim/behaviour.ts';
 import { windlass } from '../cli/fake-terminal.ts';
@@ -10,28 +10,30 @@ const hooks = (phases: string): string => `apiVersion: windlass/v1\nkind: Stack\
 const job = (script: string, more = ''): string =>
   `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: ${JSON.stringify(script)}\n${more}`;
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
-/** A fleet with one stack, and Windlass on it. */
+/** Sets up a simulated Windlass with a fleet made of the given files. */
 function fleet(files: Record<string, string>) {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   sim.source.push(files);
   return {
     sim,
     push: (more: Record<string, string | null>) => sim.source.push(more),
-    run: (...words: string[]) => sim.run(windlass(sim, words)),
-    /** Names of the stack's containers, not those of its jobs. */
+    run: (...args: string[]) => sim.run(windlass(sim, args)),
+    /** Lists the names of the stack's running containers. */
     running: (): readonly string[] =>
       sim.world
         .containersOf('shop')
-        .filter((one) => one.state === 'running')
-        .map((one) => one.name),
+        .filter((container) => container.state === 'running')
+        .map((container) => container.name),
     phases: (): readonly string[] =>
-      (sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).map((one) => `${one.phase} ${one.outcome}`),
+      (sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).map(
+        (hook) => `${hook.phase} ${hook.outcome}`,
+      ),
     tails: (): readonly string[] =>
       (sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).flatMap((hook) =>
         hook.actions.flatMap((action) => action.tail),
@@ -45,8 +47,8 @@ const shop = (phases: string, jobs: Record<string, string>, compose = web()): Re
   ...Object.fromEntries(Object.entries(jobs).map(([name, text]) => [`stacks/shop/${name}.job.yaml`, text])),
 });
 
-describe('a hook of Helm, here', () => {
-  it('pre_install runs before anything of the stack is there; when it fails nothing is made', async () => {
+describe('Helm-compatible hook behaviour', () => {
+  it('a failed pre_install creates no service containers', async () => {
     const { run, running, phases } = fleet(
       shop('{pre_install: [{job: check}], post_install: [{job: seed}]}', { check: job('exit 1'), seed: job('true') }),
     );
@@ -56,7 +58,7 @@ describe('a hook of Helm, here', () => {
     expect(phases()).toEqual(['pre_install failed']);
   });
 
-  it('pre_update that fails leaves what runs as it is', async () => {
+  it('a failed pre_update leaves the running containers unchanged', async () => {
     const { run, push, sim, running, phases } = fleet(shop('{pre_update: [{job: check}]}', { check: job('exit 1') }));
     expect((await run('apply', '--yes')).code).toBe(0);
     const before = sim.world.container('shop-web-1').id;
@@ -69,7 +71,7 @@ describe('a hook of Helm, here', () => {
 
   it('post_install waits until everything is ready, as with --wait', async () => {
     const check = '    healthcheck: { test: ["CMD", "true"] }\n';
-    // Without `service`: the simulated world lets a job of a service behave as the service does.
+    // Omit `service`, because the simulator would give the job that service's behaviour.
     const seed = job('true').replace('service: web', `image: ${IMAGE}`);
     const { run, sim, phases } = fleet(shop('{post_install: [{job: seed}]}', { seed }, web(check)));
     sim.world.behave('shop/web', behaviours.slowStart(20_000));
@@ -80,7 +82,7 @@ describe('a hook of Helm, here', () => {
     expect(phases()).toEqual(['post_install succeeded']);
   });
 
-  it('a post_install that fails fails the deploy, and is what the next try begins with', async () => {
+  it('a failed post_install fails the deploy, and the retry starts with that phase', async () => {
     const { run, push, sim, running, phases } = fleet(shop('{post_install: [{job: seed}]}', { seed: job('exit 3') }));
     const { code, err } = await run('apply', '--yes');
     expect([code, err]).toEqual([1, expect.stringMatching(/HOOK_FAILED.*seed/s)]);
@@ -92,7 +94,7 @@ describe('a hook of Helm, here', () => {
     expect(sim.world.mutatingCalls().map((call) => call.method)).not.toContain('up');
   });
 
-  it('pre_uninstall runs while the stack is there, post_uninstall when it is gone', async () => {
+  it('pre_uninstall and post_uninstall run around the removal', async () => {
     const { run, push, sim } = fleet({
       ...shop('{pre_uninstall: [{job: drain}], post_uninstall: [{job: tell}]}', {
         drain: job('echo draining'),
@@ -112,12 +114,12 @@ describe('a hook of Helm, here', () => {
     const { code, err } = await run('apply', '--yes');
     expect([code, err]).toEqual([0, err]);
     const ran = sim.house.store.runs({ stack: 'shop', limit: 1 })[0];
-    expect([ran?.operation, ...(ran?.hooks ?? []).map((one) => `${one.phase} ${one.outcome}`)]).toEqual([
+    expect([ran?.operation, ...(ran?.hooks ?? []).map((hook) => `${hook.phase} ${hook.outcome}`)]).toEqual([
       'uninstall',
       'pre_uninstall succeeded',
       'post_uninstall succeeded',
     ]);
-    expect(sim.world.containersOf('shop').filter((one) => one.name === 'shop-web-1')).toEqual([]);
+    expect(sim.world.containersOf('shop').filter((container) => container.name === 'shop-web-1')).toEqual([]);
   });
 
   it('pre_rollback and post_rollback run instead of update hooks', async () => {
@@ -133,7 +135,7 @@ describe('a hook of Helm, here', () => {
     expect(phases()).toEqual(['pre_rollback succeeded', 'post_rollback succeeded']);
   });
 
-  it('sees the values of the stack: the environment of a job of an app is a template', async () => {
+  it('the environment of an app job is rendered with the stack variables', async () => {
     const app = 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n';
     const { sim, run } = fleet({
       'apps/shop/app.yaml': `${app}vars: {size: {default: "10"}}\nhooks: {post_install: [{job: seed}]}\n`,
@@ -147,7 +149,7 @@ describe('a hook of Helm, here', () => {
     expect(sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks).toHaveLength(1);
   });
 
-  it('may stand in several phases: lists are shared by anchor and alias', async () => {
+  it('phases can share a list through a YAML anchor', async () => {
     const { run, push, phases } = fleet(
       shop('\n  post_install: &seed [{job: seed}]\n  post_update: *seed', { seed: job('echo seeded') }),
     );
@@ -158,16 +160,16 @@ describe('a hook of Helm, here', () => {
     expect(phases()).toEqual(['post_update succeeded']);
   });
 
-  it('keeps what a job said in the history, whatever its delete_policy', async () => {
+  it('job output stays in the history after the container is deleted', async () => {
     const { sim, run, tails } = fleet(
       shop('{post_install: [{job: seed}]}', { seed: job('echo 12 rows', 'delete_policy: succeeded\n') }),
     );
     expect((await run('apply', '--yes')).code).toBe(0);
     expect(tails()).toEqual(['12 rows']);
-    expect(sim.world.containersOf('shop').map((one) => one.name)).toEqual(['shop-web-1']);
+    expect(sim.world.containersOf('shop').map((container) => container.name)).toEqual(['shop-web-1']);
   });
 
-  it('is not run by a heal, nor when nothing is to be done', async () => {
+  it('drift repair and no-op deploys run no hooks', async () => {
     const { sim, run, phases } = fleet(
       shop('{pre_update: [{job: a}], post_update: [{job: a}], post_deployed: [{job: a}]}', { a: job('true') }),
     );

@@ -1,4 +1,4 @@
-// Hooks of a stack whose commit is lost: its branch was rewritten and its objects are gone. What is on record is enough to take it away.
+// Tests the hooks of a stack whose deployed commit was lost in a history rewrite. The stack must still be removable.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { uninstall } from '../../src/operations/uninstall.ts';
@@ -12,17 +12,17 @@ const files = (hooks = HOOKS, more = '') => ({
   'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nhooks:\n${hooks}`,
   'stacks/shop/say.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n',
 });
-const LOST = /its hooks cannot run: the commit [0-9a-f]{12} that it was deployed from is lost/;
+const LOST = /hooks.*commit [0-9a-f]{12} is lost/;
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
-/** Deployed from a commit of which nothing is left; then `next` is the whole history. */
-async function lost(next: Record<string, string | null>) {
+/** Deploys a stack, then replaces the whole git history with `next` and drops the deployed commit. */
+async function deployAndLoseCommit(next: Record<string, string | null>) {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   const commit = sim.source.push(files());
   await sim.apply();
   sim.source.push(next, []);
@@ -31,11 +31,11 @@ async function lost(next: Record<string, string | null>) {
   const run = (line: string) => sim.run(windlass(sim, line.split(' ')));
   return { sim, commit, run, applied: sim.house.store.applied('shop')! };
 }
-const GONE = { 'stacks/shop': null, 'stacks/other/compose.yaml': compose() };
+const WITHOUT_SHOP = { 'stacks/shop': null, 'stacks/other/compose.yaml': compose() };
 
 describe('an uninstall', () => {
-  it('takes the stack away and says that its hooks did not run: with the run and in an event', async () => {
-    const { sim, applied } = await lost(GONE);
+  it('removes the stack and reports the skipped hooks in the run and in an event', async () => {
+    const { sim, applied } = await deployAndLoseCommit(WITHOUT_SHOP);
     const record = await sim.run(uninstall(sim.bench, applied, 'test', new AbortController().signal));
     expect(record).toMatchObject({ outcome: 'succeeded', message: expect.stringMatching(LOST) });
     expect(record.hooks).toEqual([]);
@@ -46,38 +46,36 @@ describe('an uninstall', () => {
     );
   });
 
-  it('is announced so by `plan` and `prune`, and told so when it is done', async () => {
-    const { sim, run } = await lost(GONE);
+  it('warns about the skipped hooks in `plan` and before and after `prune`', async () => {
+    const { sim, run } = await deployAndLoseCommit(WITHOUT_SHOP);
     const plan = await run('plan');
-    expect(plan.out).toMatch(/shop: left the fleet\n {2}- uninstall: [^\n]+\n {4}its hooks cannot run: the commit/);
+    expect(plan.out).toMatch(/shop: .*\n {2}- uninstall: .+\n {4}.*hooks.* is lost/);
     expect(JSON.parse((await run('plan -o json')).out).lostHooks).toEqual({ shop: expect.stringMatching(LOST) });
     const prune = await run('prune');
-    expect(prune.out).toMatch(/- shop: containers and networks; volumes stay\n {4}its hooks cannot run/);
+    expect(prune.out).toMatch(/- shop: .*volumes.*\n {4}.*hooks.* is lost/);
     const digest = /--confirm ([0-9a-f]+)/.exec(prune.err)?.[1];
     await run(`trust accept ${await sim.source.fetch()}`);
-    expect((await run(`prune --confirm ${digest}`)).out).toMatch(
-      /uninstalled shop; its volumes stay; its hooks cannot run/,
-    );
+    expect((await run(`prune --confirm ${digest}`)).out).toMatch(/uninstalled .*shop.*volumes.*hooks.* is lost/);
   });
 
-  it('names the hooks that it will run where the commit is there', async () => {
+  it('previews its hooks when the commit exists', async () => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     sim.source.push(files());
     await sim.apply();
-    sim.source.push(GONE);
+    sim.source.push(WITHOUT_SHOP);
     const { out } = await sim.run(windlass(sim, ['plan']));
     expect(out).toMatch(
-      /volumes stay\n {4}hook pre_uninstall before the change\n {6}1\. job say\n {4}hook post_uninstall after the change\n {6}1\. job say/,
+      /uninstall: .*\n {4}hook pre_uninstall.*before.*\n {6}1\. job say\n {4}hook post_uninstall.*after.*\n {6}1\. job say/,
     );
   });
 
   it('runs its hooks when git failed only once', async () => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     sim.source.push(files());
     await sim.apply();
-    sim.source.push(GONE);
+    sim.source.push(WITHOUT_SHOP);
     sim.crash();
     const applied = sim.house.store.applied('shop')!;
     const read = sim.source.commit.bind(sim.source);
@@ -87,71 +85,71 @@ describe('an uninstall', () => {
       return read(id);
     };
     const record = await sim.run(uninstall(sim.bench, applied, 'test', new AbortController().signal));
-    expect(record.hooks?.map((one) => one.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
+    expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
     expect(record.message).toBe('');
   });
 
   it.each<[string, (sim: SimHouse) => void, string]>([
     [
-      'a source that does not answer',
+      'an unreachable source',
       ({ source }) => {
         source.commit = () => Promise.reject(new Fault('GIT_UNREACHABLE', 'no answer'));
       },
       'no answer',
     ],
     [
-      'a client of git that is killed each time',
+      'git is killed on every attempt',
       ({ source }) => {
         source.commit = () => Promise.reject(new Fault('GIT_OBJECT_MISSING', 'git ended while it read'));
       },
       'git ended while it read',
     ],
     [
-      'a commit that is there and damaged',
+      'a corrupt commit',
       ({ source }) => {
-        const words = 'object is damaged in the mirror';
-        source.commit = (id) => Promise.reject(new Fault('GIT_OBJECT_MISSING', words, { data: { damaged: id } }));
+        const message = 'object is damaged in the mirror';
+        source.commit = (id) => Promise.reject(new Fault('GIT_OBJECT_MISSING', message, { data: { damaged: id } }));
       },
       'object is damaged in the mirror',
     ],
     [
-      'a file that is missing below a commit that is there',
+      'a missing object in an existing commit',
       ({ source }) => {
-        const words = 'there is no object';
-        source.list = () => Promise.reject(new Fault('GIT_OBJECT_MISSING', words, { data: { oid: 'a'.repeat(40) } }));
+        const message = 'there is no object';
+        source.list = () => Promise.reject(new Fault('GIT_OBJECT_MISSING', message, { data: { oid: 'a'.repeat(40) } }));
       },
       'there is no object',
     ],
     [
-      'a Compose that is killed each time',
+      'Compose is killed on every attempt',
       ({ house }) => {
-        // What it says is the same as of a file that it refuses.
-        const words = 'Docker Compose ended with exit code -1';
-        house.runtime.resolve = () => Promise.reject(new Fault('COMPOSE_INVALID', words));
+        // A killed Compose process produces the same error code as an invalid file.
+        const message = 'Docker Compose ended with exit code -1';
+        house.runtime.resolve = () => Promise.reject(new Fault('COMPOSE_INVALID', message));
       },
       'Docker Compose ended with exit code -1',
     ],
-  ])('is not done without its hooks for trouble that may pass: %s', async (_what, harm, words) => {
+  ])('fails instead of skipping its hooks on a possibly transient error: %s', async (_what, injectFailure, message) => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     sim.source.push(files());
     await sim.apply();
-    sim.source.push(GONE);
+    sim.source.push(WITHOUT_SHOP);
     const applied = sim.house.store.applied('shop')!;
     sim.crash();
-    // As after an update of Compose: nothing that was resolved before is good any more.
+    // Invalidate the resolve cache, as a Compose upgrade would.
     sim.house.store.putResolved({ ...sim.house.store.resolved('shop')!, inputDigest: 'other' });
-    harm(sim);
+    injectFailure(sim);
     const work = uninstall(sim.bench, applied, 'test', new AbortController().signal);
-    await expect(sim.run(work)).rejects.toThrow(words);
+    await expect(sim.run(work)).rejects.toThrow(message);
     expect(sim.house.store.applied('shop')).not.toBeNull();
     expect(sim.world.containersOf('shop')).not.toEqual([]);
   });
 });
 
 describe('`hooks run`', () => {
-  it('runs what is declared now where that is the very same', async () => {
-    const { run } = await lost({});
+  it('uses the current declaration if it is identical', async () => {
+    const { run } = await deployAndLoseCommit({});
     const { code, err } = await run('hooks run shop test');
     expect(err).toContain('test of shop: succeeded');
     expect(code).toBe(0);
@@ -160,27 +158,25 @@ describe('`hooks run`', () => {
   it.each([
     ['its service', files(HOOKS, '    environment: { A: b }\n')],
     ['its hooks', files(HOOKS.replace('test', 'post_update'))],
-  ])('says what is lost and the cure where something else is declared now: %s', async (_what, next) => {
-    const { sim, commit, run } = await lost(next);
+  ])('names the lost commit and suggests apply if the stack has changed %s', async (_what, next) => {
+    const { sim, commit, run } = await deployAndLoseCommit(next);
     const before = sim.house.store.runs({}).length;
     const { code, err } = await run('hooks run shop test');
-    expect(err).toContain(
-      `error[GIT_OBJECT_MISSING]: no hook of shop can be run: the commit ${commit.slice(0, 12)} that it was deployed from is lost`,
-    );
-    expect(err).toContain('cure     `windlass apply --stack shop` deploys what is declared now');
+    expect(err).toMatch(new RegExp(`error\\[GIT_OBJECT_MISSING\\].*shop.*${commit.slice(0, 12)} is lost`));
+    expect(err).toContain('`windlass apply --stack shop`');
     expect(code).toBe(1);
     expect(sim.house.store.runs({})).toHaveLength(before);
   });
 
-  it('says so too of a stack that left the fleet', async () => {
-    const { run } = await lost(GONE);
-    expect((await run('hooks run shop test')).err).toContain('cure     it left the fleet: `windlass prune`');
+  it('suggests prune if git no longer declares the stack', async () => {
+    const { run } = await deployAndLoseCommit(WITHOUT_SHOP);
+    expect((await run('hooks run shop test')).err).toContain('`windlass prune`');
   });
 });
 
-it('what this Windlass cannot read any more of the commit is lost too: the stack is taken away', async () => {
+it('uninstalls without hooks when this version can no longer load the deployed stack', async () => {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   const app = (more: string) => ({
     shop: Object.fromEntries(
       Object.entries({

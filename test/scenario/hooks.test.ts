@@ -1,4 +1,4 @@
-// Hooks around operations on the simulated world: which phases run when, what a failure stops, what a crash leaves and a restart finishes.
+// Tests which hook phases each operation runs, what a failure stops, and how a restart recovers from a crash.
 import { afterEach, describe, expect, it } from 'vitest';
 import { jobLabels } from '../../src/adapters/compose/one-shot-spec.ts';
 import { behaviours } from '../../src/adapters/sim/behaviour.ts';
@@ -19,21 +19,20 @@ const compose = (image = 'windlass-test/busybox:1') =>
 const job = (script: string) => `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: ${JSON.stringify(script)}\n`;
 const stack = (hooks: string, more = '') => `apiVersion: windlass/v1\nkind: Stack\n${more}hooks:\n${hooks}`;
 
-/** Every phase says its name. */
 const ALL = ['install', 'update', 'scale', 'uninstall', 'rollback'].flatMap((operation) => [
   `pre_${operation}`,
   `post_${operation}`,
 ]);
-const SAYING = [...ALL, 'post_deployed', 'test'].map((phase) => `  ${phase}: [{ job: say }]\n`).join('');
+const ALL_PHASE_HOOKS = [...ALL, 'post_deployed', 'test'].map((phase) => `  ${phase}: [{ job: say }]\n`).join('');
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 const open = (seed = 1): SimHouse => {
   const sim = new SimHouse(seed);
-  houses.push(sim);
+  sims.push(sim);
   return sim;
 };
 afterEach(() => {
-  for (const house of houses.splice(0)) house.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
 const files = (hooks: string, script = 'echo hi', image?: string) => ({
@@ -42,100 +41,100 @@ const files = (hooks: string, script = 'echo hi', image?: string) => ({
   'stacks/shop/say.job.yaml': job(script),
 });
 
-const newest = (sim: SimHouse): RunRecord => sim.house.store.runs({ stack: 'shop', limit: 1 })[0]!;
+const latestRun = (sim: SimHouse): RunRecord => sim.house.store.runs({ stack: 'shop', limit: 1 })[0]!;
 const phases = (sim: SimHouse): string =>
-  (newest(sim).hooks ?? [])
-    .map((one) => `${one.phase}${one.outcome === 'succeeded' ? '' : ` ${one.outcome}`}`)
+  (latestRun(sim).hooks ?? [])
+    .map((hook) => `${hook.phase}${hook.outcome === 'succeeded' ? '' : ` ${hook.outcome}`}`)
     .join(' ');
 const counts = (sim: SimHouse): Record<string, number> => {
   const found: Record<string, number> = {};
-  for (const one of sim.world.containersOf('shop'))
-    if (one.state === 'running' && !(jobLabels.owner in one.spec.labels))
-      found[one.spec.labels['com.docker.compose.service'] ?? ''] =
-        (found[one.spec.labels['com.docker.compose.service'] ?? ''] ?? 0) + 1;
+  for (const container of sim.world.containersOf('shop'))
+    if (container.state === 'running' && !(jobLabels.owner in container.spec.labels))
+      found[container.spec.labels['com.docker.compose.service'] ?? ''] =
+        (found[container.spec.labels['com.docker.compose.service'] ?? ''] ?? 0) + 1;
   return found;
 };
-const succeeded = async (sim: SimHouse): Promise<void> => {
+const applySuccessfully = async (sim: SimHouse): Promise<void> => {
   const outcome = await sim.apply();
   expect([...outcome!.failures.values()].map(String)).toEqual([]);
 };
 
 describe('the phases of an operation', () => {
-  it('install, update, scale, no-op, drift, rollback and uninstall each run theirs', async () => {
+  it('install, update, scale, no-op, drift, rollback and uninstall each run their own phases', async () => {
     const sim = open();
-    sim.source.push(files(SAYING));
-    await succeeded(sim);
+    sim.source.push(files(ALL_PHASE_HOOKS));
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_install post_install post_deployed');
 
     expect(await sim.apply()).toBeNull();
     const first = await sim.source.fetch();
 
-    sim.source.push(files(SAYING, 'echo hi', 'windlass-test/web:1'));
-    await succeeded(sim);
+    sim.source.push(files(ALL_PHASE_HOOKS, 'echo hi', 'windlass-test/web:1'));
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_update post_update post_deployed');
 
     sim.source.push({ 'stacks/shop/compose.yaml': compose('windlass-test/web:1').replace('scale: 2', 'scale: 3') });
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_scale post_scale');
     expect(counts(sim)).toEqual({ web: 3, side: 1 });
 
     sim.world.stop('shop-side-1');
-    await succeeded(sim);
-    expect(newest(sim).operation).toBe('heal');
+    await applySuccessfully(sim);
+    expect(latestRun(sim).operation).toBe('heal');
     expect(phases(sim)).toBe('');
 
-    const at = await sim.bench.reader.read(await sim.source.fetch());
-    await manualRollback(sim.bench, 'shop', at, first);
-    await succeeded(sim);
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    await manualRollback(sim.bench, 'shop', snapshot, first);
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_rollback post_rollback');
-    expect(newest(sim).operation).toBe('rollback');
+    expect(latestRun(sim).operation).toBe('rollback');
     expect(counts(sim)).toEqual({ web: 2, side: 1 });
     expect(await sim.apply()).toBeNull();
 
     const record = await sim.run(
       uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal),
     );
-    expect(record.hooks?.map((one) => one.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
+    expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
   });
 
-  it('a change of hooks alone deploys nothing and runs nothing, and an uninstall runs the newest', async () => {
+  it('changing only the hooks deploys nothing, and an uninstall runs the new hooks', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n'));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.world.clearCalls();
     sim.source.push({ 'stacks/shop/stack.yaml': stack('  pre_uninstall: [{ job: say }]\n') });
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(sim.world.mutatingCalls()).toEqual([]);
     expect(phases(sim)).toBe('');
     expect(await sim.apply()).toBeNull();
     const record = await sim.run(
       uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal),
     );
-    expect(record.hooks?.map((one) => one.phase)).toEqual(['pre_uninstall']);
+    expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall']);
   });
 
   it('a failing pre phase stops the deploy before a container is touched, and is tried again', async () => {
     const sim = open();
     sim.source.push(files('  pre_update: [{ job: say }]\n'));
-    await succeeded(sim);
-    const before = sim.world.containersOf('shop').map((one) => one.id);
+    await applySuccessfully(sim);
+    const before = sim.world.containersOf('shop').map((container) => container.id);
     sim.source.push(files('  pre_update: [{ job: say }]\n', 'echo no; exit 3', 'windlass-test/web:1'));
     const outcome = await sim.apply();
     expect(outcome?.failures.get('shop')?.code).toBe('HOOK_FAILED');
     expect(phases(sim)).toBe('pre_update failed');
-    expect(newest(sim).hooks?.[0]?.actions[0]).toMatchObject({ name: 'job say', result: 'failed', tail: ['no'] });
+    expect(latestRun(sim).hooks?.[0]?.actions[0]).toMatchObject({ name: 'job say', result: 'failed', tail: ['no'] });
     expect(
       sim.world
         .containersOf('shop')
-        .filter((one) => !(jobLabels.owner in one.spec.labels))
-        .map((one) => one.id),
+        .filter((container) => !(jobLabels.owner in container.spec.labels))
+        .map((container) => container.id),
     ).toEqual(before);
     sim.source.push(files('  pre_update: [{ job: say }]\n', 'echo yes', 'windlass-test/web:1'));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_update');
   });
 
-  it('a failing post phase fails the deploy; the retry runs only what is not done', async () => {
+  it('a failing post phase fails the deploy, and the retry runs only the unfinished phases', async () => {
     const sim = open();
     const hooks = '  pre_install: [{ job: say }]\n  post_install: [{ exec: { service: web, command: ["false"] } }]\n';
     sim.source.push(files(hooks));
@@ -144,74 +143,80 @@ describe('the phases of an operation', () => {
     expect(phases(sim)).toBe('pre_install post_install failed');
     expect(sim.house.store.applied('shop')).toBeNull();
     sim.source.push({ 'stacks/shop/stack.yaml': stack(hooks.replace('"false"', '"true"')) });
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('post_install');
   });
 
-  it('a count that a person changed in a pre phase is told, and the deploy brings the declared one', async () => {
+  it('a manual scale during a pre phase is reported, and the deploy sets the declared count', async () => {
     const sim = open();
     const hooks = '  pre_update: [{ scale: { web: 0 } }, { job: say }, { scale: { web: "ref+hook://previous" } }]\n';
     sim.source.push(files(hooks));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.source.push({
       ...files(hooks, 'sleep 20'),
       'stacks/shop/compose.yaml': compose().replace('  side:', '  side:\n    environment: { NEW: "1" }'),
     });
     const outcome = sim.apply();
     const job = () =>
-      sim.world.containersOf('shop').some((one) => /pre_update-say/.test(one.name) && one.state === 'running');
+      sim.world
+        .containersOf('shop')
+        .some((container) => /pre_update-say/.test(container.name) && container.state === 'running');
     while (!job()) await sim.clock.sleep(100);
     sim.world.start('shop-web-2');
     expect([...(await outcome)!.failures.values()].map(String)).toEqual([]);
     expect(counts(sim)).toEqual({ web: 2, side: 1 });
-    expect(sim.house.store.events({ stack: 'shop', limit: 50 }).map((one) => one.reason)).toContain('CountChanged');
+    expect(sim.house.store.events({ stack: 'shop', limit: 50 }).map((event) => event.reason)).toContain('CountChanged');
   });
 
-  it('a first deploy that failed is still the first when a mending commit comes', async () => {
+  it('the commit that fixes a failed install still runs the install hooks', async () => {
     const sim = open();
-    sim.source.push(files(SAYING));
+    sim.source.push(files(ALL_PHASE_HOOKS));
     sim.world.behave('shop/side', behaviours.crashLoop);
     expect([...(await sim.apply())!.failures.keys()]).toEqual(['shop']);
     expect(phases(sim)).toBe('pre_install');
     sim.world.behave('shop/side', behaviours.serve);
-    sim.source.push(files(SAYING, 'echo hi', 'windlass-test/web:1'));
-    await succeeded(sim);
+    sim.source.push(files(ALL_PHASE_HOOKS, 'echo hi', 'windlass-test/web:1'));
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_install post_install post_deployed');
-    sim.source.push(files(SAYING));
-    await succeeded(sim);
+    sim.source.push(files(ALL_PHASE_HOOKS));
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_update post_update post_deployed');
   });
 
-  it('a newer revision ends a pre phase after its current action, and everything is back', async () => {
+  it('a newer revision stops a pre phase after its current action and restores replica counts', async () => {
     const sim = open();
     sim.source.push(files('  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n'));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.source.push(
       files('  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n', 'sleep 20', 'windlass-test/web:1'),
     );
     const superseded = new AbortController();
     const outcome = sim.apply({ superseded: new Map([['shop', superseded.signal]]) });
     const job = () =>
-      sim.world.containersOf('shop').some((one) => /pre_update-say/.test(one.name) && one.state === 'running');
+      sim.world
+        .containersOf('shop')
+        .some((container) => /pre_update-say/.test(container.name) && container.state === 'running');
     while (!job()) await sim.clock.sleep(100);
     expect(counts(sim)).toEqual({ side: 1 });
     superseded.abort();
     expect((await outcome)?.failures.get('shop')?.data).toMatchObject({ outcome: 'superseded' });
-    expect(newest(sim)).toMatchObject({ outcome: 'superseded' });
-    expect(newest(sim).hooks?.[0]?.actions.map((one) => one.result)).toEqual(['done', 'done']);
+    expect(latestRun(sim)).toMatchObject({ outcome: 'superseded' });
+    expect(latestRun(sim).hooks?.[0]?.actions.map((action) => action.result)).toEqual(['done', 'done']);
     expect(counts(sim)).toEqual({ web: 2, side: 1 });
   });
 
-  it('a suspend ends a pre phase after its current action, and everything is back; a post phase runs to its end', async () => {
+  it('a suspend stops a pre phase after its current action but lets a post phase finish', async () => {
     const hooks = (phase: string) => `  ${phase}: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n`;
     const suspendIn = async (phase: string): Promise<SimHouse> => {
       const sim = open();
       sim.source.push(files(hooks(phase)));
-      await succeeded(sim);
+      await applySuccessfully(sim);
       const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
       await sim.run(controller.start());
       const job = () =>
-        sim.world.containersOf('shop').some((one) => one.name.includes(`${phase}-say`) && one.state === 'running');
+        sim.world
+          .containersOf('shop')
+          .some((container) => container.name.includes(`${phase}-say`) && container.state === 'running');
       sim.source.push(files(hooks(phase), 'sleep 20', 'windlass-test/web:1'));
       for (let tries = 0; tries < 600 && !job(); tries++) await sim.run(sim.clock.sleep(100));
       sim.house.store.putHold('shop', {
@@ -221,101 +226,107 @@ describe('the phases of an operation', () => {
         untilMs: 0,
         service: '',
       });
-      for (let tries = 0; tries < 600 && newest(sim).outcome === 'running'; tries++)
+      for (let tries = 0; tries < 600 && latestRun(sim).outcome === 'running'; tries++)
         await sim.run(sim.clock.sleep(100));
       await sim.run(sim.clock.sleep(5_000));
       await sim.run(controller.stop());
       return sim;
     };
     const pre = await suspendIn('pre_update');
-    expect(newest(pre)).toMatchObject({
+    expect(latestRun(pre)).toMatchObject({
       outcome: 'superseded',
       message: 'the stack was suspended',
       hooks: [{ outcome: 'superseded', message: 'the stack was suspended' }],
     });
-    expect(newest(pre).hooks?.[0]?.actions.map((one) => one.result)).toEqual(['done', 'done']);
+    expect(latestRun(pre).hooks?.[0]?.actions.map((action) => action.result)).toEqual(['done', 'done']);
     expect(counts(pre)).toEqual({ web: 2, side: 1 });
-    const ready = pre.house.store.conditions('shop').find((one) => one.type === 'Ready');
+    const ready = pre.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
     expect(ready).toMatchObject({ reason: 'Suspended' });
     pre.house.store.deleteHold('shop', 'suspended', '');
-    await succeeded(pre);
+    await applySuccessfully(pre);
 
     const post = await suspendIn('post_update');
-    expect(newest(post)).toMatchObject({ outcome: 'succeeded' });
-    expect(newest(post).hooks?.[0]?.actions.map((one) => one.result)).toEqual(['done', 'done', 'done']);
+    expect(latestRun(post)).toMatchObject({ outcome: 'succeeded' });
+    expect(latestRun(post).hooks?.[0]?.actions.map((action) => action.result)).toEqual(['done', 'done', 'done']);
   });
 
-  it('a count that a person changes in a phase is told: an event, and with the run', async () => {
+  it('a manual scale during a phase is reported in an event and in the run', async () => {
     const sim = open();
     sim.source.push(files('  test: [{ scale: { web: 0 } }, { job: say }]\n', 'sleep 20'));
-    await succeeded(sim);
-    const at = await sim.bench.reader.read(await sim.source.fetch());
-    const run = runByHand(sim.bench, at, 'shop', 'test', { signal: new AbortController().signal });
+    await applySuccessfully(sim);
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    const run = runByHand(sim.bench, snapshot, 'shop', 'test', { signal: new AbortController().signal });
     const job = () =>
-      sim.world.containersOf('shop').some((one) => /test-say/.test(one.name) && one.state === 'running');
+      sim.world
+        .containersOf('shop')
+        .some((container) => /test-say/.test(container.name) && container.state === 'running');
     while (!job()) await sim.clock.advance(100);
-    const web = sim.world.containersOf('shop').find((one) => one.name === 'shop-web-1');
+    const web = sim.world.containersOf('shop').find((container) => container.name === 'shop-web-1');
     await sim.run(sim.house.runtime.start(web!.id, new AbortController().signal));
     await sim.run(run);
-    const said = 'web has 1 container where this hook left 0: left as it is';
     expect(counts(sim)).toEqual({ web: 1, side: 1 });
-    expect(newest(sim).hooks?.[0]?.changed).toEqual([said]);
+    const changed = latestRun(sim).hooks?.[0]?.changed;
+    expect(changed).toEqual([expect.stringMatching(/^web has 1 .* 0: left unchanged$/)]);
     expect(sim.house.store.events({ stack: 'shop', limit: 5 })).toContainEqual(
-      expect.objectContaining({ reason: 'CountChanged', level: 'warning', message: `test: ${said}` }),
+      expect.objectContaining({ reason: 'CountChanged', level: 'warning', message: `test: ${changed?.[0]}` }),
     );
   });
 
-  it('a scale by hand is in the history with its hooks, and counts what they left', async () => {
+  it('a manual scale is recorded with its hooks and counts replicas after pre_scale', async () => {
     const sim = open();
     sim.source.push(files('  pre_scale: [{ job: say }]\n  post_scale: [{ job: say }]\n', 'sleep 20'));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.house.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-    const [judged] = await sim.survey();
-    if (judged?.kind !== 'judged') throw new Error('not judged');
+    const [evaluated] = await sim.survey();
+    if (evaluated?.kind !== 'judged') throw new Error('not judged');
     const { signal } = new AbortController();
-    const scaling = scaleStack(sim.bench, judged, new Map([['web', 3]]), signal);
-    while (!sim.world.containersOf('shop').some((one) => /pre_scale-say/.test(one.name) && one.state === 'running'))
+    const scaling = scaleStack(sim.bench, evaluated, new Map([['web', 3]]), signal);
+    while (
+      !sim.world
+        .containersOf('shop')
+        .some((container) => /pre_scale-say/.test(container.name) && container.state === 'running')
+    )
       await sim.clock.advance(100);
-    expect(newest(sim)).toMatchObject({ operation: 'scale', outcome: 'running' });
-    const second = sim.world.containersOf('shop').find((one) => one.name === 'shop-web-2')!;
+    expect(latestRun(sim)).toMatchObject({ operation: 'scale', outcome: 'running' });
+    const second = sim.world.containersOf('shop').find((container) => container.name === 'shop-web-2')!;
     await sim.run(sim.house.runtime.remove(second.id, signal));
     expect(await sim.run(scaling)).toEqual([{ service: 'web', before: 1, after: 3 }]);
-    expect(newest(sim)).toMatchObject({ operation: 'scale', outcome: 'succeeded', changes: ['web: 1 → 3'] });
+    expect(latestRun(sim)).toMatchObject({ operation: 'scale', outcome: 'succeeded', changes: ['web: 1 → 3'] });
     expect(phases(sim)).toBe('pre_scale post_scale');
     expect(counts(sim)).toEqual({ web: 3, side: 1 });
   });
 
-  it('a scale by hand that is done did not fail because it could not be told', async () => {
+  it('a completed manual scale is recorded as succeeded even if its event cannot be stored', async () => {
     const sim = open();
     sim.source.push(files('  post_uninstall: [{ job: say }]\n'));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.house.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-    const [judged] = await sim.survey();
-    if (judged?.kind !== 'judged') throw new Error('not judged');
+    const [evaluated] = await sim.survey();
+    if (evaluated?.kind !== 'judged') throw new Error('not judged');
     sim.house.store.appendEvent = () => {
-      // Without the lease somebody else would take its run for one that was cut.
+      // Without the lease, another process would treat the run as interrupted.
       if (!isHeld(sim.house, 'shop')) throw new Error('the lease is gone');
       throw new Error('the disk is full');
     };
-    const scaling = scaleStack(sim.bench, judged, new Map([['web', 3]]), new AbortController().signal);
+    const scaling = scaleStack(sim.bench, evaluated, new Map([['web', 3]]), new AbortController().signal);
     await expect(sim.run(scaling)).rejects.toThrow('the disk is full');
-    expect(newest(sim)).toMatchObject({ operation: 'scale', outcome: 'succeeded', changes: ['web: 2 → 3'] });
+    expect(latestRun(sim)).toMatchObject({ operation: 'scale', outcome: 'succeeded', changes: ['web: 2 → 3'] });
   });
 
-  it('a volume that a job made before an uninstall is told as left behind', async () => {
+  it('a volume that a pre_uninstall job created is reported as orphaned', async () => {
     const sim = open();
     sim.source.push({
       'stacks/shop/compose.yaml': `${compose()}  idle: { image: windlass-test/busybox:1, scale: 0, volumes: ["dump:/d"] }\nvolumes: { dump: {} }\n`,
       'stacks/shop/stack.yaml': stack('  pre_uninstall: [{ job: say }]\n'),
       'stacks/shop/say.job.yaml': `${job('echo hi')}volumes: ["dump:/dump"]\n`,
     });
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect((await sim.bench.look.fresh('all')).observed.volumes).toEqual([]);
     await sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal));
-    expect(orphans(sim.house).map((one) => one.volume)).toContain('shop_dump');
+    expect(orphans(sim.house).map((orphan) => orphan.volume)).toContain('shop_dump');
   });
 
-  it('the line that says that hooks are done names what ran, not what might have', async () => {
+  it('the step summary lists only the actions that ran', async () => {
     const sim = open();
     sim.source.push(files('  pre_install: [{ job: say }, { halt: enough }, { job: say, name: never }]\n'));
     const notes: (string | undefined)[] = [];
@@ -328,16 +339,18 @@ describe('the phases of an operation', () => {
     expect(notes).toEqual(['pre_install halted (halt: enough: enough), 2 of 3 actions ran: job say, halt: enough']);
   });
 
-  it('a stack that leaves the fleet in a pre phase: the action ends, everything is back, and only then it is taken away', async () => {
+  it('a stack removed from git during a pre phase is uninstalled only after the phase has stopped', async () => {
     const sim = open();
     const hooks = '  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n';
     sim.source.push({ ...files(hooks), 'stacks/a/compose.yaml': compose(), 'stacks/b/compose.yaml': compose() });
-    await succeeded(sim);
+    await applySuccessfully(sim);
     const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     sim.source.push(files(hooks, 'sleep 20', 'windlass-test/web:1'));
     const job = () =>
-      sim.world.containersOf('shop').some((one) => /pre_update-say/.test(one.name) && one.state === 'running');
+      sim.world
+        .containersOf('shop')
+        .some((container) => /pre_update-say/.test(container.name) && container.state === 'running');
     const until = async (holds: () => boolean): Promise<void> => {
       for (let tries = 0; tries < 600 && !holds(); tries++) await sim.run(sim.clock.sleep(100));
       expect(holds()).toBe(true);
@@ -347,23 +360,24 @@ describe('the phases of an operation', () => {
     sim.source.push({ 'stacks/shop': null });
     await until(() => !sim.house.store.applied('shop'));
     expect(sim.world.containersOf('shop')).toEqual([]);
-    const [taken, ended] = sim.house.store.runs({ stack: 'shop', limit: 2 });
-    expect([taken, ended]).toMatchObject([
+    const [removal, ended] = sim.house.store.runs({ stack: 'shop', limit: 2 });
+    expect([removal, ended]).toMatchObject([
       { operation: 'uninstall', outcome: 'succeeded' },
       { operation: 'deploy', outcome: 'superseded' },
     ]);
-    expect(ended!.hooks?.[0]?.actions.map((one) => one.result)).toEqual(['done', 'done']);
-    expect(taken!.startedAtMs).toBeGreaterThanOrEqual(ended!.endedAtMs);
+    expect(ended!.hooks?.[0]?.actions.map((action) => action.result)).toEqual(['done', 'done']);
+    expect(removal!.startedAtMs).toBeGreaterThanOrEqual(ended!.endedAtMs);
     await sim.run(controller.stop());
   });
 
-  it('nothing else of the same process joins a deploy that is in work', async () => {
+  it('a running deploy locks out other operations in the same process', async () => {
     const sim = open();
     sim.source.push(files('  pre_update: [{ job: say }]\n'));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.source.push(files('  pre_update: [{ job: say }]\n', 'sleep 20', 'windlass-test/web:1'));
     const outcome = sim.apply();
-    while (!sim.world.containersOf('shop').some((one) => /pre_update-say/.test(one.name))) await sim.clock.sleep(100);
+    while (!sim.world.containersOf('shop').some((container) => /pre_update-say/.test(container.name)))
+      await sim.clock.sleep(100);
     const { signal } = new AbortController();
     const locked = { code: 'LOCK_HELD' };
     await expect(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', signal)).rejects.toMatchObject(locked);
@@ -372,75 +386,76 @@ describe('the phases of an operation', () => {
     expect([...(await outcome)!.failures.values()]).toEqual([]);
   });
 
-  it('a person runs a phase; what a deploy remembers does not change', async () => {
+  it('running a phase manually does not change the deploy state', async () => {
     const sim = open();
     sim.source.push(files('  test: [{ job: say }]\n'));
-    await succeeded(sim);
-    const at = await sim.bench.reader.read(await sim.source.fetch());
+    await applySuccessfully(sim);
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
     const signal = new AbortController().signal;
-    const record = await sim.run(runByHand(sim.bench, at, 'shop', 'test', { signal }));
+    const record = await sim.run(runByHand(sim.bench, snapshot, 'shop', 'test', { signal }));
     expect(record?.actions[0]?.tail).toEqual(['hi']);
-    expect(newest(sim)).toMatchObject({ operation: 'test', outcome: 'succeeded' });
-    expect(await sim.run(runByHand(sim.bench, at, 'shop', 'post_update', { signal }))).toBeNull();
+    expect(latestRun(sim)).toMatchObject({ operation: 'test', outcome: 'succeeded' });
+    expect(await sim.run(runByHand(sim.bench, snapshot, 'shop', 'post_update', { signal }))).toBeNull();
     expect(await sim.apply()).toBeNull();
   });
 });
 
-it('no person runs a phase of a stack whose restore is not finished', async () => {
+it('rejects a manual hook run while a restore of the stack is unfinished', async () => {
   const sim = open();
   sim.source.push(files('  test: [{ job: say }]\n'));
-  await succeeded(sim);
-  const at = await sim.bench.reader.read(await sim.source.fetch());
+  await applySuccessfully(sim);
+  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
   sim.house.store.putValue('restore/r1', { id: 'r1', endedAtMs: 0, plan: { target: 'shop' } });
   const signal = new AbortController().signal;
-  await expect(sim.run(runByHand(sim.bench, at, 'shop', 'test', { signal }))).rejects.toThrow(
-    'the restore r1 of shop is not finished',
-  );
-  expect(newest(sim).operation).toBe('deploy');
+  await expect(sim.run(runByHand(sim.bench, snapshot, 'shop', 'test', { signal }))).rejects.toMatchObject({
+    code: 'LOCK_HELD',
+    message: expect.stringMatching(/shop.*restore r1/),
+  });
+  expect(latestRun(sim).operation).toBe('deploy');
 });
 
-describe('what a phase made of a service beyond what there was', () => {
+describe('containers that a phase added by scaling up', () => {
   const HOOKS = '  post_update: [{ scale: { web: 4 } }, { job: say }, { scale: { web: 3 } }]\n';
   const deploy = async (sim: SimHouse): Promise<void> => {
     sim.source.push(files(HOOKS));
-    await succeeded(sim);
+    await applySuccessfully(sim);
     sim.source.push(files(HOOKS, 'echo hi', 'windlass-test/web:1'));
   };
   const webs = (sim: SimHouse): string[] =>
     sim.world
       .containersOf('shop')
-      .map((one) => one.name)
+      .map((container) => container.name)
       .filter((name) => /-web-\d+$/.test(name))
       .sort();
 
-  it('goes with the restore, and the stack is what it is declared to be', async () => {
+  it('are removed by the restore, leaving no drift', async () => {
     const sim = open();
     await deploy(sim);
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(webs(sim)).toEqual(['shop-web-1', 'shop-web-2']);
-    const [judged] = await sim.survey();
-    expect(judged).toMatchObject({ diff: { situation: 'same', changes: [] } });
+    const [evaluated] = await sim.survey();
+    expect(evaluated).toMatchObject({ diff: { situation: 'same', changes: [] } });
   });
 
-  it('goes whenever the controller is killed in it', async () => {
+  it('are removed after a crash at any engine call', async () => {
     const probe = open();
     await deploy(probe);
     const before = probe.world.count();
-    await succeeded(probe);
+    await applySuccessfully(probe);
     const calls = probe.world.count() - before;
-    for (let at = 1; at <= calls; at++) {
-      const sim = new SimHouse(at);
+    for (let callNumber = 1; callNumber <= calls; callNumber++) {
+      const sim = new SimHouse(callNumber);
       try {
         await deploy(sim);
-        sim.world.crashAt(at, at % 2 === 0 ? 'before' : 'after');
+        sim.world.crashAt(callNumber, callNumber % 2 === 0 ? 'before' : 'after');
         await sim.apply().catch(() => {});
         sim.crash();
         await sim.clock.advance(60_000);
         const { signal } = new AbortController();
         await sim.run(takeUpHooks(sim.bench, null, { signal }));
-        expect([at, webs(sim).filter((name) => /-web-[34]$/.test(name))]).toEqual([at, []]);
+        expect([callNumber, webs(sim).filter((name) => /-web-[34]$/.test(name))]).toEqual([callNumber, []]);
         for (let tries = 0; tries < 4 && (await sim.apply()) !== null; tries++);
-        expect([at, webs(sim)]).toEqual([at, ['shop-web-1', 'shop-web-2']]);
+        expect([callNumber, webs(sim)]).toEqual([callNumber, ['shop-web-1', 'shop-web-2']]);
       } finally {
         sim.dispose();
       }
@@ -448,12 +463,12 @@ describe('what a phase made of a service beyond what there was', () => {
   }, 60_000);
 });
 
-describe('a crash of the controller in a deploy with hooks', () => {
+describe('a controller crash during a deploy with hooks', () => {
   const HOOKS =
     '  pre_update: [{ scale: { web: 0 } }, { job: say }]\n' +
     '  post_update: [{ scale: { side: 0 } }, { job: say, once: revision }, { scale: { side: "ref+hook://previous" } }]\n';
 
-  it('at any engine call: the next run finishes it, and every count is back', async () => {
+  it('at any engine call: the next run finishes the deploy and restores all replica counts', async () => {
     const deploy = async (sim: SimHouse): Promise<void> => {
       sim.source.push(files(HOOKS));
       await sim.apply();
@@ -462,40 +477,40 @@ describe('a crash of the controller in a deploy with hooks', () => {
     const probe = open();
     await deploy(probe);
     const before = probe.world.count();
-    await succeeded(probe);
+    await applySuccessfully(probe);
     const calls = probe.world.count() - before;
     expect(calls).toBeGreaterThan(20);
-    for (let at = 1; at <= calls; at++)
+    for (let callNumber = 1; callNumber <= calls; callNumber++)
       for (const when of ['before', 'after'] as const) {
-        const sim = new SimHouse(at);
+        const sim = new SimHouse(callNumber);
         try {
           await deploy(sim);
-          sim.world.crashAt(at, when);
+          sim.world.crashAt(callNumber, when);
           await sim.apply().catch(() => {});
           sim.crash();
           await sim.clock.advance(60_000);
           for (let tries = 0; tries < 4 && (await sim.apply()) !== null; tries++);
-          const where = `crash ${when} call ${at}`;
+          const where = `crash ${when} call ${callNumber}`;
           expect(await sim.apply(), where).toBeNull();
           expect([where, counts(sim)]).toEqual([where, { web: 2, side: 1 }]);
           expect([...sim.house.store.values('hook-run/').keys()], where).toEqual([]);
           const done = sim.house.store
             .runs({ stack: 'shop', limit: 10 })
             .flatMap((run) => run.hooks ?? [])
-            .filter((one) => one.outcome === 'succeeded' && one.phase.endsWith('_update'));
-          expect([where, done.map((one) => one.phase).sort()]).toEqual([where, ['post_update', 'pre_update']]);
+            .filter((hook) => hook.outcome === 'succeeded' && hook.phase.endsWith('_update'));
+          expect([where, done.map((hook) => hook.phase).sort()]).toEqual([where, ['post_update', 'pre_update']]);
         } finally {
           sim.dispose();
         }
       }
   }, 120_000);
 
-  it('in an uninstall, at any engine call: no phase runs again that is done, and history tells each once', async () => {
+  it('at any engine call of an uninstall: each phase succeeds exactly once', async () => {
     const hooks = '  pre_uninstall: [{ job: say }, { scale: { web: 0 } }]\n  post_uninstall: [{ job: say }]\n';
     const { signal } = new AbortController();
     const deploy = async (sim: SimHouse): Promise<void> => {
       sim.source.push(files(hooks, 'echo hi; sleep 1'));
-      await succeeded(sim);
+      await applySuccessfully(sim);
     };
     const remove = (sim: SimHouse) => sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', signal));
     const probe = open();
@@ -504,24 +519,24 @@ describe('a crash of the controller in a deploy with hooks', () => {
     await remove(probe);
     const calls = probe.world.count() - before;
     expect(calls).toBeGreaterThan(10);
-    for (let at = 1; at <= calls; at++) {
-      const sim = new SimHouse(at);
+    for (let callNumber = 1; callNumber <= calls; callNumber++) {
+      const sim = new SimHouse(callNumber);
       try {
         await deploy(sim);
-        sim.world.crashAt(at, 'before');
+        sim.world.crashAt(callNumber, 'before');
         await remove(sim).catch(() => {});
         sim.crash();
         await sim.clock.advance(60_000);
-        // As a controller begins.
+        // A controller does this at startup.
         await sim.run(takeUpHooks(sim.bench, null, { signal }));
         if (sim.house.store.applied('shop')) await remove(sim);
-        const told = sim.house.store
+        const recorded = sim.house.store
           .runs({ stack: 'shop', limit: 10 })
           .flatMap((run) => run.hooks ?? [])
-          // A job that ran when the controller died is ended, and its phase failed.
-          .filter((one) => one.outcome === 'succeeded')
-          .map((one) => one.phase);
-        expect([at, told.sort()]).toEqual([at, ['post_uninstall', 'pre_uninstall']]);
+          // A job that was running at the crash is killed, which adds a failed record for its phase.
+          .filter((hook) => hook.outcome === 'succeeded')
+          .map((hook) => hook.phase);
+        expect([callNumber, recorded.sort()]).toEqual([callNumber, ['post_uninstall', 'pre_uninstall']]);
       } finally {
         sim.dispose();
       }
@@ -531,17 +546,19 @@ describe('a crash of the controller in a deploy with hooks', () => {
   it.each([
     ['post_update', 'while an older one is deployed'],
     ['post_install', 'while nothing was deployed before'],
-  ])('in %s, and its commit is lost %s: what it scaled is back all the same, it failed and says why', async (phase) => {
+  ])('in %s, with its commit lost %s: restores replica counts and fails with the reason', async (phase) => {
     const hooks = `  ${phase}: [{ scale: { web: 0 } }, { job: say }]\n`;
     const sim = open();
     if (phase === 'post_update') {
       sim.source.push(files(hooks));
-      await succeeded(sim);
+      await applySuccessfully(sim);
     }
     const commit = sim.source.push(files(hooks, 'sleep 20', 'windlass-test/web:1'));
     sim.apply().catch(() => {});
     const job = () =>
-      sim.world.containersOf('shop').some((one) => one.name.includes(`${phase}-say`) && one.state === 'running');
+      sim.world
+        .containersOf('shop')
+        .some((container) => container.name.includes(`${phase}-say`) && container.state === 'running');
     while (!job()) await sim.clock.sleep(100);
     expect(counts(sim)).toEqual({ side: 1 });
     sim.crash();
@@ -549,33 +566,41 @@ describe('a crash of the controller in a deploy with hooks', () => {
     sim.source.lose(commit);
     const { signal } = new AbortController();
     const [result] = await sim.run(takeUpHooks(sim.bench, ['shop'], { signal }));
-    expect(result?.state.ended).toMatchObject({ outcome: 'failed', message: expect.stringContaining('brought back') });
+    expect(result?.state.ended).toMatchObject({
+      outcome: 'failed',
+      message: expect.stringContaining('cannot continue'),
+    });
     expect(counts(sim)).toEqual({ web: 2, side: 1 });
     expect(job()).toBe(false);
     expect([...sim.house.store.values('hook-run/').keys()]).toEqual([]);
-    expect(sim.house.store.events({ stack: 'shop', limit: 50 }).map((one) => one.message)).toContainEqual(
-      expect.stringMatching(new RegExp(`^${phase}: taken up again, failed: .*no commit ${commit}`)),
+    expect(sim.house.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
+      expect.objectContaining({
+        reason: 'HookResumed',
+        level: 'warning',
+        message: expect.stringMatching(new RegExp(`^${phase}: .*failed: .*${commit}`)),
+      }),
     );
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(phases(sim)).toContain(phase);
   });
 
-  it('no history says for ever that a killed run is running: whoever works on the stack next ends it', async () => {
+  it('the next operation on the stack marks the killed run as interrupted', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n', 'sleep 20'));
     sim.apply().catch(() => {});
-    while (!sim.world.containersOf('shop').some((one) => /post_install-say/.test(one.name))) await sim.clock.sleep(100);
+    while (!sim.world.containersOf('shop').some((container) => /post_install-say/.test(container.name)))
+      await sim.clock.sleep(100);
     const [killed] = sim.house.store.runs({ stack: 'shop' });
     sim.crash();
     sim.house.store.putRun({ ...killed!, id: 'r', operation: 'restore', trigger: 'request r' });
     await sim.apply();
-    const outcomeOf = (id: string) => sim.house.store.runs({ stack: 'shop' }).find((one) => one.id === id)?.outcome;
-    expect(outcomeOf(killed!.id)).toBe('interrupted');
-    // Its record is older than its lease, and who carries it out may be alive.
-    expect(outcomeOf('r')).toBe('running');
+    const findOutcome = (id: string) => sim.house.store.runs({ stack: 'shop' }).find((run) => run.id === id)?.outcome;
+    expect(findOutcome(killed!.id)).toBe('interrupted');
+    // A request is recorded before it takes the lease, so its process may still be running.
+    expect(findOutcome('r')).toBe('running');
   });
 
-  it('no history guesses how a run ended that a full disk did not take: who knows it writes it down when there is room', async () => {
+  it('an outcome that a full disk prevented from being stored is written once there is space', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n', 'exit 3'));
     const { store } = sim.house;
@@ -591,27 +616,28 @@ describe('a crash of the controller in a deploy with hooks', () => {
       putAttempt(attempt);
     };
     await sim.apply();
-    const { id, outcome } = newest(sim);
+    const { id, outcome } = latestRun(sim);
     expect(outcome).toBe('running');
     isFull = false;
     await sim.apply();
-    expect(store.runs({ stack: 'shop' }).find((one) => one.id === id)).toMatchObject({
+    expect(store.runs({ stack: 'shop' }).find((run) => run.id === id)).toMatchObject({
       outcome: 'failed',
       message: 'post_install of shop failed: job say: exit code 3',
     });
   });
 
-  it('a run of a process that is alive stays `running` when a controller starts', async () => {
+  it('the run of a live process stays `running` when a controller starts', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n', 'sleep 20'));
     const outcome = sim.apply();
-    while (!sim.world.containersOf('shop').some((one) => /post_install-say/.test(one.name))) await sim.clock.sleep(100);
+    while (!sim.world.containersOf('shop').some((container) => /post_install-say/.test(container.name)))
+      await sim.clock.sleep(100);
     const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     await controller.start();
-    expect(newest(sim).outcome).toBe('running');
+    expect(latestRun(sim).outcome).toBe('running');
     await sim.run(controller.stop());
     await outcome;
-    expect(newest(sim).outcome).toBe('succeeded');
+    expect(latestRun(sim).outcome).toBe('succeeded');
   });
 
   describe('when a controller starts', () => {
@@ -625,11 +651,11 @@ describe('a crash of the controller in a deploy with hooks', () => {
       }
     });
 
-    /** Killed in the job of a pre phase, with the service down for it. */
+    /** Crashes during the job of a pre phase, while the service is scaled down. */
     async function killed(script: string): Promise<SimHouse> {
       const sim = new SimHouse(1);
       sim.source.push({ ...files(hooks), 'stacks/other/compose.yaml': compose() });
-      await succeeded(sim);
+      await applySuccessfully(sim);
       sim.source.push(files(hooks, script, 'windlass-test/web:1'));
       sim.apply().catch(() => {});
       while (counts(sim)['web'] !== undefined) await sim.clock.sleep(100);
@@ -649,15 +675,15 @@ describe('a crash of the controller in a deploy with hooks', () => {
     const running = (sim: SimHouse): string[] =>
       sim.world
         .containersOf('shop')
-        .filter((one) => /^shop-web-\d+$/.test(one.name))
-        .map((one) => one.spec.image);
+        .filter((container) => /^shop-web-\d+$/.test(container.name))
+        .map((container) => container.spec.image);
     const ended = (sim: SimHouse): string[] =>
       sim.house.store
         .runs({ stack: 'shop', limit: 10 })
         .flatMap((run) => run.hooks ?? [])
-        .map((one) => `${one.phase} ${one.outcome}${one.message === '' ? '' : `: ${one.message}`}`);
+        .map((hook) => `${hook.phase} ${hook.outcome}${hook.message === '' ? '' : `: ${hook.message}`}`);
 
-    it('a pre phase gives way to a newer revision that came meanwhile: restored, superseded, and the newer one runs its own', async () => {
+    it('a newer revision supersedes the interrupted pre phase and runs its own', async () => {
       const sim = await killed('sleep 200');
       sim.source.push(files(hooks, 'echo newer', 'windlass-test/web:2'));
       await start(sim);
@@ -667,7 +693,7 @@ describe('a crash of the controller in a deploy with hooks', () => {
       expect(counts(sim)).toEqual({ web: 2, side: 1 });
     });
 
-    it('a pre phase goes on when nothing newer came, nor anything that can be read', async () => {
+    it('the pre phase continues if the newer revision is invalid', async () => {
       const sim = await killed('sleep 20');
       sim.source.push({ 'stacks/shop/stack.yaml': 'nonsense: [' });
       await start(sim);
@@ -677,119 +703,121 @@ describe('a crash of the controller in a deploy with hooks', () => {
 
     describe('a rollback', () => {
       const back = `${hooks}${hooks.replace('pre_update', 'pre_rollback')}`;
-      const asked = (sim: SimHouse) => sim.source.fetch().then((commit) => sim.bench.reader.read(commit));
+      const fetchSnapshot = (sim: SimHouse) => sim.source.fetch().then((commit) => sim.bench.reader.read(commit));
 
-      /** Deployed, changed, and on its way back. */
-      async function goingBack(script = 'sleep 20'): Promise<SimHouse> {
+      /** Deploys two revisions and requests a rollback to the first. */
+      async function requestRollback(script = 'sleep 20'): Promise<SimHouse> {
         const sim = new SimHouse(1);
         const first = sim.source.push({ ...files(back, script), 'stacks/other/compose.yaml': compose() });
-        await succeeded(sim);
+        await applySuccessfully(sim);
         sim.source.push(files(back, 'echo hi', 'windlass-test/web:1'));
-        await succeeded(sim);
-        await manualRollback(sim.bench, 'shop', await asked(sim), first);
+        await applySuccessfully(sim);
+        await manualRollback(sim.bench, 'shop', await fetchSnapshot(sim), first);
         return sim;
       }
-      async function killedOnItsWayBack(): Promise<SimHouse> {
-        const sim = await goingBack();
+      async function crashDuringRollback(): Promise<SimHouse> {
+        const sim = await requestRollback();
         sim.apply().catch(() => {});
         while (counts(sim)['web'] !== undefined) await sim.clock.sleep(100);
         await sim.clock.advance(500);
         sim.crash();
         return sim;
       }
-      const ofRollback = (sim: SimHouse) => ended(sim).filter((one) => one.startsWith('pre_rollback'));
+      const rollbackResults = (sim: SimHouse) => ended(sim).filter((hook) => hook.startsWith('pre_rollback'));
 
-      it('gives way to a newer revision of the stack that came meanwhile', async () => {
-        const sim = await killedOnItsWayBack();
+      it('is superseded by a revision of the stack pushed during the downtime', async () => {
+        const sim = await crashDuringRollback();
         sim.source.push(files(back, 'echo newer', 'windlass-test/web:2'));
         await start(sim);
         await until(sim, () => running(sim).every((image) => image === 'windlass-test/web:2'));
         await until(sim, () => sim.house.store.attempt('shop') === null);
-        expect(ofRollback(sim)).toEqual(['pre_rollback superseded: a newer revision arrived']);
+        expect(rollbackResults(sim)).toEqual(['pre_rollback superseded: a newer revision arrived']);
         expect(counts(sim)).toEqual({ web: 2, side: 1 });
       });
 
-      it('goes on when what was refused is still what is asked for, whatever else was pushed', async () => {
-        const sim = await killedOnItsWayBack();
+      it('continues if the new commits change only other stacks', async () => {
+        const sim = await crashDuringRollback();
         sim.source.push({ 'stacks/other/compose.yaml': compose('windlass-test/web:1') });
         await start(sim);
-        await until(sim, () => ofRollback(sim).length > 0);
-        expect(ofRollback(sim)).toEqual(['pre_rollback succeeded']);
+        await until(sim, () => rollbackResults(sim).length > 0);
+        expect(rollbackResults(sim)).toEqual(['pre_rollback succeeded']);
         await until(sim, () => sim.house.store.attempt('shop') === null);
         expect(running(sim)).toEqual(['windlass-test/busybox:1', 'windlass-test/busybox:1']);
       });
 
-      it('takes the place of the interrupted phase of what it refuses', async () => {
+      it('supersedes the interrupted phase of the revision that it reverts', async () => {
         const sim = await killed('sleep 200');
-        const commit = await asked(sim);
+        const commit = await fetchSnapshot(sim);
         await manualRollback(sim.bench, 'shop', commit, sim.house.store.applied('shop')!.revision);
         await start(sim);
         await until(sim, () => ended(sim).length > 0);
         expect(ended(sim)).toEqual(['pre_update superseded: a newer revision arrived']);
       });
 
-      it('that is under way is ended by a newer revision of its stack, and by no push to another one', async () => {
-        const sim = await goingBack('sleep 10');
+      it('in progress is superseded by a change to its stack, but not by a change to another', async () => {
+        const sim = await requestRollback('sleep 10');
         await start(sim);
         const isDown = () => counts(sim)['web'] === undefined;
         await until(sim, isDown);
         sim.source.push({ 'stacks/other/compose.yaml': compose('windlass-test/web:1') });
-        await until(sim, () => ofRollback(sim).length > 0);
-        expect(ofRollback(sim)).toEqual(['pre_rollback succeeded']);
+        await until(sim, () => rollbackResults(sim).length > 0);
+        expect(rollbackResults(sim)).toEqual(['pre_rollback succeeded']);
 
-        const other = await goingBack('sleep 10');
+        const other = await requestRollback('sleep 10');
         await start(other);
         await until(other, () => counts(other)['web'] === undefined);
         other.source.push(files(back, 'echo newer', 'windlass-test/web:2'));
-        await until(other, () => ofRollback(other).length > 0);
-        expect(ofRollback(other)).toEqual(['pre_rollback superseded: a newer revision arrived']);
+        await until(other, () => rollbackResults(other).length > 0);
+        expect(rollbackResults(other)).toEqual(['pre_rollback superseded: a newer revision arrived']);
       });
     });
 
     it.each(['apply', 'controller'])(
-      'a phase whose job may not run twice has failed, and its deploy with it; nothing of it is begun anew by the %s',
-      async (who) => {
+      'an interrupted job without retries fails the deploy, and the %s does not rerun the phase at once',
+      async (actor) => {
         const twice = '  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: second }]\n';
         const second = { 'stacks/shop/second.job.yaml': job('sleep 200') };
         const sim = new SimHouse(1);
         sim.source.push({ ...files(twice), ...second });
-        await succeeded(sim);
+        await applySuccessfully(sim);
         sim.source.push({ ...files(twice, 'echo hi', 'windlass-test/web:1'), ...second });
         sim.apply().catch(() => {});
         const begun = (name: string) =>
-          sim.world.containersOf('shop').filter((one) => one.name.startsWith(`shop-pre_update-${name}`));
+          sim.world.containersOf('shop').filter((container) => container.name.startsWith(`shop-pre_update-${name}`));
         while (begun('second').length === 0) await sim.clock.sleep(100);
         sim.crash();
         const [first] = begun('say');
-        const why = 'pre_update of shop failed: job second: the controller died while it ran';
+        const expectedMessage = expect.stringMatching(/^pre_update .*shop.*job second: interrupted/);
         const failed = () =>
-          sim.house.store.runs({ stack: 'shop', limit: 9 }).filter((one) => one.outcome === 'failed');
-        if (who === 'apply') {
-          expect([...(await sim.apply())!.failures.values()].map((one) => [one.code, one.message])).toEqual([
-            ['HOOK_FAILED', why],
+          sim.house.store.runs({ stack: 'shop', limit: 9 }).filter((run) => run.outcome === 'failed');
+        if (actor === 'apply') {
+          expect([...(await sim.apply())!.failures.values()].map((fault) => [fault.code, fault.message])).toEqual([
+            ['HOOK_FAILED', expectedMessage],
           ]);
-          houses.push(sim);
+          sims.push(sim);
         } else {
           await start(sim);
-          const ready = () => sim.house.store.conditions('shop').find((one) => one.type === 'Ready');
+          const ready = () => sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
           await until(sim, () => ready()?.status === 'False');
-          expect(ready()?.message).toBe(why);
+          expect(ready()?.message).toEqual(expectedMessage);
         }
-        expect(begun('say').map((one) => one.id)).toEqual([first!.id]);
+        expect(begun('say').map((container) => container.id)).toEqual([first!.id]);
         expect(counts(sim)).toEqual({ web: 2, side: 1 });
-        expect(failed().map((one) => one.message)).toEqual([why]);
-        expect(sim.house.store.attempt('shop')?.lastFault?.message).toBe(why);
-        // A further try is one like any other.
-        if (who === 'controller') await until(sim, () => begun('second').length > 0);
+        expect(failed().map((run) => run.message)).toEqual([expectedMessage]);
+        expect(sim.house.store.attempt('shop')?.lastFault).toEqual({ code: 'HOOK_FAILED', message: expectedMessage });
+        // The controller later retries as it would after any other failure.
+        if (actor === 'controller') await until(sim, () => begun('second').length > 0);
       },
     );
 
-    it('other stacks are deployed while the hooks of one are taken up; that one waits', async () => {
+    it('other stacks deploy while one stack waits for its resumed hooks', async () => {
       const sim = await killed('sleep 200');
       const other = { 'stacks/other/compose.yaml': compose('windlass-test/web:1') };
       sim.source.push(other);
       await start(sim);
-      await until(sim, () => sim.world.containersOf('other').some((one) => one.spec.image === 'windlass-test/web:1'));
+      await until(sim, () =>
+        sim.world.containersOf('other').some((container) => container.spec.image === 'windlass-test/web:1'),
+      );
       await until(sim, () => sim.house.store.attempt('other') === null);
       expect(ended(sim)).toEqual([]);
       await until(sim, () => sim.house.store.attempt('shop') === null);
@@ -798,21 +826,25 @@ describe('a crash of the controller in a deploy with hooks', () => {
     });
   });
 
-  it('in a phase that a person runs: it counts for no deploy that is on record', async () => {
+  it('during a manual hook run: the phase does not count as completed for the deploy', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n', 'exit 3'));
     await sim.apply();
     sim.source.push({ 'stacks/shop/say.job.yaml': job('sleep 20') });
-    const at = await sim.bench.reader.read(await sim.source.fetch());
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
     const { signal } = new AbortController();
-    const byHand = runByHand(sim.bench, at, 'shop', 'post_install', { signal });
+    const byHand = runByHand(sim.bench, snapshot, 'shop', 'post_install', { signal });
     byHand.catch(() => {});
-    while (!sim.world.containersOf('shop').some((one) => /post_install-say/.test(one.name) && one.state === 'running'))
+    while (
+      !sim.world
+        .containersOf('shop')
+        .some((container) => /post_install-say/.test(container.name) && container.state === 'running')
+    )
       await sim.clock.advance(100);
     sim.crash();
     await sim.run(takeUpHooks(sim.bench, null, { signal }));
     expect(sim.house.store.attempt('shop')?.completedPhases).not.toContain('post_install');
-    await succeeded(sim);
+    await applySuccessfully(sim);
     expect(phases(sim)).toBe('post_install');
   });
 });

@@ -1,4 +1,4 @@
-// What tests of other rooms rely on in the simulated world, beyond the duties that it shares with a real engine.
+// Tests the simulator features that other tests rely on and that the engine contract suite does not cover.
 import { describe, expect, test } from 'vitest';
 import { SimulatedClock } from '../../../src/adapters/clock/simulated-clock.ts';
 import { behaviours } from '../../../src/adapters/sim/behaviour.ts';
@@ -51,7 +51,7 @@ const states = async (runtime: Runtime) =>
   );
 
 describe('time', () => {
-  test('passes only by the clock: health, ends and restarts come at their moments', async () => {
+  test('advances only with the clock, which schedules health changes, exits and restarts', async () => {
     const { clock, world, runtime } = setUp();
     world.behave('shop/slow', behaviours.slowStart(5_000));
     world.behave('shop/sick', behaviours.unhealthy);
@@ -85,7 +85,7 @@ describe('time', () => {
     expect(loop?.state).toBe('restarting');
   });
 
-  test('wakes who listens, though nobody asks', async () => {
+  test('emits events without being polled', async () => {
     const { clock, world, runtime } = setUp();
     world.behave('shop/web', { kind: 'exit', code: 3, afterMs: 700 });
     await up(runtime, { web: web() });
@@ -112,7 +112,7 @@ describe('time', () => {
 });
 
 describe('calls', () => {
-  test('are written down, and which of them change something', async () => {
+  test('are recorded and marked as mutating or not', async () => {
     const { world, runtime } = setUp();
     await up(runtime, { web: web() });
     await runtime.observe({ inspect: 'all' });
@@ -124,7 +124,7 @@ describe('calls', () => {
     expect(world.mutatingCalls().map((call) => call.target)).toEqual(['shop: web']);
   });
 
-  test('fail where they were told to, without effect', async () => {
+  test('fail without effect at an injected fault', async () => {
     const { world, runtime } = setUp();
     world.failAt(2, new Fault('ENGINE_TIMEOUT', 'late'));
     await expect(up(runtime, { web: web() })).rejects.toMatchObject({ code: 'ENGINE_TIMEOUT' });
@@ -150,12 +150,12 @@ describe('calls', () => {
     expect(world.containersOf('shop').map((container) => container.state)).toEqual(['running', 'running']);
   });
 
-  test('during an outage are refused, streams break, and all is back afterwards', async () => {
+  test('and streams fail during an outage and recover afterwards', async () => {
     const { clock, world, runtime } = setUp();
     await up(runtime, { web: web() });
     const stream = (async () => {
       for await (const _ of runtime.events(signal)) {
-        // Only its end matters.
+        // The test only checks how the stream ends.
       }
     })();
     stream.catch(() => {});
@@ -170,7 +170,7 @@ describe('calls', () => {
 });
 
 describe('up', () => {
-  test('recreates users of a moved tag and keeps the old one when the tag is gone', async () => {
+  test('recreates containers when their tag moves, and keeps them when it is removed', async () => {
     const { world, runtime } = setUp();
     await up(runtime, { web: web() });
     const before = world.containersOf('shop')[0]!.id;
@@ -184,7 +184,7 @@ describe('up', () => {
     expect(world.containersOf('shop')[0]?.state).toBe('running');
   });
 
-  test('after a network change reconnects without aliases, as the real one does', async () => {
+  test('reconnects without aliases after a network change, as Compose does', async () => {
     const { runtime } = setUp();
     await up(runtime, { web: web() });
     await up(runtime, { web: web() }, { networks: { default: { labels: { n: '1' } } } });
@@ -207,7 +207,7 @@ describe('up', () => {
     expect((await states(runtime))['web']).toEqual(['running', 'none', null]);
   });
 
-  test('a pull brings what was published', async () => {
+  test('pulls a published image', async () => {
     const { world, runtime } = setUp();
     await expect(runtime.pull('far/web:3', signal)).rejects.toMatchObject({ code: 'IMAGE_MISSING' });
     world.publish('far/web:3');
@@ -215,7 +215,7 @@ describe('up', () => {
     await up(runtime, { web: { image: 'far/web:3' } });
   });
 
-  test('a port that a program outside holds is taken', async () => {
+  test('fails on a port that an external process is using', async () => {
     const { world, runtime } = setUp();
     world.occupyPort(80);
     await expect(up(runtime, { web: web({ ports: ['80:80'] }) })).rejects.toMatchObject({
@@ -228,7 +228,7 @@ describe('up', () => {
 });
 
 describe('resolve', () => {
-  test('gives the form that Compose gives', async () => {
+  test('produces the same format as Compose', async () => {
     const { runtime } = setUp();
     const text = await resolve(
       runtime,
@@ -290,7 +290,7 @@ describe('resolve', () => {
     expect(hashesOf(text).services.get('db')?.parents).toEqual(['web']);
   });
 
-  test('lays files over each other and reads env files', async () => {
+  test('merges override files and reads env files', async () => {
     const { runtime } = setUp({
       '/srv/shop/compose.yaml': `services:\n  web:\n    image: a:\${TAG}\n    env_file: web.env\n    ports: ["80"]\n    command: one\n`,
       '/srv/shop/over.yaml': 'services:\n  web:\n    environment: {B: own}\n    ports: ["81"]\n    command: two\n',
@@ -310,7 +310,7 @@ describe('resolve', () => {
   });
 });
 
-test('a look sees each of 2,000 containers', async () => {
+test('observe returns all of 2,000 containers', async () => {
   const { runtime } = setUp();
   await up(runtime, { web: web({ deploy: { replicas: 20 } }) });
   for (let index = 0; index < 99; index += 1)

@@ -6,7 +6,7 @@ import { mermaidOf } from '../../../src/core/hook/mermaid.ts';
 import { planActions } from '../../../src/core/hook/plan-actions.ts';
 import type { Action } from '../../../src/core/spec/hooks.ts';
 
-const chartOf = (list: Action[], actors: readonly string[] = ACTION_KINDS): Statechart =>
+const compileActions = (list: Action[], actors: readonly string[] = ACTION_KINDS): Statechart =>
   compile({
     stack: 'sso',
     phase: 'post_install',
@@ -22,19 +22,19 @@ describe('a compiled sequence', () => {
     { sleep: '1s' },
     {
       if: { value: 'x', equals: 'x' },
-      // biome-ignore lint/suspicious/noThenProperty: a word of the hook language
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
       then: [{ halt: true }, { sleep: '2s' }],
     },
     { scale: { app: 0 } },
   ];
 
   it('is plain JSON', () => {
-    const chart = chartOf(list);
+    const chart = compileActions(list);
     expect(JSON.parse(JSON.stringify(chart))).toEqual(chart);
   });
 
-  it('has one state an action, and every way out passes `restoring`', () => {
-    const chart = chartOf(list);
+  it('has one state per action, and every exit goes through `restoring`', () => {
+    const chart = compileActions(list);
     expect(Object.keys(chart.states)).toEqual([
       'a1',
       'a2',
@@ -61,10 +61,10 @@ describe('a compiled sequence', () => {
     }
   });
 
-  it('of nothing goes straight to `restoring`', () => expect(chartOf([]).initial).toBe('restoring'));
+  it('starts in `restoring` if it has no actions', () => expect(compileActions([]).initial).toBe('restoring'));
 
-  it('refuses an action that nobody registered: xstate would ignore it silently', () =>
-    expect(() => chartOf(list, ['sleep', 'if', 'halt'])).toThrow('unknown actor scale at a3'));
+  it('rejects an unregistered action, which XState would silently ignore', () =>
+    expect(() => compileActions(list, ['sleep', 'if', 'halt'])).toThrow('unknown actor scale at a3'));
 
   it.each<[string, (chart: Statechart) => unknown]>([
     ['unknown actor nobody', (chart) => ({ ...chart.states['a1']?.invoke, src: 'nobody' })],
@@ -74,9 +74,9 @@ describe('a compiled sequence', () => {
       'unknown action shout',
       (chart) => ({ ...chart.states['a1']?.invoke, onError: [{ actions: [{ type: 'shout' }] }] }),
     ],
-  ])('is refused with an %s', (message, invokeOf) => {
-    const chart = chartOf(list);
-    const broken = { ...chart, states: { ...chart.states, a1: { description: '', invoke: invokeOf(chart) } } };
+  ])('is refused with an %s', (message, buildInvoke) => {
+    const chart = compileActions(list);
+    const broken = { ...chart, states: { ...chart.states, a1: { description: '', invoke: buildInvoke(chart) } } };
     expect(() =>
       checkChart(broken as Statechart, {
         actors: [...ACTION_KINDS, 'restore'],
@@ -87,7 +87,7 @@ describe('a compiled sequence', () => {
   });
 
   it('is drawn as a Mermaid diagram', () => {
-    expect(mermaidOf(chartOf([{ sleep: '1s', name: 'a: b; c', on_failure: 'continue' }, { halt: true }]))).toBe(
+    expect(mermaidOf(compileActions([{ sleep: '1s', name: 'a: b; c', on_failure: 'continue' }, { halt: true }]))).toBe(
       `stateDiagram-v2
   [*] --> a1
   a1: 1 a#58; b#59; c
@@ -95,7 +95,7 @@ describe('a compiled sequence', () => {
   a1 --> a2
   a2: 2 halt
   a2 --> restoring: failed, halted, cancelled, superseded, succeeded
-  restoring: every captured service goes back to its count
+  restoring: restore the original replica counts
   restoring --> restoreFailed
   restoring --> succeeded: succeeded
   restoring --> halted: halted
@@ -107,7 +107,7 @@ describe('a compiled sequence', () => {
   failed --> [*]
   cancelled --> [*]
   superseded --> [*]
-  restoreFailed: a service could not be brought back to its count
+  restoreFailed: a replica count could not be restored
   restoreFailed --> [*]
 `,
     );

@@ -11,7 +11,7 @@ const plan = (...lists: Action[][]) =>
   planActions({ phase: 'post_update', lists, jobs: new Map([job('a'), job('b', { timeout: '1m', retries: 3 })]) });
 
 describe('the sequence of a phase', () => {
-  it('is the lists one after the other, stably sorted by weight, so that app and stack interleave', () => {
+  it('merges the app and stack lists with a stable sort by weight', () => {
     const app: Action[] = [
       { sleep: '1s', name: 'app 0' },
       { sleep: '1s', name: 'app 5', weight: 5 },
@@ -30,9 +30,9 @@ describe('the sequence of a phase', () => {
     ]);
   });
 
-  it('numbers what is inside of branches', () => {
+  it('numbers the actions inside branches', () => {
     const list = plan([
-      // biome-ignore lint/suspicious/noThenProperty: a word of the hook language
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
       { if: { value: 'x', empty: false }, then: [{ halt: true }], else: [{ job: 'a' }, { job: 'b' }] },
     ]);
     expect(flattened(list).map((action) => action.id)).toEqual(['1', '1/then/1', '1/else/1', '1/else/2']);
@@ -53,7 +53,7 @@ describe('the sequence of a phase', () => {
     [{ scale: { app: 'ref+hook://previous' } }, { name: 'scale app to ref+hook://previous' }],
   ])('%j gets its defaults', (declared, expected) => expect(plan([declared])[0]).toMatchObject(expected));
 
-  it('refuses a job that is not there', () => expect(() => plan([{ job: 'c' }])).toThrow('no job c'));
+  it('rejects an unknown job', () => expect(() => plan([{ job: 'c' }])).toThrow('job c not found'));
 
   it('refuses an action that cannot work in its phase', () => {
     const jobs = new Map([job('a', { context: 'exec', command: 'true' })]);
@@ -83,8 +83,8 @@ describe('a job', () => {
   );
 });
 
-it('the way back from the number of an action leads to where it is declared, whatever the weights', () => {
-  // biome-ignore lint/suspicious/noThenProperty: a word of the hook language
+it('maps an action ID to its declared position regardless of weights', () => {
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
   const branch: Action = { if: { value: 'x', empty: false }, then: [{ halt: 'b', weight: 2 }, { halt: 'a' }] };
   const declared: Action[] = [{ sleep: '1s', weight: 9 }, branch, { halt: true, weight: -1 }];
   const ids = flattened(plan(declared)).map((action) => action.id);
@@ -95,5 +95,5 @@ it('the way back from the number of an action leads to where it is declared, wha
     ['2/then/2', 1, 'then', 0],
     ['3', 0],
   ]);
-  expect(() => declaredPath(declared, '2/else/1')).toThrow('there is no action 1');
+  expect(() => declaredPath(declared, '2/else/1')).toThrow('action 1 not found');
 });

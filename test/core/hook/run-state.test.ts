@@ -16,7 +16,7 @@ const action = { id: '1', kind: 'job', job: { name: 'say' } } as HookAction;
 describe('the name of a job container', () => {
   const name = jobContainerName(RUN, action, 1);
 
-  it('is the same for the same try, and begins with what people look for', () => {
+  it('is stable for an attempt and starts with the project, phase and job', () => {
     expect(jobContainerName({ ...RUN }, action, 1)).toBe(name);
     expect(name).toMatch(/^shop-pre_install-say-[0-9a-f]{12}$/);
   });
@@ -26,11 +26,11 @@ describe('the name of a job container', () => {
     ['desired state', { digest: 'e' }],
     ['operation', { operation: 'update' }],
     ['controller, for a project of the same name on the same engine', { home: '/other/stacks' }],
-  ])('is another one for another %s', (_what, other) => {
+  ])('differs for a different %s', (_what, other) => {
     expect(jobContainerName({ ...RUN, ...other }, action, 1)).not.toBe(name);
   });
 
-  it('stays what it was for a run that was begun before runs had a home', () => {
+  it('is unchanged for a run that an older version stored without `home`', () => {
     const { home: _home, ...before } = RUN;
     expect(jobContainerName(before, action, 1)).toBe('shop-pre_install-say-d2759ebdef8e');
   });

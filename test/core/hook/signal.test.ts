@@ -28,5 +28,5 @@ describe('a signal', () => {
     '::windlass:set a b=c::',
     '::windlass:halt::::windlass:halt::',
     setLine('a', 'x'.repeat(MAX_OUTPUT_LENGTH + 1)),
-  ])('is said to be unknown for %j', (line) => expect(readSignal(line)).toMatchObject({ kind: 'unknown' }));
+  ])('is reported as unknown for %j', (line) => expect(readSignal(line)).toMatchObject({ kind: 'unknown' }));
 });

@@ -20,14 +20,14 @@ describe('which hooks a deploy runs', () => {
     ['retry of a heal that looks like an update', 'update', 'heal', [], ' | '],
     ['retry of an update whose pre phase is done', 'update', 'update', ['pre_update'], ' | post_update post_deployed'],
     [
-      'retry of half an install, which looks like an update',
+      'retry of a partial install, which looks like an update',
       'update',
       'install',
       ['pre_install'],
       ' | post_install post_deployed',
     ],
     [
-      'retry of an install of which nothing is there yet',
+      'retry of an install that has created nothing yet',
       'install',
       'install',
       ['pre_install'],
@@ -45,7 +45,7 @@ describe('which hooks a deploy runs', () => {
     expect(`${before.join(' ')} | ${after.join(' ')}`).toBe(expected);
   });
 
-  it('a rollback runs its own, whatever its differences look like', () => {
+  it('a rollback runs the rollback hooks regardless of the diff', () => {
     for (const situation of ['update', 'scale', 'drift', 'same'] as const)
       expect(deployPhases({ situation, isRollback: true, begun: null, completedPhases: [] })).toEqual({
         before: ['pre_rollback'],

@@ -8,6 +8,6 @@ it.each([
   ['a\\ b "c\\"d"', ['a b', 'c"d']],
   [`pre'fix'ed`, ['prefixed']],
   ['', []],
-])('%j is cut into its words', (text, words) => expect(wordsOf(text)).toEqual(words));
+])('splits %j into arguments', (text, words) => expect(wordsOf(text)).toEqual(words));
 
-it('a quote that is not closed is a mistake', () => expect(() => wordsOf('a "b')).toThrow('not closed'));
+it('rejects an unclosed quote', () => expect(() => wordsOf('a "b')).toThrow('not closed'));

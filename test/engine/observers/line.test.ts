@@ -24,7 +24,7 @@ describe('the line log', () => {
     expect(clock.waiting).toBe(0);
   });
 
-  test('calls a run that was stopped cancelled, not failed', async () => {
+  test('reports a stopped run as cancelled, not failed', async () => {
     const lines: string[] = [];
     const stop = new AbortController();
     const clock = new HandClock();

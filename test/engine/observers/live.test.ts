@@ -70,7 +70,7 @@ describe('live rows', () => {
     expect(clock.waiting).toBe(0);
   });
 
-  test('hide the cursor while they run and give it back at the end', async () => {
+  test('hide the cursor during the run and restore it at the end', async () => {
     const { clock, screen, observer, work, plan } = setUp(['a'], 1);
     const listeners = process.listenerCount('exit');
     const running = plan.execute({ clock, progress: observer });
@@ -83,7 +83,7 @@ describe('live rows', () => {
     expect(process.listenerCount('exit')).toBe(listeners);
   });
 
-  test('give the cursor back on abort, and leave what failed on the screen', async () => {
+  test('restore the cursor on abort and keep failures on screen', async () => {
     const { clock, screen, observer, work, plan } = setUp(['a', 'b'], 1);
     const abort = new AbortController();
     const running = plan.run({ clock, progress: observer, signal: abort.signal });
@@ -96,7 +96,7 @@ describe('live rows', () => {
     expect(screen.shown.at(-1)).toMatch(/^✗ cancelled: 0 cells finished/);
   });
 
-  test('give the cursor back when asked in the middle', async () => {
+  test('restore the cursor on request during a run', async () => {
     const { clock, screen, observer, work, plan } = setUp(['a'], 1);
     const running = plan.execute({ clock, progress: observer });
     await settle();
