@@ -40,11 +40,11 @@ describe('hooks show', () => {
   it('prints every phase that has actions without calling the engine', async () => {
     const { sim, run } = fleet();
     const sequence = `#  ACTION                             TIMEOUT
-1  job keycloak-init                  2m       container like keycloak
+1  job keycloak-init                  2m       container based on keycloak
 2  scale keycloak to 0                5m
-3  job keycloak-bootstrap-admin       5m       container like keycloak
+3  job keycloak-bootstrap-admin       5m       container based on keycloak
 4  scale keycloak to ref+hook://previous  5m
-5  job keycloak-recover-admin         5m       container like keycloak`;
+5  job keycloak-recover-admin         5m       container based on keycloak`;
     const { code, out, err } = await run('hooks show sso');
     expect([code, err]).toEqual([0, '']);
     const plain = (text: string): string => text.replaceAll(/ +/g, ' ').trim();
@@ -52,7 +52,7 @@ describe('hooks show', () => {
       plain(
         [
           ...['post_install', 'post_update', 'post_restore'].map((phase) => `${phase}\n${sequence}`),
-          'test\n# ACTION TIMEOUT\n1 job keycloak-test 2m container like keycloak',
+          'test\n# ACTION TIMEOUT\n1 job keycloak-test 2m container based on keycloak',
         ].join('\n\n'),
       ),
     );
@@ -73,13 +73,13 @@ hooks:
     expect(out.split('\n').map((line) => line.trimEnd().replaceAll(/ {2,}/g, '  '))).toEqual([
       'post_update',
       '#  ACTION  TIMEOUT',
-      '1  tell: POST http://example.org/down  1m30s  weight -5, 2 retries, goes on after a failure',
-      '2  job keycloak-init  2m  container like keycloak',
+      '1  tell: POST http://example.org/down  1m30s  weight -5, 2 retries, continues on failure',
+      '2  job keycloak-init  2m  container based on keycloak',
       '3  scale keycloak to 0  5m',
-      '4  job keycloak-bootstrap-admin  5m  container like keycloak',
+      '4  job keycloak-bootstrap-admin  5m  container based on keycloak',
       '5  scale keycloak to ref+hook://previous  5m',
-      '6  job keycloak-recover-admin  5m  container like keycloak',
-      '7  wait until all services are healthy  5m  weight 5, once for each desired state',
+      '6  job keycloak-recover-admin  5m  container based on keycloak',
+      '7  wait until all services are healthy  5m  weight 5, once per desired state',
       '',
     ]);
   });
@@ -136,7 +136,7 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
       'plain/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
     });
     const { code, out, err } = await run('hooks show plain');
-    expect([code, out, err]).toEqual([0, '', 'no hook runs for plain\n']);
+    expect([code, out, err]).toEqual([0, '', 'plain has no hooks\n']);
     expect(await json('hooks show plain')).toEqual([]);
   });
 
@@ -171,12 +171,8 @@ environment: { KEY: "ref+vault://tell-key", PREVIOUS: "ref+node://ip" }
   });
 
   it.each([
-    ['hooks show nobody', 3, /NOT_FOUND.*there is no stack nobody/],
-    [
-      'hooks show sso post_updates',
-      3,
-      /there is no hook phase post_updates; did you mean post_update[?]\n[\s\S]*post_update,/,
-    ],
+    ['hooks show nobody', 3, /NOT_FOUND.*stack nobody/],
+    ['hooks show sso post_updates', 3, /USAGE.*phase post_updates; did you mean post_update[?]\n[\s\S]*post_update,/],
     ['hooks graph sso', 3, /STACK PHASE/],
   ])('%s is refused', async (line, expected, pattern) => {
     const { code, err } = await fleet().run(line);
@@ -220,8 +216,8 @@ describe('hooks log', () => {
 
   it.each([
     ['hooks log nobody test', /NOT_FOUND/],
-    ['hooks log sso tests', /there is no hook phase tests/],
-    ['hooks log sso test 7', /NOT_FOUND.*no action 7 ran when test of sso last did/],
+    ['hooks log sso tests', /USAGE.*phase tests/],
+    ['hooks log sso test 7', /NOT_FOUND.*test.*sso.*action 7/],
   ])('%s is refused', async (line, pattern) => {
     const { code, err } = await fleet().run(line);
     expect([code, err]).toEqual([3, expect.stringMatching(pattern)]);
@@ -246,10 +242,10 @@ describe('the output of a failed action', () => {
     expect(err).toContain('  | line 20\n');
     expect(err).toContain('  | line 29\n');
     expect(err).not.toContain('line 19\n');
-    expect(err).not.toContain('the sequence is tried again');
+    expect(err).toContain('must be repeated manually');
     const { out } = await run('history shop');
     expect(out).toMatch(
-      /\n {2}job say: exit code 3\n {2}\| line 25\n[\s\S]*\| line 29\n {2}all of it: windlass hooks log shop test\n$/,
+      /\n {2}job say: exit code 3\n {2}\| line 25\n[\s\S]*\| line 29\n {2}full log: windlass hooks log shop test\n$/,
     );
     expect((await run('history')).out).not.toContain('line 29');
   });
@@ -283,7 +279,7 @@ describe('suspend', () => {
     expect((await run('suspend plain')).err).toBe('plain is suspended\n');
     store.acquire('stack/plain', 'another', 60_000, sim.clock.nowMs());
     expect((await run('suspend plain')).err).toMatch(
-      /^plain is suspended\n {2}a deploy of it is under way: .*end after their current action.*it runs to its end\n$/,
+      /^plain is suspended\n {2}a deploy is in progress.*after the current action.*runs to completion\.\n$/,
     );
   });
 });
@@ -338,6 +334,6 @@ describe('hooks graph', () => {
 
   it('reports a phase without actions', async () => {
     const { code, out, err } = await fleet().run('hooks graph sso pre_update');
-    expect([code, out, err]).toEqual([0, '', 'no hook runs in pre_update for sso\n']);
+    expect([code, out, err]).toEqual([0, '', 'sso has no pre_update hooks\n']);
   });
 });

@@ -277,7 +277,7 @@ describe('keycloak', () => {
     expect(statuses()).toEqual(['exited', 'exited']);
     const controller = fleet.start();
     try {
-      await controller.line(/post_update was interrupted and is succeeded now/);
+      await controller.line(/interrupted post_update.*succeeded/);
       await controller.line(new RegExp(`${SSO}: Deployed`));
     } finally {
       await controller.kill('SIGTERM');

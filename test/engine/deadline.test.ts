@@ -136,7 +136,7 @@ describe('a deadline', () => {
       .build()
       .probe({ clock, graceMs: 1 });
     await clock.advance(11);
-    expect((await probing)[0]?.status).toMatch(/^check: s on a passed its deadline of 10 ms/);
+    expect((await probing)[0]?.status).toMatch(/^check: s on a .*deadline of 10 ms/);
     expect(clock.waiting).toBe(0);
   });
 

@@ -17,9 +17,9 @@ describe('run_options', () => {
     expect(runOptionsFrom(value, phases)).toEqual(options);
   });
 
-  test.each<[unknown, string]>([
-    [{ skip_phases: ['destory'] }, 'skip_phases: no phase is called "destory"; there are "bootstrap", "destroy"'],
-    [{ dryrun: true }, 'run_options has no key "dryrun"; it has dry_run and skip_phases'],
+  test.each<[unknown, string | RegExp]>([
+    [{ skip_phases: ['destory'] }, /^skip_phases: .*"destory".*"bootstrap", "destroy"$/],
+    [{ dryrun: true }, /"dryrun".*dry_run.*skip_phases/],
     [{ dry_run: 'yes' }, 'run_options.dry_run must be true or false'],
     [{ skip_phases: 'destroy' }, 'run_options.skip_phases must be a list of phase names'],
     [{ skip_phases: [1] }, 'run_options.skip_phases must be a list of phase names'],

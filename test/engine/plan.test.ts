@@ -54,12 +54,12 @@ describe('a plan that is built', () => {
     ['a step twice', (_, phase) => phase.addStep(new NoopStep('look')), 'phase "only" has the step "look" twice'],
     ['a step without a name', (_, phase) => phase.addStep(new NoopStep('')), 'phase "only" has a step without a name'],
     [
-      'a step that is nothing',
+      'a null step',
       (_, phase) => phase.addStep(undefined as unknown as Step),
       'phase "only" has a null or undefined step',
     ],
     [
-      'a step that touches an unknown thing',
+      'an invalid `touches` value',
       (_, phase) => phase.addStep({ ...step('x'), touches: 'disk' as 'data' }),
       'phase "only" has the step "x" that touches disk; it must be nothing, runtime, data, vault',
     ],
@@ -161,12 +161,12 @@ describe('a plan as data', () => {
     [
       'an unknown step',
       { operation: 'x', phases: [{ name: 'p', steps: ['toString'], targets: targets('a') }] },
-      'phase "p" names the step "toString", which is unknown; known: pull, up',
+      'phase "p" refers to unknown step "toString"; known: pull, up',
     ],
     [
       'an unknown barrier',
       { operation: 'x', phases: [{ name: 'p', steps: ['up'], targets: targets('a'), barrier: 'none' }] },
-      'phase "p" names the barrier "none", which is unknown; known: all-ready',
+      'phase "p" refers to unknown barrier "none"; known: all-ready',
     ],
     ['null', null, 'expected {operation, phases: [{name, steps, targets}]}'],
     [

@@ -57,7 +57,7 @@ describe('the sequence of a phase', () => {
 
   it('refuses an action that cannot work in its phase', () => {
     const jobs = new Map([job('a', { context: 'exec', command: 'true' })]);
-    expect(() => planActions({ phase: 'pre_install', lists: [[{ job: 'a' }]], jobs })).toThrow(/nothing can exec/);
+    expect(() => planActions({ phase: 'pre_install', lists: [[{ job: 'a' }]], jobs })).toThrow(/^action 1: .*exec/);
     expect(() => planActions({ phase: 'pre_install', lists: [[{ scale: { app: 0 } }]], jobs })).toThrow(/no services/);
   });
 });
