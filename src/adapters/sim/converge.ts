@@ -40,9 +40,13 @@ export async function simulateUp(engine: SimEngine, clock: Clock, input: UpInput
   if (!input.noStart) for (const name of project.order) await startService(engine, clock, project, name);
   // Compose keeps a volume whose definition changed and continues, so the error is reported only at the end.
   if (changed !== null) {
-    throw new Fault('VOLUME_CHANGED', `the definition of volume ${changed} changed; the existing volume was kept`, {
-      data: { volume: changed },
-    });
+    throw new Fault(
+      'VOLUME_CHANGED',
+      `the definition of volume ${changed} changed, but the existing volume was not recreated`,
+      {
+        data: { volume: changed },
+      },
+    );
   }
 }
 

@@ -319,7 +319,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
       call({ method: 'pull', mutating: true, target: image, signal }, () => {
         const id = world.registry.get(image);
         if (id === undefined)
-          throw new Fault('IMAGE_MISSING', `cannot pull image ${image}: manifest unknown`, { data: { image } });
+          throw new Fault('IMAGE_MISSING', `cannot pull ${image}: manifest unknown`, { data: { image } });
         if (engine.imageId(image) !== id)
           engine.addImage({ id, digests: [`${image}@${imageIdOf(image, id)}`], labels: {}, behaviour: null }, image);
       }),
@@ -351,7 +351,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
         if (fields.length > 0) {
           throw new Fault(
             'ENGINE_REFUSED',
-            `the engine cannot remove a limit from an existing container: ${fields.join(', ')}`,
+            `Docker cannot remove limits from an existing container: ${fields.join(', ')}`,
             {
               data: { reason: 'recreate', container: id, fields },
             },
