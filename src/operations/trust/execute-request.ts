@@ -20,7 +20,7 @@ import {
   leasesOf,
   planWork,
   type RequestWork,
-  stackOf as stackOfWork,
+  stackOf,
   stacksOf,
   takenBy,
   workDigest,
@@ -123,7 +123,7 @@ async function executeClaimed(
 ): Promise<RequestSnapshot> {
   const { house: deps } = ctx;
   const { store, clock, redact } = deps;
-  const stack = stackOfWork(work);
+  const stack = stackOf(work);
   let current = snapshot;
   if (current.state === 'claimed') {
     // Read the policy and revocation list again, because they may have changed since the claim.

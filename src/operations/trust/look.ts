@@ -58,7 +58,7 @@ export async function lookAtTrust(
   const { files, skippedCount, presentIds } = await readRequestFiles(deps, policySnapshot);
   const subjects = new Set(files.map(({ bytes }) => sha256Of(bytes)));
   const storedCancellations = ledger.stops();
-  const objects = new Map(await readWords(deps, selectStatements(scan.words, subjects)));
+  const objects = new Map(await readWords(deps, selectStatements(scan.entries, subjects)));
   for (const { object } of storedCancellations) {
     const parse = parseStatement(object);
     if (parse.kind === 'claims' && subjects.has(parse.claims.subject)) objects.set(object.oid, object);
@@ -84,7 +84,7 @@ export async function lookAtTrust(
       storedIds.add(reading.statement.id);
     }
     const unsignedFiles = files.filter(({ bytes, isRegularBlob }) => isRegularBlob && !statements.has(sha256Of(bytes)));
-    const unmatchedEntries = scan.words.filter((entry) => !entry.isPolicy && refersToOtherFiles(entry, subjects));
+    const unmatchedEntries = scan.entries.filter((entry) => !entry.isPolicy && refersToOtherFiles(entry, subjects));
     altered = await earlierWords(
       deps,
       { anchor, signers, atMs },

@@ -37,7 +37,7 @@ export async function policyHistory(
     // Derive the blob ID from the content, so that removing the file from the tip cannot hide when it was added.
     const file = computeBlobId(baseline.bytes);
     const wasAccepted = accepted !== null && (await findPolicyBlob(deps, accepted, baseline)) === file;
-    const entries = scan.words.filter((entry) => entry.isPolicy && entry.subjects.includes(baseline?.sha256 ?? ''));
+    const entries = scan.entries.filter((entry) => entry.isPolicy && entry.subjects.includes(baseline?.sha256 ?? ''));
     const inRange = entries.filter(({ oid }) => range.has(oid));
     const before = await readPreviousVersion(deps, tip, baseline);
     if (
@@ -84,7 +84,7 @@ export async function policyHistory(
 
 async function readSignatures(
   deps: House,
-  entries: PolicyLook['scan']['words'],
+  entries: PolicyLook['scan']['entries'],
   anchor: PolicyLook['anchor'],
   before: PolicyVersion,
   next: PolicyVersion,

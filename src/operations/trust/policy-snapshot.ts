@@ -67,7 +67,7 @@ interface ChainInput {
 }
 
 async function resolveChain(deps: House, tip: string, { anchor, last, scan, atMs }: ChainInput): Promise<PolicyChain> {
-  const policyEntries = scan.words.filter((entry) => entry.isPolicy);
+  const policyEntries = scan.entries.filter((entry) => entry.isPolicy);
   const filterBySubject = (subjects: ReadonlySet<string>): readonly Words[] =>
     policyEntries.filter((entry) => entry.subjects.some((subject) => subjects.has(subject)));
   let from = last;

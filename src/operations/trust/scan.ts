@@ -39,7 +39,7 @@ interface StoredIndex {
 
 export interface Scan {
   /** Tags come before commits, each with the most recently pushed first. */
-  readonly words: readonly Words[];
+  readonly entries: readonly Words[];
   /**
    * Why the scan is incomplete, if it is. The caller must then authorise no request, because it could miss a rejection.
    */
@@ -59,7 +59,7 @@ export async function scanWords(deps: House, tip: string): Promise<Scan> {
       newCommits = await source.commitsSince(tip, isFastForward ? stored.tip : null, MAX_COMMITS);
     } catch (error) {
       if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
-      return { words: [...tags.words, ...commits], incomplete: error };
+      return { entries: [...tags.entries, ...commits], incomplete: error };
     }
     const newEntries: Words[] = [];
     for await (const entry of indexObjects(deps, newCommits)) {
@@ -69,34 +69,34 @@ export async function scanWords(deps: House, tip: string): Promise<Scan> {
     }
     commits = [...newEntries, ...commits];
   }
-  if (!isFastForward || stored.tip !== tip || tags.words !== stored.tags)
-    store.putValue(key, { tip, commits, tags: tags.words, isFull } satisfies StoredIndex);
+  if (!isFastForward || stored.tip !== tip || tags.entries !== stored.tags)
+    store.putValue(key, { tip, commits, tags: tags.entries, isFull } satisfies StoredIndex);
   const overflow = isFull
     ? new Fault('GIT_TOO_LARGE', `more than ${MAX_INDEXED_COMMITS} commits in this history contain statements`)
     : null;
-  return { words: [...tags.words, ...commits], incomplete: tags.incomplete ?? overflow };
+  return { entries: [...tags.entries, ...commits], incomplete: tags.incomplete ?? overflow };
 }
 
 async function scanTags(
   deps: House,
   stored: readonly Words[],
-): Promise<{ readonly words: readonly Words[]; readonly incomplete: Fault | null }> {
+): Promise<{ readonly entries: readonly Words[]; readonly incomplete: Fault | null }> {
   let oids: readonly string[];
   try {
     oids = await deps.source.tags();
   } catch (error) {
     if (error instanceof Fault && (error.code === 'GIT_TOO_LARGE' || error.code === 'GIT_UNREACHABLE'))
-      return { words: stored, incomplete: error };
+      return { entries: stored, incomplete: error };
     throw error;
   }
   const present = new Set(oids);
   const known = new Set(stored.map((entry) => entry.oid));
-  if (present.size === known.size && oids.every((oid) => known.has(oid))) return { words: stored, incomplete: null };
+  if (present.size === known.size && oids.every((oid) => known.has(oid))) return { entries: stored, incomplete: null };
   // New tags go first regardless of their names, so that a signature pushed after a flood is still read.
   const unknown = [...present].filter((oid) => !known.has(oid));
   const newEntries: Words[] = [];
   for await (const entry of indexObjects(deps, unknown)) newEntries.push(entry);
-  return { words: [...newEntries, ...stored.filter((entry) => present.has(entry.oid))], incomplete: null };
+  return { entries: [...newEntries, ...stored.filter((entry) => present.has(entry.oid))], incomplete: null };
 }
 
 async function* indexObjects(deps: House, oids: readonly string[]): AsyncGenerator<Words> {

@@ -232,8 +232,8 @@ it('malformed statement readings never make a request ready', () => {
       fc.record({
         kind: fc.constant('statement'),
         statement,
-        judgedBy: fc.constantFrom(policy.sha256, ''),
-        judgedAtMs: fc.oneof(fc.constant(NOW), fc.double()),
+        verifiedByPolicy: fc.constantFrom(policy.sha256, ''),
+        verifiedAtMs: fc.oneof(fc.constant(NOW), fc.double()),
       }),
       fc.record(
         { kind: fc.constantFrom('none', 'refused', 'other'), oid: fc.string(), mentions: fc.constant([subject]) },

@@ -188,8 +188,8 @@ describe('an object', () => {
     const reading = await verifyStatement(object, signers, new Date(NOW), SKEW);
     expect(reading).toMatchObject({
       kind: 'statement',
-      judgedBy: policy.sha256,
-      judgedAtMs: NOW,
+      verifiedByPolicy: policy.sha256,
+      verifiedAtMs: NOW,
       statement: { oid: object.oid, carrier: 'commit', fleet: FLEET, ref: REF },
     });
     expect(reading.kind === 'statement' && reading.statement.id).toMatch(/^[0-9a-f]{64}$/);

@@ -216,10 +216,10 @@ class Evaluation {
         this.#ignored.push({ oid, statementId, principal: null, reason, detail });
         continue;
       }
-      const { statement, judgedBy, judgedAtMs } = reading;
+      const { statement, verifiedByPolicy, verifiedAtMs } = reading;
       const ignoreReason = findFirstMatch<StatementRefusalCode>([
-        [judgedBy !== policy.sha256, 'judged-elsewhere'],
-        [!(Math.abs(judgedAtMs - nowMs) <= anchor.clockSkewMs), 'judged-stale'],
+        [verifiedByPolicy !== policy.sha256, 'judged-elsewhere'],
+        [!(Math.abs(verifiedAtMs - nowMs) <= anchor.clockSkewMs), 'judged-stale'],
         [!Object.hasOwn(policy.policy.principals, statement.principal), 'signer-unnamed'],
         [statement.type === 'policy', 'not-about-requests'],
         [statement.fleet !== anchor.fleetId, 'other-fleet'],

@@ -56,8 +56,8 @@ export type StatementReading =
       readonly kind: 'statement';
       readonly statement: Statement;
       /** The digest of the policy whose keys verified the statement. */
-      readonly judgedBy: string;
-      readonly judgedAtMs: number;
+      readonly verifiedByPolicy: string;
+      readonly verifiedAtMs: number;
     }
   | {
       readonly kind: 'refused';
@@ -271,7 +271,7 @@ export function verifyStatement(
         fingerprint,
         datedMs,
       };
-      return { kind: 'statement', statement, judgedBy: signers.sha256, judgedAtMs: now.getTime() };
+      return { kind: 'statement', statement, verifiedByPolicy: signers.sha256, verifiedAtMs: now.getTime() };
     })
     .catch((error: unknown) => refuse('internal-error', error instanceof Error ? error.message : ''));
 }
