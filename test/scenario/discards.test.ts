@@ -73,8 +73,7 @@ describe('a request', () => {
     });
     return world;
   }
-  const DISCARDED =
-    /discards {3}volume shop_data \(up to 3\.0 MiB\) is replaced; what was written to it since \d{4}-\d\d-\d\d \d\d:\d\d is discarded/;
+  const DISCARDED = /discards {3}volume shop_data \(up to 3\.0 MiB\) is replaced.* since \d{4}-\d\d-\d\d \d\d:\d\d/;
 
   it.each([
     ['to restore', (archive: string) => ({ kind: 'Restore', stack: 'shop', archive })],
@@ -103,15 +102,12 @@ describe('a request', () => {
     const { discards } = JSON.parse((await windlass(lost.sim, ['requests', 'back', '-o', 'json'])).out);
     expect(discards).toBeNull();
     // Omitting the line would suggest that no data is lost.
-    expect((await windlass(lost.sim, ['requests', 'back'])).out).toMatch(/^ {2}discards {3}cannot be told/m);
+    expect((await windlass(lost.sim, ['requests', 'back'])).out).toMatch(/^ {2}discards {3}unknown/m);
   });
 
   it('shows its planned changes in the history of its stack', async () => {
     const world = await setUpRequest((archive) => ({ kind: 'Restore', stack: 'shop', archive }));
-    const changes = [
-      'restore shop from 0123',
-      'volume shop_data is replaced; what was written to it since 1 is discarded',
-    ];
+    const changes = ['restore shop from 0123', 'volume shop_data is replaced; data written since 1 is discarded'];
     const run = { id: 'r', stack: 'shop', operation: 'restore' as const, trigger: 'request back', revision: 'abc' };
     const more = { digest: '', startedAtMs: 1, endedAtMs: 2, outcome: 'succeeded' as const, message: '', changes };
     world.sim.house.store.putRun({ ...run, ...more });

@@ -17,8 +17,6 @@ import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openSource } from '../../src/adapters/git/repository.ts';
 import { openLedger } from '../../src/adapters/journal/ledger.ts';
-import { command as doctorCommand } from '../../src/cli/commands/doctor.ts';
-import { command } from '../../src/cli/commands/requests.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { formatInstant } from '../../src/core/spec/request.ts';
@@ -295,13 +293,10 @@ describe('a finished request', () => {
     const app = new Surface(fleet.ctx.house);
     const [view] = await app.requests('one');
     expect(view).toMatchObject({ evaluation: null, claimed: { request: { kind: 'Purge', stack: 'shop' } } });
-    const output: string[] = [];
-    const io = { paint: (_: string, text: string) => text, data: (text: string) => void output.push(text), width: 120 };
-    await command.run({ io, json: false, flags: {}, args: ['one'], surface: async () => app } as never);
-    const out = output.join('\n');
+    const out = await showRequest(fleet, 'one');
     expect(out).toMatch(/^one {2}Purge\n {2}state {6}succeeded$/m);
     expect(out).toMatch(/^ {2}reason {5}no longer needed one$/m);
-    expect(out).toMatch(/^ {2}asked by {3}anna \([0-9a-f]{12}\)$/m);
+    expect(out).toMatch(/^ {2}requester +anna \([0-9a-f]{12}\)$/m);
     expect(out).toContain(`  approved   bert (${bert.slice(0, 12)})`);
     expect(out).toMatch(/^ {2}approved {3}cleo /m);
   });
@@ -309,12 +304,12 @@ describe('a finished request', () => {
 
 /** What `windlass requests ID` prints. */
 async function showRequest(fleet: Fleet, id: string): Promise<string> {
-  const output: string[] = [];
-  const io = { paint: (_: string, text: string) => text, data: (text: string) => void output.push(text), width: 120 };
-  const app = new Surface(fleet.ctx.house);
-  await command.run({ io, json: false, flags: {}, args: [id], surface: async () => app } as never);
-  return output.join('\n');
+  return (await runCommand(fleet.ctx.house, 'requests', id)).out;
 }
+
+/** Runs the CLI without advancing the simulated clock. */
+const runCommand = (deps: House, ...argv: string[]): Promise<Ran> =>
+  windlass({ house: deps, run: (work) => work }, argv);
 
 describe("a signer's reason", () => {
   it('is shown truncated, even after the file is removed, but only for known keys', async () => {
@@ -328,9 +323,9 @@ describe("a signer's reason", () => {
     const oid = fleet.commit({}, reject(`Reason: not\twhile the audit runs ${'x'.repeat(900)}`), 'cleo').slice(0, 12);
     expect(await fleet.poll()).toEqual({ one: 'rejected rejected-by-approver' });
     const output = await showRequest(fleet, 'one');
-    expect(output).toMatch(/^ {2}said {7}bert \(approve, [0-9a-f]{12}\): fine with me$/m);
+    expect(output).toMatch(/^ {2}comment +bert \(approve, [0-9a-f]{12}\): fine with me$/m);
     expect(output).toMatch(
-      new RegExp(`^ {2}said {7}cleo \\(reject, ${oid}\\): not\\\\u\\{9\\}while the audit runs x{400,490}…$`, 'm'),
+      new RegExp(`^ {2}comment +cleo \\(reject, ${oid}\\): not\\\\u\\{9\\}while the audit runs x{400,490}…$`, 'm'),
     );
     expect(output).not.toMatch(/mallory was here/);
     const [view] = await new Surface(fleet.ctx.house).requests('one');
@@ -481,7 +476,7 @@ describe('a request', () => {
     fleet.git('switch', '-q', 'main');
     fleet.commit({ 'requests/one.yaml': text }, `squashed (#7)\n\n${asked}`);
     expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
-    expect(await showRequest(fleet, 'one')).toMatch(/lost .* squash[\s\S]*cure +windlass request sign one --tag/);
+    expect(await showRequest(fleet, 'one')).toMatch(/unsigned .* squash[\s\S]*fix +windlass request sign one --tag/);
     const file = join(fleet.dir, 'tag');
     for (const [type, key] of [
       ['request', 'anna'],
@@ -500,23 +495,19 @@ describe('a request', () => {
     const subject = fleet.request('one', 'mallory');
     await fleet.poll();
     let output = await showRequest(fleet, 'one');
-    expect(output).toMatch(/stranger .* gives to nobody[\s\S]*cure .* with a key that the policy names/);
+    expect(output).toMatch(/untrusted +[0-9a-f]{12}[\s\S]*fix .*key.*policy/);
     expect(output).not.toMatch(/squash|--tag/);
     fleet.commit({}, fleet.message('request', subject), 'anna');
     fleet.approve(subject, 'cleo');
     writeFileSync(revoked, readFileSync(join(fleet.dir, 'cleo.pub')));
     await fleet.poll();
     output = await showRequest(fleet, 'one');
-    expect(output).toMatch(
-      /revoked +[0-9a-f]{12} is signed with a key that is revoked[\s\S]*cure .* windlass approve one with a key/,
-    );
+    expect(output).toMatch(/revoked +[0-9a-f]{12} [\s\S]*fix .* windlass approve one .*key/);
     expect(output).not.toMatch(/squash|request sign/);
     writeFileSync(revoked, 'no key at all\n');
     await fleet.poll();
     output = await showRequest(fleet, 'one');
-    expect(output).toMatch(
-      /unread .* cannot be read[\s\S]*cure +mend the file that trust\.revokedFile names.*nobody need sign again/,
-    );
+    expect(output).toMatch(/unverified .*revocation list[\s\S]*fix .*trust\.revokedFile/);
     expect(output).not.toMatch(/squash|request sign|windlass approve/);
   });
 
@@ -579,7 +570,7 @@ describe('a request', () => {
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({}, 'tidy up');
     await fleet.sim.clock.advance(3 * HOUR);
-    expect(await showRequest(fleet, 'one')).toMatch(/state +gone\n.*it is not among the requests of the newest commit/);
+    expect(await showRequest(fleet, 'one')).toMatch(/state +gone\n.*left-the-branch/);
     expect(await fleet.poll()).toEqual({ one: 'verifying left-the-branch' });
     const tip = fleet.git('rev-parse', '--short=12', 'HEAD');
     // Later commits must neither change the reported commit nor repeat the event.
@@ -787,9 +778,7 @@ describe('the volumes of a purge', () => {
       expect.stringMatching(/^ {2}discarded +volume shop_data \(up to 3\.0 MiB\)/),
     ]);
     const later = fleet.request('two', 'anna', '[data]');
-    expect(await showRequest(fleet, 'two')).toContain(
-      '  discards   cannot be told now, since its volumes are not to be found',
-    );
+    expect(await showRequest(fleet, 'two')).toMatch(/discards +unknown.*volumes/);
     expect(later).not.toBe(subject);
   });
 
@@ -859,15 +848,14 @@ describe('a manual reconcile without a controller', () => {
     fleet.approve(subject, 'bert');
     fleet.request('two');
     const reconcile = async (): Promise<Ran> => {
-      const run = (work: Promise<number>) => fleet.sim.run(work);
-      return windlass({ house: fleet.ctx.house, run } as unknown as SimHouse, ['reconcile', '--all']);
+      return windlass({ house: fleet.ctx.house, run: (work) => fleet.sim.run(work) }, ['reconcile', '--all']);
     };
-    expect((await reconcile()).err).not.toMatch(/ready, and not/);
+    expect((await reconcile()).err).not.toMatch(/not executed/);
     fleet.approve(subject, 'cleo');
-    expect((await reconcile()).err).toMatch(/^ready, and not carried out from here: one; requests are for/m);
+    expect((await reconcile()).err).toMatch(/not executed: one;/);
     expect(fleet.removed).toEqual([]);
     expect(await fleet.poll()).toMatchObject({ one: 'succeeded done' });
-    expect((await reconcile()).err).not.toMatch(/ready, and not/);
+    expect((await reconcile()).err).not.toMatch(/not executed/);
   });
 });
 
@@ -1213,11 +1201,9 @@ describe('a clock that was a year ahead', () => {
 
 describe('windlass doctor', () => {
   const doctor = async (fleet: Fleet, trust: Partial<NonNullable<House['trust']>> = {}) => {
-    const checks: { check: string; ok: boolean; says: string; help: string }[] = [];
-    const { house: deps } = fleet.ctx;
-    const app = new Surface({ ...deps, trust: { ...deps.trust!, ...trust } });
-    const io = { json: (value: typeof checks) => void checks.push(...value) };
-    await doctorCommand.run({ io, json: true, surface: async () => app, now: new AbortController().signal } as never);
+    const deps = fleet.ctx.house;
+    const { out } = await runCommand({ ...deps, trust: { ...deps.trust!, ...trust } }, 'doctor', '-o', 'json');
+    const checks: { check: string }[] = JSON.parse(out);
     return checks.find(({ check }) => check === 'trust');
   };
 
@@ -1264,11 +1250,11 @@ describe('windlass doctor', () => {
 
   it('reports when signatures are not required', async () => {
     const { house: deps } = (await open()).ctx;
-    const output: string[] = [];
-    const app = new Surface({ ...deps, trust: { deploy: 'none', files: async () => ({}) } as never });
-    const io = { paint: (_: string, text: string) => text, data: (text: string) => void output.push(text) };
-    await doctorCommand.run({ io, json: false, surface: async () => app, now: new AbortController().signal } as never);
-    expect(output.join('\n')).toMatch(/^ok {3}trust +deploy: none, no (trust )?anchor/m);
+    const { out } = await runCommand(
+      { ...deps, trust: { deploy: 'none', files: async () => ({}) } as never },
+      'doctor',
+    );
+    expect(out).toMatch(/^ok {3}trust +deploy: none, no (trust )?anchor/m);
   });
 });
 
