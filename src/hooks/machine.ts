@@ -1,5 +1,6 @@
 // Interprets the statechart of a hook run with XState.
-import { type AnyActorLogic, assign, createActor, createMachine, fromPromise } from 'xstate';
+import { createRequire } from 'node:module';
+import type * as XState from 'xstate';
 import { ACTION_KINDS } from '../core/hook/action.ts';
 import { type Ending, OUTCOMES } from '../core/hook/chart.ts';
 import type { HookState } from '../core/hook/run-state.ts';
@@ -16,6 +17,8 @@ export function runMachine(
   runner: ActionRunner,
   onReady: (send: (event: 'CANCEL' | 'SUPERSEDE') => void) => void,
 ): Promise<HookState> {
+  // Most commands run no hook, so load XState on first use. A synchronous load keeps the start of a run in one tick.
+  const { assign, createActor, createMachine, fromPromise }: typeof XState = createRequire(import.meta.url)('xstate');
   const { chart, snapshot } = session.state;
   const perform = fromPromise<Outcome, { readonly id: string }>(({ input }) =>
     runner.perform(input.id).catch((error: unknown) => {
@@ -24,7 +27,7 @@ export function runMachine(
     }),
   );
   const restore = fromPromise(async () => restoreServices(session, false));
-  const actors: Record<string, AnyActorLogic> = { restore };
+  const actors: Record<string, XState.AnyActorLogic> = { restore };
   for (const kind of ACTION_KINDS) actors[kind] = perform;
   const machine = createMachine(chart as unknown as Parameters<typeof createMachine>[0]).provide({
     actors: actors as never,
