@@ -1,7 +1,7 @@
 // Formats a request's state, its signatures, and how to fix the signatures that do not count.
 import { LEFT_BRANCH } from '../../core/request/life.ts';
 import { helpOf, type IgnoredCode } from '../../core/state/trust/authority.ts';
-import type { RequestEvaluation } from '../../core/state/trust/evaluate-request.ts';
+import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
 import { formatTable, oneLine } from './table.ts';

@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import { effectiveSettings, type Settings } from '../../core/spec/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { backupOf } from '../hooks/backup-spec.ts';
-import { InvalidStack } from '../resolve.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Workbench } from '../workbench.ts';
 import { liveFleet } from './current-fleet.ts';
 

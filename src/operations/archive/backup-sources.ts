@@ -6,7 +6,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { inStartOrder } from '../../core/state/start-order.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
 import type { HookSubject } from '../hook-subject.ts';
-import { treeDirOf } from '../resolve.ts';
+import { treeDirOf } from '../resolve/paths.ts';
 import type { Workbench } from '../workbench.ts';
 import { anonymousWords, holdersOf, idleWords, mountsOf } from './data-holders.ts';
 import { isInMemory } from './discards.ts';

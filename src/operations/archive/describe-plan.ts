@@ -5,7 +5,7 @@ import { imageNamed } from '../../core/diff/index-observed.ts';
 import { formatSize } from '../../core/size.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { FleetAt } from '../fleet-at.ts';
-import { treeDirOf } from '../resolve.ts';
+import { treeDirOf } from '../resolve/paths.ts';
 import type { Judged } from '../survey.ts';
 import type { Workbench } from '../workbench.ts';
 import { formatDiscard, instant, isElsewhere, isInOverlay, measured, volumesMade } from './discards.ts';
