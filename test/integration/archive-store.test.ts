@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { afterAll, describe } from 'vitest';
 import type { RemoteObjects } from '../../src/adapters/archive/remote-objects.ts';
 import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
-import type { S3Place } from '../../src/adapters/archive/s3-call.ts';
+import type { S3Config } from '../../src/adapters/archive/s3-client.ts';
 import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
 import { fingerprintOf, pinnedKey } from '../../src/adapters/archive/sftp-host-key.ts';
 import type { SftpPlace } from '../../src/adapters/archive/sftp-link.ts';
@@ -55,7 +55,7 @@ function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean): Harness 
 const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
   's3 on MinIO': async () => {
     const { port } = await onServer('minio', startMinio);
-    const place: S3Place = {
+    const place: S3Config = {
       endpoint: `http://127.0.0.1:${port}`,
       bucket: 'archives',
       region: 'us-east-1',

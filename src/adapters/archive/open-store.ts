@@ -8,7 +8,7 @@ import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
 import { codeOf } from './archive-fault.ts';
 import { RemoteStore } from './remote-store.ts';
-import type { S3Credentials } from './s3-call.ts';
+import type { S3Credentials } from './s3-client.ts';
 import { S3Objects } from './s3-objects.ts';
 import { type HostKeys, knownHostKeys, pinnedKey } from './sftp-host-key.ts';
 import type { SftpLogin } from './sftp-link.ts';

@@ -27,7 +27,7 @@ export interface SftpObjectsOptions {
   readonly place: SftpPlace;
   readonly patience?: Patience;
   /** Lets tests lower the listing limit. */
-  readonly mostKeys?: number;
+  readonly maxKeys?: number;
 }
 
 export class SftpObjects implements RemoteObjects {
@@ -38,9 +38,9 @@ export class SftpObjects implements RemoteObjects {
   readonly #maxKeys: number;
   readonly #folders = new Map<string, Promise<void>>();
 
-  constructor({ place, patience = PATIENCE, mostKeys = MOST_KEYS }: SftpObjectsOptions) {
+  constructor({ place, patience = PATIENCE, maxKeys = MOST_KEYS }: SftpObjectsOptions) {
     this.#root = place.path;
-    this.#maxKeys = mostKeys;
+    this.#maxKeys = maxKeys;
     this.#retry = patience;
     this.#connection = new SftpLink(place, patience.deadlineMs);
     this.place = `sftp://${place.host}:${place.port}/${place.path.replace(/^\//, '')}`;

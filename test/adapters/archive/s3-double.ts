@@ -1,5 +1,5 @@
-// S3 double: a server of the few S3 calls that a store makes, over real HTTP on loopback. It checks every signature by itself and keeps what it
-// is given in files, so that large blobs cost no memory; `behave` lets it fail as servers do.
+// A minimal S3 server on loopback. It verifies signatures independently of the SDK and stores objects in files, so
+// large blobs need no memory. Tests inject failures through `behave`.
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -33,11 +33,11 @@ interface OpenUpload {
 
 export interface S3Call {
   readonly method: string;
-  /** Within the bucket. */
+  /** The object key, without the bucket. */
   readonly key: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingMessage['headers'];
-  /** How often this very call was made, from 1. */
+  /** How many identical requests the server has received, including this one. */
   readonly nth: number;
 }
 
@@ -47,22 +47,22 @@ export type S3Behaviour =
       readonly status: number;
       readonly code?: string;
       readonly headers?: Record<string, string>;
-      /** In the middle of saying why. */
+      /** Closes the connection in the middle of the error document. */
       readonly breaksOff?: boolean;
     }
-  | { readonly kind: 'page'; readonly status: number }
-  /** The connection goes away before, or after the work was done. */
+  | { readonly kind: 'page'; readonly status: number; readonly body?: string }
+  /** Closes the connection before or after the request takes effect. */
   | { readonly kind: 'cut'; readonly when: 'before' | 'after' }
-  /** After so many bytes of the body of the answer. */
+  /** Closes the connection after this many bytes of the response body. */
   | { readonly kind: 'cut-body'; readonly atByte: number }
   | { readonly kind: 'hang' }
-  /** Does its work, and answers late. */
+  /** Delays the request, then handles it normally. */
   | { readonly kind: 'late'; readonly afterMs: number }
-  /** Byte by byte, one in so many milliseconds. */
+  /** Sends the response body one byte at a time. */
   | { readonly kind: 'drip'; readonly everyMs: number }
-  /** Other content of the same length. */
+  /** Corrupts the content without changing its length. */
   | { readonly kind: 'spoil' }
-  /** 200 with an error in it. */
+  /** Sends an error document with status 200. */
   | { readonly kind: 'late-error'; readonly code: string }
   | null;
 
@@ -110,10 +110,10 @@ export class S3Double {
   }
 
   async replace(key: string, bytes: Uint8Array): Promise<void> {
-    this.objects.set(key, await this.#keep(bytes));
+    this.objects.set(key, await this.#store(bytes));
   }
 
-  async #keep(bytes: Uint8Array): Promise<Stored> {
+  async #store(bytes: Uint8Array): Promise<Stored> {
     const file = join(this.#folder, String(this.#files++));
     await writeFile(file, bytes);
     const etag = `"${createHash('md5').update(bytes).digest('hex')}"`;
@@ -121,12 +121,12 @@ export class S3Double {
   }
 
   async *#read(stored: Stored, from = 0, to = stored.sizeBytes): AsyncGenerator<Uint8Array> {
-    let at = 0;
+    let offset = 0;
     for (const { file, start, length } of stored.segments) {
-      const first = Math.max(from - at, 0);
-      const end = Math.min(to - at, length);
+      const first = Math.max(from - offset, 0);
+      const end = Math.min(to - offset, length);
       if (end > first) yield* createReadStream(file, { start: start + first, end: start + end - 1 });
-      at += length;
+      offset += length;
     }
   }
 
@@ -134,9 +134,9 @@ export class S3Double {
     const url = new URL(incoming.url ?? '/', this.endpoint);
     const [, bucket = '', ...rest] = decodeURIComponent(url.pathname).split('/');
     const key = rest.join('/');
-    const named = `${incoming.method} ${incoming.url} ${incoming.headers.range ?? ''}`;
+    const requestLine = `${incoming.method} ${incoming.url} ${incoming.headers.range ?? ''}`;
     const nth = this.calls.filter(
-      (one) => `${one.method} ${one.headers['x-seen']} ${one.headers.range ?? ''}` === named,
+      (previous) => `${previous.method} ${previous.headers['x-seen']} ${previous.headers.range ?? ''}` === requestLine,
     ).length;
     const call: S3Call = {
       method: incoming.method ?? '',
@@ -146,69 +146,73 @@ export class S3Double {
       nth: nth + 1,
     };
     this.calls.push(call);
-    const how = this.behave(call);
-    if (how?.kind === 'cut' && how.when === 'before') return void incoming.socket.destroy();
+    const behaviour = this.behave(call);
+    if (behaviour?.kind === 'cut' && behaviour.when === 'before') return void incoming.socket.destroy();
     const body = await this.#receive(incoming);
-    if (how?.kind === 'hang') return;
-    if (how?.kind === 'late') await new Promise((resolve) => setTimeout(resolve, how.afterMs));
-    const refuse = (status: number, code: string, headers: Record<string, string> = {}): void => {
+    if (behaviour?.kind === 'hang') return;
+    if (behaviour?.kind === 'late') await new Promise((resolve) => setTimeout(resolve, behaviour.afterMs));
+    const sendError = (status: number, code: string, headers: Record<string, string> = {}): void => {
       outgoing.writeHead(status, { 'content-type': 'application/xml', date: new Date().toUTCString(), ...headers });
-      outgoing.end(`<?xml version="1.0"?><Error><Code>${code}</Code><Message>as the test asked</Message></Error>`);
+      outgoing.end(`<?xml version="1.0"?><Error><Code>${code}</Code><Message>injected failure</Message></Error>\n`);
     };
-    if (how?.kind === 'answer' && how.breaksOff) {
-      outgoing.writeHead(how.status, { 'content-length': 1_000 });
+    if (behaviour?.kind === 'answer' && behaviour.breaksOff) {
+      outgoing.writeHead(behaviour.status, { 'content-length': 1_000 });
       return void outgoing.write('<?xml version="1.0"?><Error>', () => outgoing.destroy());
     }
-    if (how?.kind === 'answer') return refuse(how.status, how.code ?? 'SomeCode', how.headers);
-    if (how?.kind === 'page') {
-      outgoing.writeHead(how.status, { 'content-type': 'text/html' });
-      return void outgoing.end('<html>a proxy says something</html>');
+    if (behaviour?.kind === 'answer')
+      return sendError(behaviour.status, behaviour.code ?? 'SomeCode', behaviour.headers);
+    if (behaviour?.kind === 'page') {
+      outgoing.writeHead(behaviour.status, { 'content-type': 'text/html' });
+      return void outgoing.end(behaviour.body ?? '<html>proxy error</html>');
     }
-    if (how?.kind === 'late-error') return refuse(200, how.code);
-    const wrong = wrongSignature(incoming, url, this.region);
-    if (wrong !== null) return refuse(403, wrong);
-    if (incoming.headers['x-amz-content-sha256'] !== body.sha256) return refuse(400, 'XAmzContentSHA256Mismatch');
+    if (behaviour?.kind === 'late-error') return sendError(200, behaviour.code);
+    const signatureError = checkSignature(incoming, url, this.region);
+    if (signatureError !== null) return sendError(403, signatureError);
+    if (incoming.headers['x-amz-content-sha256'] !== body.sha256) return sendError(400, 'XAmzContentSHA256Mismatch');
     const md5 = incoming.headers['content-md5'];
-    if (md5 !== undefined && md5 !== body.md5) return refuse(400, 'BadDigest');
-    if (bucket !== this.bucket) return refuse(404, 'NoSuchBucket');
-    const answer = async (status: number, xml = '', headers: Record<string, string> = {}): Promise<void> => {
-      if (how?.kind === 'cut') return void incoming.socket.destroy();
+    if (md5 !== undefined && md5 !== body.md5) return sendError(400, 'BadDigest');
+    // Like a bucket with Object Lock, require Content-MD5 on uploads.
+    if (md5 === undefined && call.method === 'PUT' && body.stored.sizeBytes > 0)
+      return sendError(400, 'InvalidRequest');
+    if (bucket !== this.bucket) return sendError(404, 'NoSuchBucket');
+    const respond = async (status: number, xml = '', headers: Record<string, string> = {}): Promise<void> => {
+      if (behaviour?.kind === 'cut') return void incoming.socket.destroy();
       outgoing.writeHead(status, { date: new Date().toUTCString(), ...headers });
-      if (how?.kind === 'drip') await drip(outgoing, Buffer.from(xml), how.everyMs);
-      outgoing.end(how?.kind === 'drip' ? '' : xml);
+      if (behaviour?.kind === 'drip') await drip(outgoing, Buffer.from(xml), behaviour.everyMs);
+      outgoing.end(behaviour?.kind === 'drip' ? '' : xml);
     };
     const uploadId = url.searchParams.get('uploadId');
     const upload = uploadId === null ? null : this.uploads.get(uploadId);
-    if (uploadId !== null && !upload) return refuse(404, 'NoSuchUpload');
+    if (uploadId !== null && !upload) return sendError(404, 'NoSuchUpload');
     switch (call.method) {
       case 'GET':
-        if (key === '' && url.searchParams.has('uploads')) return answer(200, this.#listUploads(url));
-        if (key === '') return answer(200, this.#list(url));
-        return this.#get(call, how, outgoing, refuse);
+        if (key === '' && url.searchParams.has('uploads')) return respond(200, this.#listUploads(url));
+        if (key === '') return respond(200, this.#list(url));
+        return this.#get(call, behaviour, outgoing, sendError);
       case 'DELETE':
         if (uploadId !== null) this.uploads.delete(uploadId);
         else this.objects.delete(key);
-        return answer(204);
+        return respond(204);
       case 'POST':
         if (url.searchParams.has('uploads')) {
           const id = randomBytes(8).toString('hex');
           this.uploads.set(id, { key, beganMs: Date.now(), parts: new Map() });
-          return answer(
+          return respond(
             200,
             `<InitiateMultipartUploadResult><UploadId>${id}</UploadId></InitiateMultipartUploadResult>`,
           );
         }
-        if (!upload) return refuse(400, 'InvalidRequest');
-        return this.#complete(uploadId!, upload, await readFile(body.file, 'utf8'), answer, refuse);
+        if (!upload) return sendError(400, 'InvalidRequest');
+        return this.#complete(uploadId!, upload, await readFile(body.file, 'utf8'), respond, sendError);
       case 'PUT': {
         if (upload) {
           const number = Number(url.searchParams.get('partNumber'));
-          if (!(number >= 1 && number <= 10_000)) return refuse(400, 'InvalidArgument');
+          if (!(number >= 1 && number <= 10_000)) return sendError(400, 'InvalidArgument');
           const source = incoming.headers['x-amz-copy-source'];
           const part = source === undefined ? body.stored : this.#slice(String(source), incoming.headers);
-          if (part === null) return refuse(404, 'NoSuchKey');
+          if (part === null) return sendError(404, 'NoSuchKey');
           upload.parts.set(number, part);
-          return answer(
+          return respond(
             200,
             source === undefined
               ? ''
@@ -217,24 +221,24 @@ export class S3Double {
           );
         }
         if (incoming.headers['if-none-match'] !== undefined && this.conditions !== 'ignored') {
-          if (this.conditions === 'refused') return refuse(501, 'NotImplemented');
-          if (this.objects.has(key)) return refuse(412, 'PreconditionFailed');
+          if (this.conditions === 'refused') return sendError(501, 'NotImplemented');
+          if (this.objects.has(key)) return sendError(412, 'PreconditionFailed');
         }
         const source = incoming.headers['x-amz-copy-source'];
         if (source !== undefined) {
           const copied = this.objects.get(decodeURIComponent(String(source)).replace(`/${this.bucket}/`, ''));
-          if (!copied) return refuse(404, 'NoSuchKey');
+          if (!copied) return sendError(404, 'NoSuchKey');
           this.objects.set(key, { ...copied, atMs: Date.now() });
-          return answer(
+          return respond(
             200,
             `<CopyObjectResult><ETag>${copied.etag.replaceAll('"', '&quot;')}</ETag></CopyObjectResult>`,
           );
         }
         this.objects.set(key, body.stored);
-        return answer(200, '', { etag: body.stored.etag });
+        return respond(200, '', { etag: body.stored.etag });
       }
       default:
-        return refuse(405, 'MethodNotAllowed');
+        return sendError(405, 'MethodNotAllowed');
     }
   }
 
@@ -262,17 +266,17 @@ export class S3Double {
 
   async #get(
     call: S3Call,
-    how: S3Behaviour,
+    behaviour: S3Behaviour,
     outgoing: ServerResponse,
-    refuse: (status: number, code: string, headers?: Record<string, string>) => void,
+    sendError: (status: number, code: string, headers?: Record<string, string>) => void,
   ): Promise<void> {
     const stored = this.objects.get(call.key);
-    if (!stored) return refuse(404, 'NoSuchKey');
+    if (!stored) return sendError(404, 'NoSuchKey');
     const range = /^bytes=(\d+)-(\d*)$/.exec(call.headers.range ?? '');
     const from = Number(range?.[1] ?? 0);
     const to = Math.min(stored.sizeBytes, range?.[2] ? Number(range[2]) + 1 : stored.sizeBytes);
     if (range && from >= stored.sizeBytes)
-      return refuse(416, 'InvalidRange', { 'content-range': `bytes */${stored.sizeBytes}` });
+      return sendError(416, 'InvalidRange', { 'content-range': `bytes */${stored.sizeBytes}` });
     outgoing.writeHead(range ? 206 : 200, {
       'content-length': to - from,
       etag: stored.etag,
@@ -282,15 +286,15 @@ export class S3Double {
     let sent = 0;
     for await (const chunk of this.#read(stored, from, to)) {
       const bytes = Buffer.from(chunk);
-      if (how?.kind === 'spoil') bytes[0]! ^= 1;
-      if (how?.kind === 'drip') await drip(outgoing, bytes, how.everyMs);
-      if (how?.kind === 'cut-body' && sent + bytes.length > how.atByte) {
-        outgoing.write(bytes.subarray(0, how.atByte - sent), () => outgoing.destroy());
+      if (behaviour?.kind === 'spoil') bytes[0]! ^= 1;
+      if (behaviour?.kind === 'drip') await drip(outgoing, bytes, behaviour.everyMs);
+      if (behaviour?.kind === 'cut-body' && sent + bytes.length > behaviour.atByte) {
+        outgoing.write(bytes.subarray(0, behaviour.atByte - sent), () => outgoing.destroy());
         return;
       }
       sent += bytes.length;
       if (outgoing.destroyed) return;
-      if (how?.kind === 'drip') continue;
+      if (behaviour?.kind === 'drip') continue;
       if (!outgoing.write(bytes)) await new Promise((resolve) => outgoing.once('drain', resolve));
     }
     outgoing.end();
@@ -302,12 +306,12 @@ export class S3Double {
     if (!stored || !range) return null;
     const [from, to] = [Number(range[1]), Number(range[2]) + 1];
     const segments: Segment[] = [];
-    let at = 0;
+    let offset = 0;
     for (const { file, start, length } of stored.segments) {
-      const first = Math.max(from - at, 0);
-      const end = Math.min(to - at, length);
+      const first = Math.max(from - offset, 0);
+      const end = Math.min(to - offset, length);
       if (end > first) segments.push({ file, start: start + first, length: end - first });
-      at += length;
+      offset += length;
     }
     return { segments, sizeBytes: to - from, etag: `"${randomBytes(16).toString('hex')}"`, atMs: Date.now() };
   }
@@ -316,27 +320,29 @@ export class S3Double {
     uploadId: string,
     upload: OpenUpload,
     xml: string,
-    answer: (status: number, xml: string) => Promise<void>,
-    refuse: (status: number, code: string) => void,
+    respond: (status: number, xml: string) => Promise<void>,
+    sendError: (status: number, code: string) => void,
   ): Promise<void> {
-    const said = [...xml.matchAll(/<PartNumber>(\d+)<\/PartNumber><ETag>([^<]+)<\/ETag>/g)];
+    const parts = xml.match(/<Part>.*?<\/Part>/g) ?? [];
     const segments: Segment[] = [];
     let sizeBytes = 0;
-    for (const [, number, etag] of said) {
+    for (const element of parts) {
+      const number = /<PartNumber>(\d+)</.exec(element)?.[1];
+      const etag = /<ETag>([^<]+)</.exec(element)?.[1]?.replaceAll('&quot;', '"');
       const part = upload.parts.get(Number(number));
-      if (part?.etag !== etag) return refuse(400, 'InvalidPart');
+      if (part?.etag !== etag) return sendError(400, 'InvalidPart');
       segments.push(...part!.segments);
       sizeBytes += part!.sizeBytes;
     }
-    if (said.length === 0) return refuse(400, 'MalformedXML');
+    if (parts.length === 0) return sendError(400, 'MalformedXML');
     this.objects.set(upload.key, {
       segments,
       sizeBytes,
-      etag: `"${randomBytes(16).toString('hex')}-${said.length}"`,
+      etag: `"${randomBytes(16).toString('hex')}-${parts.length}"`,
       atMs: Date.now(),
     });
     this.uploads.delete(uploadId);
-    await answer(200, '<CompleteMultipartUploadResult/>');
+    await respond(200, '<CompleteMultipartUploadResult/>');
   }
 
   #list(url: URL): string {
@@ -356,17 +362,17 @@ export class S3Double {
   #listUploads(url: URL): string {
     const prefix = url.searchParams.get('prefix') ?? '';
     const after = `${url.searchParams.get('key-marker') ?? ''} ${url.searchParams.get('upload-id-marker') ?? ''}`;
-    const markOf = ([id, { key }]: [string, OpenUpload]): string => `${key} ${id}`;
-    const left = [...this.uploads]
-      .filter(([, one]) => one.key.startsWith(prefix))
-      .sort((a, b) => (markOf(a) < markOf(b) ? -1 : 1))
-      .filter((one) => markOf(one) > after);
-    const page = left.slice(0, this.pageSize);
+    const formatMarker = ([id, { key }]: [string, OpenUpload]): string => `${key} ${id}`;
+    const remaining = [...this.uploads]
+      .filter(([, upload]) => upload.key.startsWith(prefix))
+      .sort((a, b) => (formatMarker(a) < formatMarker(b) ? -1 : 1))
+      .filter((upload) => formatMarker(upload) > after);
+    const page = remaining.slice(0, this.pageSize);
     const entries = page.map(
       ([id, { key, beganMs }]) =>
         `<Upload><Key>${key}</Key><UploadId>${id}</UploadId><Initiated>${new Date(beganMs).toISOString()}</Initiated></Upload>`,
     );
-    const isMore = left.length > page.length;
+    const isMore = remaining.length > page.length;
     const [id, { key }] = page.at(-1) ?? ['', { key: '' }];
     const more = isMore ? `<NextKeyMarker>${key}</NextKeyMarker><NextUploadIdMarker>${id}</NextUploadIdMarker>` : '';
     return `<ListMultipartUploadsResult><IsTruncated>${isMore}</IsTruncated>${more}${entries.join('')}</ListMultipartUploadsResult>`;
@@ -375,27 +381,30 @@ export class S3Double {
 
 const hmac = (key: string | Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();
 
-/** Signature version 4 of what came over the wire, made anew; null when it is right. */
-function wrongSignature(incoming: IncomingMessage, url: URL, region: string): string | null {
+/** Recomputes the request's Signature Version 4. Returns an S3 error code, or null if the signature is valid. */
+function checkSignature(incoming: IncomingMessage, url: URL, region: string): string | null {
   const found =
     /^AWS4-HMAC-SHA256 Credential=([^/]+)\/(\d{8})\/([^/]+)\/s3\/aws4_request, ?SignedHeaders=([^,]+), ?Signature=([0-9a-f]{64})$/.exec(
       incoming.headers.authorization ?? '',
     );
   if (!found) return 'AccessDenied';
-  const [, id = '', day = '', where = '', names = '', signature = ''] = found;
+  const [, id = '', day = '', signedRegion = '', names = '', signature = ''] = found;
   if (id !== ACCESS_KEY) return 'InvalidAccessKeyId';
-  if (where !== region) return 'AuthorizationHeaderMalformed';
+  if (signedRegion !== region) return 'AuthorizationHeaderMalformed';
   const time = String(incoming.headers['x-amz-date']);
   const atMs = Date.parse(time.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z'));
   if (!(Math.abs(Date.now() - atMs) < 15 * 60_000)) return 'RequestTimeTooSkewed';
   const signed = names.split(';');
   for (const needed of ['host', 'x-amz-content-sha256', 'x-amz-date'])
     if (!signed.includes(needed)) return 'AccessDenied';
-  // Every x-amz header that came must be signed.
+  // Every x-amz header must be signed.
   for (const name of Object.keys(incoming.headers))
     if (name.startsWith('x-amz-') && !signed.includes(name)) return 'AccessDenied';
   const encode = (text: string): string =>
-    encodeURIComponent(text).replace(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`);
+    encodeURIComponent(text).replace(
+      /[!'()*]/g,
+      (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
+    );
   const query = [...url.searchParams]
     .map(([name, value]) => `${encode(name)}=${encode(value)}`)
     .sort()
@@ -410,13 +419,13 @@ function wrongSignature(incoming: IncomingMessage, url: URL, region: string): st
     names,
     incoming.headers['x-amz-content-sha256'],
   ].join('\n');
-  const scope = `${day}/${where}/s3/aws4_request`;
+  const scope = `${day}/${signedRegion}/s3/aws4_request`;
   const text = ['AWS4-HMAC-SHA256', time, scope, createHash('sha256').update(canonical).digest('hex')].join('\n');
-  const key = hmac(hmac(hmac(hmac(`AWS4${SECRET_KEY}`, day), where), 's3'), 'aws4_request');
+  const key = hmac(hmac(hmac(hmac(`AWS4${SECRET_KEY}`, day), signedRegion), 's3'), 'aws4_request');
   return timingSafeEqual(hmac(key, text), Buffer.from(signature, 'hex')) ? null : 'SignatureDoesNotMatch';
 }
 
-/** Until the other side goes away. */
+/** Stops when the client disconnects. */
 async function drip(outgoing: ServerResponse, bytes: Uint8Array, everyMs: number): Promise<void> {
   for (const byte of bytes) {
     if (outgoing.destroyed) return;

@@ -21,7 +21,7 @@ describe('the sftp store', () => {
     double = bench.double;
   });
 
-  const open = (change: Partial<SftpPlace> = {}, more: { mostKeys?: number } = {}): RemoteStore => {
+  const open = (change: Partial<SftpPlace> = {}, more: { maxKeys?: number } = {}): RemoteStore => {
     const objects = new SftpObjects({ place: sftpPlaceOf(double, change), patience: PATIENCE, ...more });
     return bench.keep(new RemoteStore({ objects, patience: PATIENCE }));
   };
@@ -158,9 +158,9 @@ describe('the sftp store', () => {
   it('refuses a list that is longer than any store has, rather than hold it or a part of it', async () => {
     const store = open();
     await putArchives(store, 4);
-    const fault = await faultOf(open({}, { mostKeys: 7 }).list());
+    const fault = await faultOf(open({}, { maxKeys: 7 }).list());
     expect(fault).toMatchObject({ code: 'ARCHIVE_FAILED', message: expect.stringContaining('more than 7') });
-    expect(await open({}, { mostKeys: 8 }).list()).toHaveLength(4);
+    expect(await open({}, { maxKeys: 8 }).list()).toHaveLength(4);
   });
 
   it('gives up a list of nothing that does not end, and asks no further', async () => {

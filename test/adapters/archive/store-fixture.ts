@@ -1,7 +1,7 @@
 // What the tests of archive stores have in common: bytes in and out, what was thrown, and the doubles with their places.
 import { afterEach, beforeEach } from 'vitest';
 import type { RemoteStore } from '../../../src/adapters/archive/remote-store.ts';
-import type { S3Place } from '../../../src/adapters/archive/s3-call.ts';
+import type { S3Config } from '../../../src/adapters/archive/s3-client.ts';
 import { pinnedKey } from '../../../src/adapters/archive/sftp-host-key.ts';
 import type { SftpPlace } from '../../../src/adapters/archive/sftp-link.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
@@ -86,7 +86,7 @@ export function eachOnDouble<D extends Double>(start: () => Promise<D>) {
   };
 }
 
-export const s3PlaceOf = (double: S3Double, change: Partial<S3Place> = {}): S3Place => ({
+export const s3PlaceOf = (double: S3Double, change: Partial<S3Config> = {}): S3Config => ({
   endpoint: double.endpoint,
   bucket: double.bucket,
   region: double.region,
