@@ -20,7 +20,7 @@ export interface Program {
 export function programOf(name: ServerName): Program {
   const { status, stdout, stderr } = spawnSync('bash', [SCRIPT, name], { encoding: 'utf8' });
   if (status === 0) return { path: stdout.trim() };
-  throw new Error(`scripts/servers ${name} ended with ${status}: ${stderr}`);
+  throw new Error(`scripts/servers ${name} exited with code ${status}: ${stderr}`);
 }
 
 export const pathOf = (program: Program): string => program.path;
@@ -35,35 +35,35 @@ export async function freePort(): Promise<number> {
 
 export interface Running {
   readonly port: number;
-  /** Its folder; gone with it. */
+  /** A scratch folder that `stop` removes. */
   readonly folder: string;
   stop(): Promise<void>;
 }
 
-interface Start {
+interface ServerOptions {
   readonly path: string;
   readonly args: (port: number, folder: string) => readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly uid?: number;
-  /** Rejects until it is ready. */
+  /** Rejects until the server is ready. */
   readonly probe: (port: number) => Promise<unknown>;
   readonly prepare?: (folder: string, port: number) => void;
 }
 
-async function start({ path, args, env = {}, uid, probe, prepare }: Start): Promise<Running> {
+async function start({ path, args, env = {}, uid, probe, prepare }: ServerOptions): Promise<Running> {
   const folder = mkdtempSync(join(tmpdir(), 'wlt-server-'));
   const port = await freePort();
   prepare?.(folder, port);
-  const said: string[] = [];
+  const output: string[] = [];
   const child = spawn(path, args(port, folder), {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { PATH: process.env['PATH'], HOME: folder, ...env },
     ...(uid === undefined ? {} : { uid, gid: uid }),
   });
-  child.on('error', (error) => said.push(error.message));
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => said.push(String(chunk)));
+  child.on('error', (error) => output.push(error.message));
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => output.push(String(chunk)));
   const stop = async (): Promise<void> => {
-    await ended(child);
+    await killAndWait(child);
     rmSync(folder, { recursive: true, force: true });
   };
   for (const untilMs = Date.now() + READY_MS; ; await sleep(50)) {
@@ -74,25 +74,25 @@ async function start({ path, args, env = {}, uid, probe, prepare }: Start): Prom
     if (failure === null) return { port, folder, stop };
     if (child.exitCode === null && Date.now() < untilMs) continue;
     await stop();
-    throw new Error(`${path} did not begin to serve: ${String(failure)}\n${said.join('').slice(-2000)}`);
+    throw new Error(`${path} did not become ready: ${String(failure)}\n${output.join('').slice(-2000)}`);
   }
 }
 
-async function ended(child: ChildProcess): Promise<void> {
+async function killAndWait(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
-  const over = new Promise((done) => child.once('exit', done));
+  const exited = new Promise((done) => child.once('exit', done));
   child.kill('SIGKILL');
-  await over;
+  await exited;
 }
 
-const answers = (path: string) => async (port: number) => {
-  const answer = await fetch(`http://127.0.0.1:${port}${path}`);
-  if (!answer.ok) throw new Error(`it answered ${answer.status}`);
+const probeHttp = (path: string) => async (port: number) => {
+  const response = await fetch(`http://127.0.0.1:${port}${path}`);
+  if (!response.ok) throw new Error(`the server responded with ${response.status}`);
 };
 
 export const MINIO_KEYS = { accessKeyId: 'windlass-test', secretAccessKey: 'a-secret-of-the-tests' };
 
-/** S3 with a bucket `archives`. */
+/** Starts MinIO with an empty bucket named `archives`. */
 export const startMinio = (path: string): Promise<Running> =>
   start({
     path,
@@ -104,24 +104,24 @@ export const startMinio = (path: string): Promise<Running> =>
       MINIO_UPDATE: 'off',
     },
     prepare: (folder) => mkdirSync(join(folder, 'data/archives'), { recursive: true }),
-    probe: answers('/minio/health/ready'),
+    probe: probeHttp('/minio/health/ready'),
   });
 
 export const VAULT_TOKEN = 'a-token-of-the-tests';
 
-/** KV v2 at `secret`, in memory. */
+/** Starts an in-memory Vault with KV v2 mounted at `secret`. */
 export const startVault = (path: string): Promise<Running> =>
   start({
     path,
     args: (port) => ['server', '-dev', '-dev-no-store-token', `-dev-listen-address=127.0.0.1:${port}`],
     env: { VAULT_DEV_ROOT_TOKEN_ID: VAULT_TOKEN },
-    probe: answers('/v1/sys/health'),
+    probe: probeHttp('/v1/sys/health'),
   });
 
 export const REGISTRY_PASSWORD = 'a-test-password';
 const REGISTRY_BCRYPT = '$2b$04$pq4zIHgTl6fAf1SBdA6J0ugZ05xjsWoCfvZ6yxX..Y5VjwZoz/cuS';
 
-/** Empty, and closed to all but `users`. */
+/** Starts an empty registry that only `users` can access. */
 export const startRegistry = (path: string, users: readonly string[]): Promise<Running> =>
   start({
     path,
@@ -136,7 +136,7 @@ export const startRegistry = (path: string, users: readonly string[]): Promise<R
       writeFileSync(join(folder, 'config'), JSON.stringify(config));
       writeFileSync(join(folder, 'users'), users.map((user) => `${user}:${REGISTRY_BCRYPT}\n`).join(''));
     },
-    probe: answers('/'),
+    probe: probeHttp('/'),
   });
 
 export interface Sshd extends Running {
@@ -145,14 +145,14 @@ export interface Sshd extends Running {
   readonly hostKey: Buffer;
 }
 
-/** OpenSSH's, for one user and a key. Root lets `nobody` serve: as root it would want an account of its own. */
+/** Starts OpenSSH for one user and key. Under root it runs as `nobody`, which needs no privilege separation account. */
 export async function startSshd(path: string): Promise<Sshd> {
   const uid = process.getuid?.() === 0 ? NOBODY : undefined;
   const keys = mkdtempSync(join(tmpdir(), 'wlt-keys-'));
   for (const name of ['host', 'client'])
     execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', '', '-f', join(keys, name)]);
-  const textOf = (name: string): string => readFileSync(join(keys, name), 'utf8');
-  const [host, hostPublic, client, clientPublic] = ['host', 'host.pub', 'client', 'client.pub'].map(textOf);
+  const readKey = (name: string): string => readFileSync(join(keys, name), 'utf8');
+  const [host, hostPublic, client, clientPublic] = ['host', 'host.pub', 'client', 'client.pub'].map(readKey);
   rmSync(keys, { recursive: true });
   const running = await start({
     path,
@@ -172,7 +172,7 @@ export async function startSshd(path: string): Promise<Sshd> {
       for (const [name, text = ''] of Object.entries(files)) writeFileSync(join(folder, name), text, { mode: 0o600 });
       if (uid !== undefined) for (const name of ['', ...Object.keys(files)]) chownSync(join(folder, name), uid, uid);
     },
-    probe: greeted,
+    probe: probeSshBanner,
   });
   const parsed = ssh2.utils.parseKey(hostPublic ?? '');
   if (parsed instanceof Error) throw parsed;
@@ -184,7 +184,7 @@ export async function startSshd(path: string): Promise<Sshd> {
   };
 }
 
-async function greeted(port: number): Promise<void> {
+async function probeSshBanner(port: number): Promise<void> {
   const socket = connect(port, '127.0.0.1');
   try {
     await new Promise((done, fail) => socket.once('data', done).once('error', fail).once('end', fail));

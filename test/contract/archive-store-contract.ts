@@ -12,11 +12,11 @@ export const MIB = 1024 * 1024;
 
 export interface Harness {
   readonly store: ArchiveStore;
-  /** Can it be asked how much may still be put? */
+  /** Whether the store can report its free space. */
   readonly knowsSpace: boolean;
-  /** The same store as another process would see it. */
+  /** Opens the same store again, as another process would. */
   again(): ArchiveStore;
-  /** Takes a blob or manifest away, or changes bytes of it without changing its size. */
+  /** Deletes a blob or manifest, or corrupts it without changing its size. */
   spoil(kind: 'blob' | 'manifest', digest: string, how: 'gone' | 'changed'): Promise<void>;
   dispose(): Promise<void>;
 }
@@ -26,12 +26,12 @@ export const pathOf = {
   manifest: (id: string) => `manifests/${id}.json`,
 };
 
-const NONE = 'f'.repeat(64);
+const UNKNOWN_ID = 'f'.repeat(64);
 
-export function testArchiveStore(make: () => Promise<Harness>): void {
+export function testArchiveStore(createHarness: () => Promise<Harness>): void {
   let harness: Harness | null = null;
-  const begin = async (): Promise<Harness> => {
-    harness = await make();
+  const setUp = async (): Promise<Harness> => {
+    harness = await createHarness();
     return harness;
   };
   afterEach(async () => {
@@ -44,8 +44,8 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     return await store.putManifest(encodeManifest(sampleManifest(change)).bytes, 'signed');
   };
 
-  it('names a blob by the SHA-256 of its content, and gives it back', async () => {
-    const { store, again } = await begin();
+  it('stores a blob under its SHA-256 and reads it back', async () => {
+    const { store, again } = await setUp();
     const content = randomBytes(3_000_001);
     const blob = await store.putBlob(
       chunksOf(content.subarray(0, 7), content.subarray(7, 2_000_000), content.subarray(2_000_000)),
@@ -53,15 +53,15 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(blob).toEqual({ digest: createHash('sha256').update(content).digest('hex'), sizeBytes: content.length });
     expect((await readAll(again().readBlob(blob.digest))).equals(content)).toBe(true);
     expect(await store.hasBlob(blob.digest)).toBe(true);
-    expect(await store.hasBlob(NONE)).toBe(false);
+    expect(await store.hasBlob(UNKNOWN_ID)).toBe(false);
     expect(await store.hasBlob(blob.digest, content.length)).toBe(true);
-    expect(await store.hasBlob(blob.digest, content.length + 1), 'one that is not whole').toBe(false);
+    expect(await store.hasBlob(blob.digest, content.length + 1), 'wrong size').toBe(false);
   });
 
-  it('keeps a blob that goes up in many parts', async () => {
-    const { store, again } = await begin();
+  it('stores a blob that needs a multipart upload', async () => {
+    const { store, again } = await setUp();
     const content = randomBytes(11 * MIB + 1);
-    const parts = Array.from({ length: 12 }, (_, at) => content.subarray(at * MIB, (at + 1) * MIB));
+    const parts = Array.from({ length: 12 }, (_, index) => content.subarray(index * MIB, (index + 1) * MIB));
     const blob = await store.putBlob(chunksOf(...parts));
     expect((await readAll(again().readBlob(blob.digest))).equals(content)).toBe(true);
     await store.release([blob.digest]);
@@ -70,23 +70,23 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect((await readAll(again().readBlob(blob.digest))).equals(content)).toBe(true);
   });
 
-  it('keeps an empty blob too', async () => {
-    const { store } = await begin();
+  it('stores an empty blob', async () => {
+    const { store } = await setUp();
     const blob = await store.putBlob(chunksOf());
     expect(blob).toEqual(blobOf(''));
     expect(await readAll(store.readBlob(blob.digest))).toHaveLength(0);
   });
 
-  it('keeps equal blobs once', async () => {
-    const { store } = await begin();
+  it('deduplicates identical blobs', async () => {
+    const { store } = await setUp();
     const blobs = await Promise.all(Array.from({ length: 8 }, () => store.putBlob(chunksOf('same', 'words'))));
     expect(new Set(blobs.map((blob) => blob.digest)).size).toBe(1);
     await store.release([blobs[0]!.digest]);
     expect(await store.collect()).toEqual({ blobs: 1, sizeBytes: 9 });
   });
 
-  it('puts nothing when the source fails, and says what the source said', async () => {
-    const { store } = await begin();
+  it('stores nothing when the source fails, and rethrows its error', async () => {
+    const { store } = await setUp();
     const failing = async function* () {
       yield Buffer.from('half');
       throw new Fault('IMAGE_MISSING', 'the source has broken');
@@ -96,8 +96,8 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
   });
 
-  it('stops when it is told to, also when the source hangs', async () => {
-    const { store } = await begin();
+  it('can be cancelled even while the source hangs', async () => {
+    const { store } = await setUp();
     const controller = new AbortController();
     const hanging = async function* () {
       yield Buffer.from('half');
@@ -114,39 +114,39 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     ['other content', blobOf('other')],
     ['another size', { ...blobOf('words'), sizeBytes: 6 }],
     ['fewer bytes', { ...blobOf('words'), sizeBytes: 4 }],
-  ])('refuses a blob that was announced with %s', async (_, expected) => {
-    const { store } = await begin();
+  ])('rejects a blob that was expected to have %s', async (_, expected) => {
+    const { store } = await setUp();
     expect(await codeOf(store.putBlob(chunksOf('wo', 'rds'), undefined, expected))).toBe('ARCHIVE_DAMAGED');
     expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
   });
 
-  it('fails at the end of a blob that is not what it was', async () => {
-    const { store, spoil } = await begin();
+  it('fails at the end of a corrupted blob', async () => {
+    const { store, spoil } = await setUp();
     const content = randomBytes(2_000_000);
     const { digest } = await store.putBlob(chunksOf(content));
     await spoil('blob', digest, 'changed');
     expect(await codeOf(readAll(store.readBlob(digest)))).toBe('ARCHIVE_DAMAGED');
     await store.putBlob(chunksOf(content));
-    expect((await readAll(store.readBlob(digest))).equals(content), 'put again, it is whole again').toBe(true);
+    expect((await readAll(store.readBlob(digest))).equals(content), 'storing it again repairs it').toBe(true);
   });
 
-  it('says at once that a blob is missing', async () => {
-    const { store } = await begin();
-    expect(await codeOf(readAll(store.readBlob(NONE)))).toBe('ARCHIVE_MISSING');
+  it('reports a missing blob', async () => {
+    const { store } = await setUp();
+    expect(await codeOf(readAll(store.readBlob(UNKNOWN_ID)))).toBe('ARCHIVE_MISSING');
   });
 
-  it.each(['abc', '', `${NONE.slice(1)}F`, '../'.repeat(22).slice(0, 64), `${NONE}0`])(
-    'knows no archive by %j',
+  it.each(['abc', '', `${UNKNOWN_ID.slice(1)}F`, '../'.repeat(22).slice(0, 64), `${UNKNOWN_ID}0`])(
+    'rejects the invalid ID %j',
     async (id) => {
-      const { store } = await begin();
+      const { store } = await setUp();
       expect(await codeOf(store.manifest(id))).toBe('ARCHIVE_INVALID');
       expect(await codeOf(store.hasBlob(id))).toBe('ARCHIVE_INVALID');
       expect(await codeOf(store.remove(id))).toBe('ARCHIVE_INVALID');
     },
   );
 
-  it('lists an archive once everything that it names is there', async () => {
-    const { store, again } = await begin();
+  it('accepts a manifest only when all its blobs exist', async () => {
+    const { store, again } = await setUp();
     const { id, bytes } = encodeManifest(sampleManifest());
     for (const text of SAMPLE_TEXTS) {
       expect(await codeOf(store.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
@@ -164,29 +164,29 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
       sizeBytes: SAMPLE_TEXTS.join('').length,
       blobs: 4,
     };
-    for (const one of [store, again()]) {
-      expect(await one.list()).toEqual([listed]);
-      expect(await one.manifest(id)).toEqual({ id, bytes: Buffer.from(bytes), signature: 'signed' });
+    for (const client of [store, again()]) {
+      expect(await client.list()).toEqual([listed]);
+      expect(await client.manifest(id)).toEqual({ id, bytes: Buffer.from(bytes), signature: 'signed' });
     }
   });
 
   it('lists the newest first', async () => {
-    const { store } = await begin();
+    const { store } = await setUp();
     const ids = [];
     for (const madeAtMs of [2, 3, 1]) ids.push(await putSample(store, { madeAtMs }));
-    expect((await store.list()).map((one) => one.id)).toEqual([ids[1], ids[0], ids[2]]);
+    expect((await store.list()).map((archive) => archive.id)).toEqual([ids[1], ids[0], ids[2]]);
   });
 
   it('writes an archive once: the same manifest again changes nothing', async () => {
-    const { store } = await begin();
+    const { store } = await setUp();
     const id = await putSample(store);
     expect(await store.putManifest(encodeManifest(sampleManifest()).bytes, 'signed by another')).toBe(id);
     expect((await store.manifest(id)).signature).toBe('signed');
     expect(await store.list()).toHaveLength(1);
   });
 
-  it('takes no manifest that is none, or that nobody signed', async () => {
-    const { store } = await begin();
+  it('rejects an invalid, newer or unsigned manifest', async () => {
+    const { store } = await setUp();
     expect(await codeOf(store.putManifest(Buffer.from('{}'), 'signed'))).toBe('ARCHIVE_INVALID');
     expect(await codeOf(store.putManifest(canonicalBytes({ ...sampleManifest(), version: 4 }), 'signed'))).toBe(
       'ARCHIVE_TOO_NEW',
@@ -196,19 +196,19 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(await store.list()).toHaveLength(1);
   });
 
-  it('lists a damaged archive as damaged, never as gone', async () => {
-    const { store, again, spoil } = await begin();
+  it('lists a corrupted archive as damaged instead of omitting it', async () => {
+    const { store, again, spoil } = await setUp();
     const id = await putSample(store);
     await spoil('manifest', id, 'changed');
     expect(await codeOf(store.manifest(id))).toBe('ARCHIVE_DAMAGED');
-    for (const one of [store, again()])
-      expect(await one.list()).toMatchObject([{ kind: 'damaged', id, code: 'ARCHIVE_DAMAGED' }]);
+    for (const client of [store, again()])
+      expect(await client.list()).toMatchObject([{ kind: 'damaged', id, code: 'ARCHIVE_DAMAGED' }]);
     await store.putManifest(encodeManifest(sampleManifest()).bytes, 'signed');
-    expect(await store.list(), 'put again, it is whole again').toMatchObject([{ kind: 'archive', id }]);
+    expect(await store.list(), 'storing it again repairs it').toMatchObject([{ kind: 'archive', id }]);
   });
 
-  it('removes an archive, and collects what no other one shares', async () => {
-    const { store } = await begin();
+  it('removes an archive and collects its unshared blobs', async () => {
+    const { store } = await setUp();
     const first = await putSample(store);
     const second = await putSample(store, { madeAtMs: 1, payloads: [payloadOf('data', SAMPLE_TEXTS[0])] });
     const own = SAMPLE_TEXTS[3];
@@ -217,14 +217,14 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(await store.remove(first)).toBe(false);
     expect(await codeOf(store.manifest(first))).toBe('ARCHIVE_MISSING');
     expect(await store.collect([blobOf(own).digest]), 'pinned').toEqual({ blobs: 0, sizeBytes: 0 });
-    // The second sample put it once more, without naming it.
+    // The second putSample stored this blob again, but its manifest does not reference it.
     await store.release([blobOf(own).digest]);
     expect(await store.collect()).toEqual({ blobs: 1, sizeBytes: own.length });
     expect((await store.verify(second)).wrong).toEqual([]);
   });
 
-  it('does not collect what a living writer has put or found there and not named yet', async () => {
-    const { store, again } = await begin();
+  it('does not collect a blob that a running writer has stored or looked up', async () => {
+    const { store, again } = await setUp();
     const { digest } = await store.putBlob(chunksOf('new'));
     expect(await again().collect()).toEqual({ blobs: 0, sizeBytes: 0 });
     const other = again();
@@ -236,8 +236,8 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(await store.hasBlob(digest)).toBe(false);
   });
 
-  it('keeps what one of two writers has put when the other lets go of the same', async () => {
-    const { store, again } = await begin();
+  it('keeps a blob until both of its writers have released it', async () => {
+    const { store, again } = await setUp();
     const other = again();
     const { digest } = await store.putBlob(chunksOf('shared'));
     await other.putBlob(chunksOf('shared'));
@@ -248,8 +248,8 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(await store.putBlob(chunksOf('shared')), 'used again').toMatchObject({ digest });
   });
 
-  it('collects nothing while it cannot read what is needed', async () => {
-    const { store, spoil } = await begin();
+  it('collects nothing while a manifest is unreadable', async () => {
+    const { store, spoil } = await setUp();
     const id = await putSample(store);
     const { digest } = await store.putBlob(chunksOf('unneeded'));
     await store.release([digest]);
@@ -259,7 +259,7 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
   });
 
   it('verifies by reading everything again', async () => {
-    const { store, spoil } = await begin();
+    const { store, spoil } = await setUp();
     const id = await putSample(store);
     const sizeBytes = SAMPLE_TEXTS.join('').length;
     expect(await store.verify(id)).toEqual({ id, blobs: 4, sizeBytes, wrong: [] });
@@ -272,15 +272,15 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(wrong).toContainEqual({ digest: gone, kind: 'blob', what: 'missing' });
     await spoil('manifest', id, 'changed');
     expect(await codeOf(store.verify(id))).toBe('ARCHIVE_DAMAGED');
-    expect(await codeOf(store.verify(NONE))).toBe('ARCHIVE_MISSING');
+    expect(await codeOf(store.verify(UNKNOWN_ID))).toBe('ARCHIVE_MISSING');
     const stopped = AbortSignal.abort();
     await spoil('manifest', id, 'gone');
     const whole = await putSample(store);
     expect(await codeOf(store.verify(whole, stopped))).toBe('CANCELLED');
   });
 
-  it('lists a group whose members are there, and keeps them', async () => {
-    const { store, spoil } = await begin();
+  it('accepts a group only if its members exist, and protects them from removal', async () => {
+    const { store, spoil } = await setUp();
     const sso = await putSample(store);
     const pg = await putSample(store, { stack: 'pg', project: 'pg' });
     const group = encodeGroup(
@@ -289,12 +289,12 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
         { stack: 'pg', archive: pg },
       ]),
     );
-    const lacking = encodeGroup(sampleGroup([{ stack: 'sso', archive: NONE }]));
+    const lacking = encodeGroup(sampleGroup([{ stack: 'sso', archive: UNKNOWN_ID }]));
     expect(await codeOf(store.putManifest(lacking.bytes, 'signed'))).toBe('ARCHIVE_MISSING');
     const swapped = encodeGroup(sampleGroup([{ stack: 'sso', archive: pg }]));
     expect(await codeOf(store.putManifest(swapped.bytes, 'signed'))).toBe('ARCHIVE_INVALID');
     expect(await store.putManifest(group.bytes, 'signed')).toBe(group.id);
-    expect((await store.list()).map((one) => one.kind).sort()).toEqual(['archive', 'archive', 'group']);
+    expect((await store.list()).map((archive) => archive.kind).sort()).toEqual(['archive', 'archive', 'group']);
     expect(await codeOf(store.remove(pg))).toBe('ARCHIVE_IN_USE');
     expect(await store.verify(group.id)).toMatchObject({ blobs: 4, wrong: [] });
     await spoil('manifest', pg, 'gone');
@@ -303,19 +303,19 @@ export function testArchiveStore(make: () => Promise<Harness>): void {
     expect(await store.remove(sso)).toBe(true);
   });
 
-  it('is empty before anything was put', async () => {
-    const { store, knowsSpace } = await begin();
+  it('starts out empty', async () => {
+    const { store, knowsSpace } = await setUp();
     expect(await store.list()).toEqual([]);
     expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
-    expect(await store.remove(NONE)).toBe(false);
+    expect(await store.remove(UNKNOWN_ID)).toBe(false);
     const freeBytes = await store.freeBytes();
     if (knowsSpace) expect(freeBytes).toBeGreaterThan(0);
     else expect(freeBytes).toBeNull();
-    await store.release([NONE]);
+    await store.release([UNKNOWN_ID]);
   });
 
-  it('takes many writers and a collector at once', async () => {
-    const { store, again } = await begin();
+  it('supports concurrent writers and a collector', async () => {
+    const { store, again } = await setUp();
     const write = async (number: number) => {
       const own = again();
       const text = `volume ${number % 3}`;

@@ -12,7 +12,7 @@ import { SftpDouble } from '../adapters/archive/sftp-double.ts';
 import { s3PlaceOf, sftpPlaceOf } from '../adapters/archive/store-fixture.ts';
 import { type Harness, pathOf, testArchiveStore } from './archive-store-contract.ts';
 
-async function spoilFile(path: string, how: 'gone' | 'changed'): Promise<void> {
+async function corruptFile(path: string, how: 'gone' | 'changed'): Promise<void> {
   if (how === 'gone') return await unlink(path);
   const bytes = await readFile(path);
   bytes[bytes.length >> 1]! ^= 1;
@@ -34,7 +34,7 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       knowsSpace: true,
       again: open,
       spoil: async (kind, digest, how) => {
-        await spoilFile(join(directory, 'archives', pathOf[kind](digest)), how);
+        await corruptFile(join(directory, 'archives', pathOf[kind](digest)), how);
       },
       dispose: async () => {
         for (const store of opened) await store.close();
@@ -42,16 +42,16 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       },
     };
   },
-  // As it is wired: what lies in no repository is as if there were none.
+  // Production wraps the store like this even when no restic repository is configured.
   'dir behind a repository': async () => {
-    const behind = await STORES['dir']!();
+    const inner = await STORES['dir']!();
     return {
-      ...behind,
-      store: withRepository(behind.store, null),
-      again: () => withRepository(behind.again(), null),
+      ...inner,
+      store: withRepository(inner.store, null),
+      again: () => withRepository(inner.again(), null),
     };
   },
-  // Small parts, so that the larger blobs of the suite go up in several.
+  // Small parts make the suite's larger blobs use multipart uploads.
   s3: async () => {
     const double = await S3Double.start();
     const opened: RemoteStore[] = [];
@@ -93,7 +93,7 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       knowsSpace: false,
       again: open,
       spoil: async (kind, digest, how) => {
-        await spoilFile(double.pathOf(`/volume/archives/${pathOf[kind](digest)}`), how);
+        await corruptFile(double.pathOf(`/volume/archives/${pathOf[kind](digest)}`), how);
       },
       dispose: async () => {
         for (const store of opened) await store.close();

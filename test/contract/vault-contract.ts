@@ -8,7 +8,7 @@ let nowMs = 0;
 export const clock: Clock = { nowMs: () => nowMs, sleep: async () => {}, random: () => 0, id: () => '' };
 
 interface Harness {
-  /** As another process would see it. */
+  /** Opens the same vault again, as another process would. */
   open(): Vault;
   dispose(): void;
 }
@@ -31,19 +31,19 @@ export function testVault(make: () => Harness): void {
     expect(await vault.find('smtp', ['stack/other'])).toBeNull();
   });
 
-  it('mints what is not there, and finds what is', async () => {
+  it('generates a secret only if it does not exist', async () => {
     const minted = await harness.open().mint('db/password', 'stack/shop', policy);
     expect(minted).toMatch(/^[A-Za-z0-9]{24}$/);
     expect(await harness.open().mint('db/password', 'stack/shop', policy)).toBe(minted);
     expect(await harness.open().mint('db/password', 'stack/other', policy)).not.toBe(minted);
   });
 
-  it('gives callers at once the same value', async () => {
+  it('gives concurrent callers the same value', async () => {
     const callers = Array.from({ length: 8 }, () => harness.open().mint('db', 'fleet', policy));
     expect(new Set(await Promise.all(callers)).size).toBe(1);
   });
 
-  it('has forgotten a removed secret, and mints another one after it', async () => {
+  it('removes a secret, and generates a different one afterwards', async () => {
     const vault = harness.open();
     const first = await vault.mint('db', 'fleet', policy);
     expect(await vault.remove('db', 'fleet')).toBe(true);
@@ -59,7 +59,7 @@ export function testVault(make: () => Harness): void {
     expect(await harness.open().find('odd', ['fleet'])).toBe(value);
   });
 
-  it('has another mark for another value, and the same for the same', async () => {
+  it('changes the version of a secret only when it is written or overridden', async () => {
     const scopes: readonly Scope[] = ['stack/shop', 'fleet'];
     await harness.open().put('db', 'fleet', 'one');
     const marks = [await harness.open().mark('db', scopes), await harness.open().mark('db', scopes)];
@@ -73,7 +73,7 @@ export function testVault(make: () => Harness): void {
     expect(marks[0]).toBe(marks[1]);
   });
 
-  it('lists names in their order', async () => {
+  it('lists names in sorted order', async () => {
     const vault = harness.open();
     expect(await vault.list()).toEqual([]);
     for (const [key, scope] of [

@@ -10,7 +10,7 @@ import { SftpObjects } from '../../src/adapters/archive/sftp-objects.ts';
 import { type Harness, MIB, pathOf, testArchiveStore } from '../contract/archive-store-contract.ts';
 import { MINIO_KEYS, programOf, type Running, type ServerName, startMinio, startSshd } from '../servers.ts';
 
-/** One server for the whole file; each harness has a folder of its own on it. */
+/** Each server starts once for the whole file, and each harness uses its own folder on it. */
 const running = new Map<ServerName, Promise<Running>>();
 afterAll(async () => {
   for (const server of running.values()) await (await server).stop();
@@ -23,7 +23,7 @@ function onServer<R extends Running>(name: ServerName, start: (path: string) => 
 
 let folders = 0;
 
-/** `spoil` goes through `objects`, as somebody else with the same rights would. */
+/** Corrupts data through the object API, as another client with the same permissions could. */
 function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean): Harness {
   const opened: RemoteStore[] = [];
   const again = () => {
@@ -64,7 +64,7 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       ca: null,
       credentials: async () => MINIO_KEYS,
     };
-    // The least that S3 takes, so that one blob of the suite goes up in several.
+    // The smallest part size that S3 allows makes the suite's largest blob use a multipart upload.
     return remoteHarness(() => new S3Objects({ place, partBytes: 5 * MIB, copyPartBytes: 5 * MIB }), false);
   },
   'sftp on OpenSSH': async () => {

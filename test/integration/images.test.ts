@@ -1,4 +1,4 @@
-// Where images come from: a real private registry on loopback, or the build of another service.
+// Tests pulling from a real private registry on loopback, and using an image that another service builds.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -6,7 +6,7 @@ import { docker, Fleet } from '../e2e/fleet.ts';
 import { programOf, REGISTRY_PASSWORD, type Running, startRegistry } from '../servers.ts';
 
 const STACK = 'wlt-images';
-/** Of three lengths in a row: base64 pads each in another way. */
+/** Three consecutive name lengths cover every kind of base64 padding. */
 const USERS = ['ci', 'bot', 'team'];
 const SERVICE = 'command: sleep 1d, network_mode: none, stop_grace_period: 0s';
 
@@ -16,28 +16,28 @@ beforeAll(() => {
 });
 afterAll(async () => {
   await fleet.dispose();
-  const made = docker('images', '-q', '--filter', `label=${STACK}`).split('\n').filter(Boolean);
-  if (made.length > 0) docker('rmi', '-f', ...new Set(made));
+  const images = docker('images', '-q', '--filter', `label=${STACK}`).split('\n').filter(Boolean);
+  if (images.length > 0) docker('rmi', '-f', ...new Set(images));
 });
 
 function apply(services: Readonly<Record<string, string>>) {
-  const lines = Object.entries(services).map(([name, said]) => `  ${name}: { ${said}, ${SERVICE} }\n`);
+  const lines = Object.entries(services).map(([name, config]) => `  ${name}: { ${config}, ${SERVICE} }\n`);
   fleet.push({ [`stacks/${STACK}/compose.yaml`]: `services:\n${lines.join('')}` });
   return fleet.windlass('apply', '--yes');
 }
 
-/** Gives the mark of the image that `web` runs. */
-async function deployed(services: Readonly<Record<string, string>>): Promise<string> {
+/** Deploys the services and returns the label of the image that `web` runs. */
+async function deploy(services: Readonly<Record<string, string>>): Promise<string> {
   const { code, out, err } = await apply(services);
   expect(code, out + err).toBe(0);
   return docker('inspect', '-f', `{{index .Config.Labels "${STACK}"}}`, `${STACK}-web-1`);
 }
 
 it('an image that one service builds is not pulled for another that runs it too', async () => {
-  for (const mark of ['built', 'rebuilt']) {
-    fleet.push({ [`stacks/${STACK}/Dockerfile`]: `FROM windlass-test/busybox:1\nLABEL ${STACK}=${mark}\n` });
+  for (const label of ['built', 'rebuilt']) {
+    fleet.push({ [`stacks/${STACK}/Dockerfile`]: `FROM windlass-test/busybox:1\nLABEL ${STACK}=${label}\n` });
     const image = 'image: "127.0.0.1:1/wlt-built"';
-    expect(await deployed({ app: `${image}, build: .`, web: image })).toBe(mark);
+    expect(await deploy({ app: `${image}, build: .`, web: image })).toBe(label);
   }
 });
 
@@ -60,10 +60,10 @@ describe('an image of a private registry', () => {
     writeFileSync(join(fleet.dir, 'config.json'), JSON.stringify({ auths: { [address]: { auth } } }));
   }
 
-  /** In the registry, and not on the engine. */
-  function publish(mark: string): { readonly image: string; readonly digest: string } {
-    const image = `${address}/app:${mark}`;
-    const container = docker('create', '--label', `${STACK}=${mark}`, 'windlass-test/busybox:1', 'true');
+  /** Pushes an image to the registry and removes it from the engine. */
+  function publish(label: string): { readonly image: string; readonly digest: string } {
+    const image = `${address}/app:${label}`;
+    const container = docker('create', '--label', `${STACK}=${label}`, 'windlass-test/busybox:1', 'true');
     docker('commit', container, image);
     docker('rm', container);
     const [digest = ''] = /sha256:\w+/.exec(docker('push', image)) ?? [];
@@ -71,20 +71,20 @@ describe('an image of a private registry', () => {
     return { image, digest };
   }
 
-  it.each(USERS)('is pulled with what `docker login` left of the user %s', async (user) => {
+  it.each(USERS)('is pulled with the `docker login` credentials of user %s', async (user) => {
     logIn(user);
-    expect(await deployed({ web: `image: "${publish(user).image}"` })).toBe(user);
+    expect(await deploy({ web: `image: "${publish(user).image}"` })).toBe(user);
   });
 
   it('that is pinned by tag and digest is deployed once', async () => {
     const { image, digest } = publish('pinned');
-    expect(await deployed({ web: `image: "${image}@${digest}"` })).toBe('pinned');
+    expect(await deploy({ web: `image: "${image}@${digest}"` })).toBe('pinned');
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   });
 
-  it('is pulled for the platform that its service names, and what runs stays when there is none', async () => {
+  it('is pulled for the platform of its service, and the old container keeps running if that fails', async () => {
     const { code, out, err } = await apply({ web: `image: "${publish('native').image}", platform: linux/s390x` });
-    expect([code, out + err]).toEqual([1, expect.stringMatching(/cannot be pulled.*s390x/)]);
+    expect([code, out + err]).toEqual([1, expect.stringMatching(/cannot pull.*s390x/)]);
     expect(docker('inspect', '-f', '{{.State.Status}}', `${STACK}-web-1`)).toBe('running');
   });
 });

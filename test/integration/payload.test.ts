@@ -1,4 +1,4 @@
-// Payloads on the real engine: every way there and back, with the owners, modes, links and attributes that real volumes hold.
+// Round-trips payloads through every transport on a real engine, with realistic owners, modes, links and attributes.
 import { execFile, execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import {
@@ -93,7 +93,7 @@ const mountpoint = (volume: string): string => docker('volume', 'inspect', '--fo
 const volumes = (): string[] => docker('volume', 'ls', '--quiet', '--filter', `name=${P}-`).split('\n').filter(Boolean);
 const helpers = (): string => docker('ps', '--all', '--quiet', '--filter', HELPERS);
 
-/** GNU tar of this machine in an image of its own. */
+/** Builds a helper image from this machine's GNU tar. */
 function buildImage(): void {
   const root = mkdtempSync(join(tmpdir(), `${P}-`));
   const tar = execFileSync('sh', ['-c', 'command -v tar'], { encoding: 'utf8' }).trim();
@@ -109,7 +109,7 @@ function buildImage(): void {
   rmSync(root, { recursive: true });
 }
 
-function filled(name: string, tree: readonly MadeEntry[] = TREE): string {
+function createFilledVolume(name: string, tree: readonly MadeEntry[] = TREE): string {
   docker('volume', 'create', name);
   const path = mountpoint(name);
   const xattrs = ['--xattrs', '--xattrs-include=*', '--numeric-owner', '-p'];
@@ -118,24 +118,27 @@ function filled(name: string, tree: readonly MadeEntry[] = TREE): string {
 }
 
 const opened: Payloads[] = [];
-function payloads(way?: NonNullable<PayloadsOptions['ways']>[number], more: Partial<PayloadsOptions> = {}): Payloads {
-  const made = openPayloads({
+function payloads(
+  transport?: NonNullable<PayloadsOptions['ways']>[number],
+  more: Partial<PayloadsOptions> = {},
+): Payloads {
+  const adapter = openPayloads({
     programs: { run, spawnStream },
     helperImage: IMAGE,
-    ...(way === undefined ? {} : { ways: [way] }),
+    ...(transport === undefined ? {} : { ways: [transport] }),
     ...more,
   });
-  opened.push(made);
-  return made;
+  opened.push(adapter);
+  return adapter;
 }
 
-async function taken(reading: PayloadReading): Promise<{ blob: Buffer; facts: PayloadFacts }> {
+async function collectPayload(reading: PayloadReading): Promise<{ blob: Buffer; facts: PayloadFacts }> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of reading.stream) chunks.push(chunk);
   return { blob: Buffer.concat(chunks), facts: await reading.done };
 }
 const read = (from: Payloads, name: string, exclude: readonly string[] = []) =>
-  taken(from.read({ kind: 'volume', name }, { signal: never, exclude }));
+  collectPayload(from.read({ kind: 'volume', name }, { signal: never, exclude }));
 const write = (to: Payloads, blob: Buffer, expected: PayloadFacts, target: PayloadTarget, signal = never) =>
   to.write(
     async function* () {
@@ -144,17 +147,17 @@ const write = (to: Payloads, blob: Buffer, expected: PayloadFacts, target: Paylo
     target,
     { signal, expected },
   );
-async function faultOf(work: Promise<unknown>): Promise<Fault> {
+async function catchFault(work: Promise<unknown>): Promise<Fault> {
   try {
     await work;
   } catch (error) {
     if (error instanceof Fault) return error;
     throw error;
   }
-  throw new Error('it was no mistake');
+  throw new Error('expected a Fault, but the call succeeded');
 }
 
-function entriesOf(blob: Buffer): Map<string, TarEntry> {
+function listEntries(blob: Buffer): Map<string, TarEntry> {
   const entries = new Map<string, TarEntry>();
   new TarListing({ onEntry: (entry) => void entries.set(entry.path, entry) }).write(zstdDecompressSync(blob));
   return entries;
@@ -163,17 +166,19 @@ function entriesOf(blob: Buffer): Map<string, TarEntry> {
 describe('payloads on the real engine', () => {
   beforeAll(buildImage);
   afterEach(() => {
-    for (const one of opened.splice(0)) one.close();
+    for (const adapter of opened.splice(0)) adapter.close();
     const left = volumes();
     if (left.length > 0) docker('volume', 'rm', '--force', ...left);
   });
   afterAll(() => void docker('image', 'rm', '--force', IMAGE));
 
-  it('are read in the helper image of windlass.yaml where the engine is a docker context behind TLS', async () => {
+  it('uses the configured helper image when the engine is a Docker context with TLS', async () => {
     const fleet = new Fleet();
     const [cert, key] = [join(fleet.dir, 'cert'), join(fleet.dir, 'key')];
-    const made = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=engine -addext subjectAltName=IP:127.0.0.1'.split(' ');
-    execFileSync('openssl', [...made, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+    const opensslArgs = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=engine -addext subjectAltName=IP:127.0.0.1'.split(
+      ' ',
+    );
+    execFileSync('openssl', [...opensslArgs, '-keyout', key, '-out', cert], { stdio: 'ignore' });
     const own = { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(cert) };
     const engine = addressOf(findHost(process.env).url);
     const server = tls.createServer({ ...own, requestCert: true, allowHalfOpen: true }, (client) => {
@@ -214,12 +219,12 @@ describe('payloads on the real engine', () => {
     }
   });
 
-  it('brings back owners, modes, setuid, links, attributes, ACLs, capabilities, odd names and holes by the host path', async () => {
-    const path = filled(`${P}-a`);
+  it('restores owners, modes, setuid, links, attributes, ACLs, capabilities, unusual names and sparse files through the host path', async () => {
+    const path = createFilledVolume(`${P}-a`);
     truncateSync(join(path, 'zero'), 5_000_000);
     const { blob, facts } = await read(payloads('host-path'), `${P}-a`);
     expect(facts).toMatchObject({ root: { uid: 26, gid: 26, mode: '0700' }, way: 'host-path', notCaptured: [] });
-    const entries = entriesOf(blob);
+    const entries = listEntries(blob);
     expect(entries.get('./run')).toMatchObject({ mode: 0o6755, uid: 0, gid: 26, type: 'file' });
     expect(entries.get('./run-too')).toMatchObject({ type: 'hardlink', linkTarget: './run' });
     expect(entries.get('./zero')).toMatchObject({ size: 5_000_000 });
@@ -232,8 +237,8 @@ describe('payloads on the real engine', () => {
     const written = await write(payloads('host-path'), blob, facts, target);
     expect(written).toEqual({ way: 'host-path', verifiedBy: 'bytes', notRestored: [] });
     const copy = mountpoint(`${P}-b`);
-    const seen = (at: string, name: string) => {
-      const { uid, gid, mode, size } = lstatSync(join(at, name));
+    const seen = (directory: string, name: string) => {
+      const { uid, gid, mode, size } = lstatSync(join(directory, name));
       return { uid, gid, mode: mode & 0o7777, size };
     };
     expect(seen(copy, '.')).toMatchObject({ uid: 26, gid: 26, mode: 0o700 });
@@ -245,8 +250,8 @@ describe('payloads on the real engine', () => {
     expect(labels).toBe('kept');
   });
 
-  it('reads the same bytes by the host path and through a helper container, and the helper brings them back', async () => {
-    const path = filled(`${P}-a`);
+  it('reads identical bytes through the host path and a helper container, and restores them through the helper', async () => {
+    const path = createFilledVolume(`${P}-a`);
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(join(path, 'socket'), resolve));
     const host = await read(payloads('host-path'), `${P}-a`);
@@ -266,8 +271,8 @@ describe('payloads on the real engine', () => {
     expect(helpers()).toBe('');
   });
 
-  it('says what the archive API of the engine does not see', async () => {
-    filled(`${P}-a`);
+  it('reports what the Docker archive API cannot capture', async () => {
+    createFilledVolume(`${P}-a`);
     const { blob, facts } = await read(payloads('engine-api'), `${P}-a`);
     expect(facts.way).toBe('engine-api');
     expect(facts.root).toEqual({ uid: 26, gid: 26, mode: '0700' });
@@ -277,7 +282,7 @@ describe('payloads on the real engine', () => {
       'parts of seconds of modification times',
       'sockets, and whatever the engine could not read: it does not say',
     ]);
-    expect(entriesOf(blob).get('./group/listed')?.attributes).toEqual([]);
+    expect(listEntries(blob).get('./group/listed')?.attributes).toEqual([]);
     const written = await write(payloads('engine-api'), blob, facts, { kind: 'volume', name: `${P}-b` });
     expect(written).toMatchObject({
       way: 'engine-api',
@@ -286,8 +291,8 @@ describe('payloads on the real engine', () => {
     expect(helpers()).toBe('');
   });
 
-  it('writes through the engine what was read by the host path, says what that loses, and gives the root its owner', async () => {
-    const path = filled(`${P}-a`);
+  it('restores a host-path backup through the archive API, reports the losses, and sets the owner of the root', async () => {
+    const path = createFilledVolume(`${P}-a`);
     truncateSync(join(path, 'zero'), 5_000_000);
     const { blob, facts } = await read(payloads('host-path'), `${P}-a`);
     const written = await write(payloads('engine-api'), blob, facts, { kind: 'volume', name: `${P}-b` });
@@ -316,7 +321,7 @@ describe('payloads on the real engine', () => {
     const { blob, facts } = await read(payloads(), `${P}-a`);
     expect(facts).toMatchObject({ way: 'helper-container', entries: { count: 2 } });
     const target = { kind: 'volume', name: `${P}-b`, driverOpts: opts } as const;
-    expect((await faultOf(write(payloads(), blob, facts, target))).code).toBe('PAYLOAD_EXISTS');
+    expect((await catchFault(write(payloads(), blob, facts, target))).code).toBe('PAYLOAD_EXISTS');
     expect(readdirSync(device)).toEqual(['f']);
     rmSync(join(device, 'f'));
     docker('volume', 'rm', `${P}-b`);
@@ -330,7 +335,7 @@ describe('payloads on the real engine', () => {
     const path = join(within, 'with, comma "and quote');
     mkdirSync(path);
     writeFileSync(join(path, 'f'), 'x');
-    const { blob, facts } = await taken(
+    const { blob, facts } = await collectPayload(
       payloads('helper-container').read({ kind: 'folder', path, within }, { signal: never }),
     );
     const target: PayloadTarget = { kind: 'folder', path: join(within, 'copy'), within };
@@ -339,31 +344,31 @@ describe('payloads on the real engine', () => {
     rmSync(within, { recursive: true });
   });
 
-  it('leaves out what is excluded in a helper as on the host, and goes by no way that cannot', async () => {
-    filled(`${P}-a`);
+  it('applies the same excludes in a helper as on the host, and rejects the archive API for them', async () => {
+    createFilledVolume(`${P}-a`);
     const host = await read(payloads('host-path'), `${P}-a`, ['group', '*line']);
     const helper = await read(payloads('helper-container'), `${P}-a`, ['group', '*line']);
     expect(helper.blob.equals(host.blob)).toBe(true);
-    expect([...entriesOf(host.blob).keys()].filter((name) => /group|line/.test(name))).toEqual([]);
-    expect((await faultOf(read(payloads('engine-api'), `${P}-a`, ['group']))).code).toBe('PAYLOAD_NO_WAY');
+    expect([...listEntries(host.blob).keys()].filter((name) => /group|line/.test(name))).toEqual([]);
+    expect((await catchFault(read(payloads('engine-api'), `${P}-a`, ['group']))).code).toBe('PAYLOAD_NO_WAY');
   });
 
-  it('says that the place is full, by every way, and leaves nothing', async () => {
+  it('reports a full disk with every transport, and leaves nothing behind', async () => {
     const { blob, facts } = await (async () => {
-      noise(join(filled(`${P}-a`, []), 'noise'), 2);
+      noise(join(createFilledVolume(`${P}-a`, []), 'noise'), 2);
       return read(payloads('host-path'), `${P}-a`);
     })();
     const driverOpts = { type: 'tmpfs', device: 'tmpfs', o: 'size=256k' };
-    for (const way of ['helper-container', 'engine-api'] as const) {
+    for (const transport of ['helper-container', 'engine-api'] as const) {
       const target: PayloadTarget = { kind: 'volume', name: `${P}-b`, driverOpts };
-      const fault = await faultOf(write(payloads(way), blob, facts, target));
-      expect([fault.code, fault.message], way).toEqual(['PAYLOAD_NO_SPACE', expect.stringContaining(`/${P}-b/`)]);
+      const fault = await catchFault(write(payloads(transport), blob, facts, target));
+      expect([fault.code, fault.message], transport).toEqual(['PAYLOAD_NO_SPACE', expect.stringContaining(`/${P}-b/`)]);
     }
     const within = mkdtempSync(join(tmpdir(), `${P}-`));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', within]);
     try {
       const target: PayloadTarget = { kind: 'folder', path: join(within, 'copy'), within };
-      const fault = await faultOf(write(payloads('host-path'), blob, facts, target));
+      const fault = await catchFault(write(payloads('host-path'), blob, facts, target));
       expect([fault.code, fault.message]).toEqual([
         'PAYLOAD_NO_SPACE',
         expect.stringContaining(`${within}/copy: tar: `),
@@ -376,32 +381,32 @@ describe('payloads on the real engine', () => {
     expect([volumes(), helpers()]).toEqual([[`${P}-a`], '']);
   });
 
-  it('captures no device node, since no restore takes one', async () => {
-    const path = filled(`${P}-a`);
+  it('fails on a device node, which a restore would reject', async () => {
+    const path = createFilledVolume(`${P}-a`);
     execFileSync('mknod', [join(path, 'null'), 'c', '1', '3']);
-    const fault = await faultOf(read(payloads(), `${P}-a`));
+    const fault = await catchFault(read(payloads(), `${P}-a`));
     expect(fault.code).toBe('PAYLOAD_FAILED');
     expect(fault.message).toContain('./null');
     expect((await read(payloads(), `${P}-a`, ['null'])).facts.notCaptured).toEqual([]);
   });
 
-  it('says of an image without GNU tar, and of one that is not there, that no way goes through them', async () => {
-    filled(`${P}-a`);
+  it('reports a helper image that is missing or has no GNU tar', async () => {
+    createFilledVolume(`${P}-a`);
     const without = payloads('helper-container', { helperImage: 'windlass-test/busybox:1' });
-    expect((await faultOf(read(without, `${P}-a`))).message).toContain('has no GNU tar');
+    expect((await catchFault(read(without, `${P}-a`))).message).toContain('has no GNU tar');
     const absent = payloads('helper-container', { helperImage: `${P}-none:1` });
-    expect((await faultOf(read(absent, `${P}-a`))).message).toContain('is not on the engine');
+    expect((await catchFault(read(absent, `${P}-a`))).message).toContain('is not present');
   });
 
-  it('fails for a missing volume by every way and does not make one', async () => {
-    for (const way of ['host-path', 'helper-container', 'engine-api'] as const) {
-      expect((await faultOf(read(payloads(way), `${P}-none`))).code).toBe('PAYLOAD_MISSING');
+  it('fails for a missing volume with every transport, without creating it', async () => {
+    for (const transport of ['host-path', 'helper-container', 'engine-api'] as const) {
+      expect((await catchFault(read(payloads(transport), `${P}-none`))).code).toBe('PAYLOAD_MISSING');
     }
     expect(volumes()).toEqual([]);
   });
 
-  it('fails when the helper is killed in the middle, and when it is called off, and leaves no helper', async () => {
-    const path = filled(`${P}-a`);
+  it('fails and removes the helper when it is killed or the read is cancelled', async () => {
+    const path = createFilledVolume(`${P}-a`);
     noise(join(path, 'noise'), 64);
     const half = async (signal: AbortSignal, act: () => unknown) => {
       const reading = payloads('helper-container').read({ kind: 'volume', name: `${P}-a` }, { signal });
@@ -412,76 +417,76 @@ describe('payloads on the real engine', () => {
         await sleep(5);
       }
     };
-    // Not waited for: the engine ends a container only when somebody reads what it has still to say.
-    const killed = await faultOf(half(never, () => void execFile('docker', ['kill', helpers()])));
+    // Do not await the kill: the engine finishes it only after the container's remaining output has been read.
+    const killed = await catchFault(half(never, () => void execFile('docker', ['kill', helpers()])));
     expect(['PAYLOAD_FAILED', 'PAYLOAD_CORRUPT']).toContain(killed.code);
     expect(helpers()).toBe('');
     const abort = new AbortController();
-    expect((await faultOf(half(abort.signal, () => abort.abort()))).code).toBe('CANCELLED');
+    expect((await catchFault(half(abort.signal, () => abort.abort()))).code).toBe('CANCELLED');
     expect(helpers()).toBe('');
   });
 
   it.each(['host-path', 'helper-container', 'engine-api'] as const)(
-    'leaves no volume, helper or process when a write by %s is called off',
-    async (way) => {
-      const path = filled(`${P}-a`);
+    'leaves no volume or helper when a write through %s is cancelled',
+    async (transport) => {
+      const path = createFilledVolume(`${P}-a`);
       noise(join(path, 'noise'), 32);
       const { blob, facts } = await read(payloads('host-path'), `${P}-a`);
       const abort = new AbortController();
       let passes = 0;
-      const work = payloads(way).write(
+      const work = payloads(transport).write(
         async function* () {
           passes += 1;
-          for (let at = 0; at < blob.length; at += 1_000_000) {
-            if (passes === 2 && at > 8_000_000) abort.abort();
-            yield blob.subarray(at, at + 1_000_000);
+          for (let offset = 0; offset < blob.length; offset += 1_000_000) {
+            if (passes === 2 && offset > 8_000_000) abort.abort();
+            yield blob.subarray(offset, offset + 1_000_000);
           }
         },
         { kind: 'volume', name: `${P}-b` },
         { signal: abort.signal, expected: facts },
       );
-      expect((await faultOf(work)).code).toBe('CANCELLED');
+      expect((await catchFault(work)).code).toBe('CANCELLED');
       expect(volumes()).toEqual([`${P}-a`]);
       expect(helpers()).toBe('');
     },
   );
 
-  it('writes into no volume that is there', async () => {
-    filled(`${P}-a`);
+  it('does not write into an existing volume', async () => {
+    createFilledVolume(`${P}-a`);
     const { blob, facts } = await read(payloads(), `${P}-a`);
     docker('volume', 'create', `${P}-b`);
-    const fault = await faultOf(write(payloads(), blob, facts, { kind: 'volume', name: `${P}-b` }));
+    const fault = await catchFault(write(payloads(), blob, facts, { kind: 'volume', name: `${P}-b` }));
     expect(fault.code).toBe('PAYLOAD_EXISTS');
     expect(readdirSync(mountpoint(`${P}-b`))).toEqual([]);
   });
 
-  it('keeps its memory flat over 256 MiB there and back', async () => {
+  it('round-trips 256 MiB in constant memory', async () => {
     docker('volume', 'create', `${P}-a`);
     noise(join(mountpoint(`${P}-a`), 'noise'), 256);
     const dir = mkdtempSync(join(tmpdir(), `${P}-`));
     const blob = join(dir, 'blob');
-    const one = payloads('host-path');
-    // What is loaded and warmed up once is none of the growth.
-    filled(`${P}-c`);
-    await read(one, `${P}-c`);
+    const adapter = payloads('host-path');
+    // Warm up first, so that one-time allocations do not count as growth.
+    createFilledVolume(`${P}-c`);
+    await read(adapter, `${P}-c`);
     const before = process.memoryUsage().rss;
-    let most = before;
+    let peak = before;
     const timer = setInterval(() => {
-      most = Math.max(most, process.memoryUsage().rss);
+      peak = Math.max(peak, process.memoryUsage().rss);
     }, 10);
-    const reading = one.read({ kind: 'volume', name: `${P}-a` }, { signal: never });
+    const reading = adapter.read({ kind: 'volume', name: `${P}-a` }, { signal: never });
     await pipeline(reading.stream, createWriteStream(blob));
     const facts = await reading.done;
     expect(facts.plainBytes).toBeGreaterThan(256 * 1024 * 1024);
     const target = { kind: 'volume', name: `${P}-b` } as const;
-    await one.write(() => createReadStream(blob), target, { signal: never, expected: facts });
+    await adapter.write(() => createReadStream(blob), target, { signal: never, expected: facts });
     clearInterval(timer);
     rmSync(dir, { recursive: true });
-    expect((most - before) / 1024 / 1024).toBeLessThan(150);
+    expect((peak - before) / 1024 / 1024).toBeLessThan(150);
   });
 
   it('estimates the size of a volume', async () => {
-    const path = filled(`${P}-a`);
+    const path = createFilledVolume(`${P}-a`);
     noise(join(path, 'noise'), 2);
     const size = await until(
       () => payloads().volumeSizeBytes(`${P}-a`, never),
@@ -492,14 +497,14 @@ describe('payloads on the real engine', () => {
   });
 });
 
-/** Bytes that do not compress. */
+/** Writes a file of incompressible data. */
 function noise(path: string, mebibytes: number): void {
   const handle = openSync(path, 'w');
   const seed = randomBytes(1024 * 1024);
-  for (let at = 0; at < mebibytes; at += 1) {
-    const key = createHash('sha256').update(String(at)).digest();
+  for (let offset = 0; offset < mebibytes; offset += 1) {
+    const key = createHash('sha256').update(String(offset)).digest();
     for (let index = 0; index < seed.length; index += 32) seed[index] = (seed[index]! + key[(index >> 5) % 32]!) & 255;
-    writeSync(handle, at % 8 === 0 ? randomBytes(1024 * 1024) : seed);
+    writeSync(handle, offset % 8 === 0 ? randomBytes(1024 * 1024) : seed);
   }
   closeSync(handle);
 }

@@ -1,4 +1,4 @@
-// The restic repository on a real restic, and on scripts that lie in its place.
+// Tests the restic repository with the real restic, and with scripts that simulate its failures.
 import { spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import {
@@ -31,7 +31,7 @@ let world: ResticWorld;
 beforeAll(ensureRestic, TIMEOUT_MS);
 afterEach(() => world.dispose());
 
-const begin = (how: 'made' | 'empty' = 'made'): ResticWorld => {
+const setUp = (how: 'made' | 'empty' = 'made'): ResticWorld => {
   world = makeWorld(how);
   return world;
 };
@@ -48,7 +48,7 @@ const open = (more: Partial<ResticRepositoryOptions> = {}): ResticRepository =>
   });
 
 async function* chunksOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += 300_000) yield bytes.subarray(at, at + 300_000);
+  for (let offset = 0; offset < bytes.length; offset += 300_000) yield bytes.subarray(offset, offset + 300_000);
 }
 
 async function put(repository: ResticRepository, bytes: Uint8Array): Promise<PutBlob> {
@@ -61,8 +61,9 @@ async function put(repository: ResticRepository, bytes: Uint8Array): Promise<Put
 }
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
-const idsOf = (): string[] => (JSON.parse(world.restic('snapshots', '--json')) as { id: string }[]).map(({ id }) => id);
-const tracesOf = (): string[] =>
+const listSnapshotIds = (): string[] =>
+  (JSON.parse(world.restic('snapshots', '--json')) as { id: string }[]).map(({ id }) => id);
+const listCleanupRecords = (): string[] =>
   readdirSync(join(world.dir, 'traces')).filter((name) => /^(begun|unneeded)-/.test(name));
 
 function filesBelow(folder: string): string[] {
@@ -83,8 +84,8 @@ function flipByte(): void {
   writeFileSync(path, bytes);
 }
 
-/** A person's restic that waits for its input, and holds its lock until `end` kills it. */
-async function somebodyAtWork() {
+/** Starts an unrelated restic backup that waits for input, and so holds its lock until `end` kills it. */
+async function startOtherBackup() {
   const child = spawn('restic', ['backup', '--stdin', '--stdin-filename', 'hand', '-q'], {
     stdio: ['pipe', 'ignore', 'inherit'],
     env: {
@@ -103,20 +104,20 @@ async function somebodyAtWork() {
 }
 
 describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
-  it('is made at its first use, and gives back what was put, under full ids', async () => {
-    begin('empty');
+  it('is initialised on first use, round-trips a blob and records full IDs', async () => {
+    setUp('empty');
     const bytes = randomBytes(5_000_000);
     const { blob, restic } = await put(open(), bytes);
     expect(blob).toEqual({ digest: sha256(bytes), sizeBytes: bytes.length });
     expect(Object.values(restic).every((id) => /^[0-9a-f]{64}$/.test(id))).toBe(true);
     expect((await readAll(open().read(restic, blob))).equals(bytes)).toBe(true);
     expect(await open().holds(restic)).toBe(true);
-    expect(idsOf()).toEqual([restic.snapshot]);
+    expect(listSnapshotIds()).toEqual([restic.snapshot]);
     expect(world.restic('list', 'locks').trim()).toBe('');
   });
 
-  it('stores equal data once, and of changed data what changed', async () => {
-    begin();
+  it('deduplicates identical and partly changed data', async () => {
+    setUp();
     const bytes = randomBytes(12_000_000);
     const first = await put(open(), bytes);
     const before = sizeBelow(world.repository);
@@ -130,8 +131,8 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
     expect(sizeBelow(world.repository) - before).toBeLessThan(9_000_000);
   });
 
-  it('never shows the password: not in arguments, nor in the environment; and hands on nothing of ours', async () => {
-    begin();
+  it("passes neither the password nor the controller's environment to restic", async () => {
+    setUp();
     const seen: ProgramInput[] = [];
     const programs: Programs = {
       run: ((input: Parameters<typeof run>[0]) => {
@@ -157,8 +158,8 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
     }
   });
 
-  it('gives a backend what its file says, hides it everywhere, and takes nothing from there that steers restic', async () => {
-    begin();
+  it('passes and redacts backend variables, and rejects those that control restic', async () => {
+    setUp();
     const environmentFile = join(world.dir, 'environment');
     const hidden: string[] = [];
     const redactor = { add: (value: string) => void hidden.push(value) };
@@ -173,8 +174,8 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
     );
   });
 
-  it('lets one write at a time', async () => {
-    begin();
+  it('allows one writer at a time', async () => {
+    setUp();
     const first = await open().open(signal);
     expect(await saidOf(open({ turnMs: 50 }).open(signal))).toMatch(/^LOCK_HELD/);
     const waiting = new AbortController();
@@ -187,28 +188,28 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('what is not right', { timeout: TIMEOUT_MS }, () => {
+describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
   it.each([
-    ['is not there', null, /^RESTIC_UNFIT .*no such program/],
+    ['is not there', null, /^RESTIC_UNFIT cannot start restic.*absent/],
     ['is 0.14', 'echo "restic 0.14.0 compiled with go1.19.8 on linux/amd64"', /^RESTIC_UNFIT restic 0\.14 is too old/],
     ['is 0.9', 'echo "restic 0.9.6 compiled"', /^RESTIC_UNFIT restic 0\.9 is too old/],
-    ['says no version', 'echo hello', /^RESTIC_UNFIT/],
+    ['prints no version', 'echo hello', /^RESTIC_UNFIT/],
     ['fails', 'echo "restic 0.18.0 compiled"; exit 1', /^RESTIC_UNFIT/],
-  ])('a restic that %s is refused before anything is touched', async (_, script, said) => {
-    begin('empty');
+  ])('a restic that %s is refused before anything is touched', async (_, script, expected) => {
+    setUp('empty');
     const program =
       script === null ? join(world.dir, 'absent') : fakeRestic(world.dir, `echo "$1" >> ${world.dir}/calls; ${script}`);
-    expect(await saidOf(open({ program }).open(signal))).toMatch(said);
+    expect(await saidOf(open({ program }).open(signal))).toMatch(expected);
     const place: InRepository = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64) };
     expect(await saidOf(readAll(open({ program }).read(place, { digest: 'd'.repeat(64), sizeBytes: 1 })))).toMatch(
-      said,
+      expected,
     );
     expect(existsSync(world.repository)).toBe(false);
     if (script !== null) expect(readFileSync(join(world.dir, 'calls'), 'utf8')).toBe('version\nversion\n');
   });
 
   it('1.0 and 0.19 are new enough', async () => {
-    begin();
+    setUp();
     for (const version of ['1.0.0', '0.19.0-dev'])
       (
         await open({
@@ -221,80 +222,82 @@ describe('what is not right', { timeout: TIMEOUT_MS }, () => {
   });
 
   it('a flipped byte in a pack is found while it is read', async () => {
-    begin();
+    setUp();
     const { blob, restic } = await put(open(), randomBytes(3_000_000));
     flipByte();
     expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_DAMAGED/);
   });
 
-  it('a pack that is gone is damage, and a snapshot that is gone is missing', async () => {
-    begin();
+  it('reports a deleted pack as damaged and a deleted snapshot as missing', async () => {
+    setUp();
     const { blob, restic } = await put(open(), randomBytes(3_000_000));
     for (const file of filesBelow(join(world.repository, 'data'))) if (statSync(file).size > 500_000) rmSync(file);
     expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_DAMAGED/);
     world.restic('forget', restic.snapshot);
-    expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_MISSING .*no longer holds/);
+    expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_MISSING .*no longer contains/);
     expect(await open().holds(restic)).toBe(false);
     const elsewhere = { ...restic, repository: 'e'.repeat(64) };
-    expect(await saidOf(readAll(open().read(elsewhere, blob)))).toMatch(
-      /^ARCHIVE_MISSING .*lies in the restic repository eee/,
-    );
+    expect(await saidOf(readAll(open().read(elsewhere, blob)))).toMatch(/^ARCHIVE_MISSING .*repository e{64}/);
   });
 
-  it('another snapshot, tree, digest or size than the archive names is refused', async () => {
-    begin();
-    const one = await put(open(), Buffer.from('one'));
-    const two = await put(open(), Buffer.from('two'));
+  it('rejects a snapshot whose tree, digest or size differs from the manifest', async () => {
+    setUp();
+    const first = await put(open(), Buffer.from('one'));
+    const second = await put(open(), Buffer.from('two'));
     const more = await put(open(), Buffer.from('more'));
-    const read = (place: InRepository, blob = one.blob) => saidOf(readAll(open().read(place, blob)));
-    expect(await read(two.restic)).toMatch(/^ARCHIVE_DAMAGED .*not what its digest says/);
-    expect(await read({ ...one.restic, tree: two.restic.tree })).toMatch(/^ARCHIVE_DAMAGED .*another tree/);
-    expect(await read(more.restic)).toMatch(/^ARCHIVE_DAMAGED .*more than/);
-    expect(await read(one.restic)).toBe('null');
+    const read = (place: InRepository, blob = first.blob) => saidOf(readAll(open().read(place, blob)));
+    expect(await read(second.restic)).toMatch(/^ARCHIVE_DAMAGED .*digest/);
+    expect(await read({ ...first.restic, tree: second.restic.tree })).toMatch(/^ARCHIVE_DAMAGED .*tree ID/);
+    expect(await read(more.restic)).toMatch(/^ARCHIVE_DAMAGED .*larger than the 3 bytes/);
+    expect(await read(first.restic)).toBe('null');
   });
 
-  it('a wrong password, a public one and none are each said', async () => {
-    begin();
+  it('reports a wrong, world-readable or missing password file', async () => {
+    setUp();
     writeFileSync(world.passwordFile, 'wrong\n');
-    expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED the password in .* does not open/);
+    expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*password.* is wrong/);
     chmodSync(world.passwordFile, 0o644);
     expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*mode 644.*chmod 600/);
     rmSync(world.passwordFile);
     expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*ENOENT/);
   });
 
-  it('a repository that vanished is never begun anew, and another one in its place is not taken', async () => {
-    begin();
+  it('neither reinitialises a missing repository nor accepts a different one', async () => {
+    setUp();
     const { restic } = await put(open(), Buffer.from('x'));
     renameSync(world.repository, `${world.repository}-away`);
     mkdirSync(world.repository);
-    expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*now there is none: bring it back/);
+    await expect(open().open(signal)).rejects.toMatchObject({
+      code: 'REPOSITORY_REFUSED',
+      data: { expected: restic.repository, found: null },
+    });
     expect(readdirSync(world.repository)).toEqual([]);
     world.restic('init');
-    expect(await saidOf(open().open(signal))).toMatch(
-      new RegExp(`^REPOSITORY_REFUSED .*was the restic repository ${restic.repository}, and now there is [0-9a-f]{64}`),
-    );
+    await expect(open().open(signal)).rejects.toMatchObject({
+      code: 'REPOSITORY_REFUSED',
+      data: { expected: restic.repository, found: expect.stringMatching(/^[0-9a-f]{64}$/) },
+    });
   });
 });
 
-describe('a payload that does not come to its end', { timeout: TIMEOUT_MS }, () => {
-  it('leaves no snapshot when its source fails, whose error goes first', async () => {
-    begin();
-    const wrong = new Fault('PAYLOAD_CHANGED', 'it changed');
+describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
+  it('leaves no snapshot when its source fails, and rethrows that error', async () => {
+    setUp();
+    const sourceError = new Fault('PAYLOAD_CHANGED', 'it changed');
     const writer = await open().open(signal);
     async function* half(): AsyncGenerator<Uint8Array> {
       yield randomBytes(2_000_000);
-      throw wrong;
+      throw sourceError;
     }
-    await expect(writer.put(half(), { stack: 'shop', signal })).rejects.toBe(wrong);
-    expect(idsOf()).toEqual([]);
+    await expect(writer.put(half(), { stack: 'shop', signal })).rejects.toBe(sourceError);
+    expect(listSnapshotIds()).toEqual([]);
     const after = await writer.put(chunksOf(Buffer.from('x')), { stack: 'shop', signal });
     writer.close();
-    expect(idsOf()).toEqual([after.restic.snapshot]);
+    expect(listSnapshotIds()).toEqual([after.restic.snapshot]);
   });
 
-  it('leaves no snapshot and no process when it is called off', async () => {
-    begin();
+  it('leaves no snapshot and no process when it is cancelled', async () => {
+    setUp();
     const controller = new AbortController();
     let pid = 0;
     const programs: Programs = {
@@ -315,11 +318,11 @@ describe('a payload that does not come to its end', { timeout: TIMEOUT_MS }, () 
     expect(await saidOf(writer.put(hangs(), { stack: 'shop', signal: controller.signal }))).not.toBe('null');
     writer.close();
     expect(() => process.kill(-pid, 0)).toThrow(/ESRCH/);
-    expect(idsOf()).toEqual([]);
+    expect(listSnapshotIds()).toEqual([]);
   });
 
-  it('is ended with all that it started when it stands still', async () => {
-    begin();
+  it('kills restic and its children when it stalls', async () => {
+    setUp();
     const pids = join(world.dir, 'pids');
     const program = fakeRestic(
       world.dir,
@@ -327,72 +330,68 @@ describe('a payload that does not come to its end', { timeout: TIMEOUT_MS }, () 
     );
     const writer = await open({ program, stallMs: 300 }).open(signal);
     expect(await saidOf(writer.put(chunksOf(randomBytes(2_000_000)), { stack: 'shop', signal }))).toMatch(
-      /^ARCHIVE_FAILED restic takes no more data for 0.3 s and was ended/,
+      /^ARCHIVE_FAILED .*no data for 0\.3 s/,
     );
     writer.close();
     for (const pid of readFileSync(pids, 'utf8').trim().split(' '))
       expect(() => process.kill(Number(pid), 0), pid).toThrow(/ESRCH/);
   });
 
-  it('ends at once when the disk is full, which restic would try again for a quarter of an hour', async () => {
-    begin();
-    const said = 'Save(<data/dddbb1eca0>) failed: write /repository/data/dd/x: no space left on device';
+  it('fails immediately on a full disk, which restic would retry for 15 minutes', async () => {
+    setUp();
+    const stderr = 'Save(<data/dddbb1eca0>) failed: write /repository/data/dd/x: no space left on device';
     const program = fakeRestic(
       world.dir,
-      `[ "$1" = backup ] || exec restic "$@"; cat >/dev/null; echo "${said}" >&2; exec sleep 600`,
+      `[ "$1" = backup ] || exec restic "$@"; cat >/dev/null; echo "${stderr}" >&2; exec sleep 600`,
     );
     const writer = await open({ program }).open(signal);
     const work = writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal });
-    expect(await saidOf(work)).toBe(`ARCHIVE_NO_SPACE ${said}`);
+    expect(await saidOf(work)).toBe(`ARCHIVE_NO_SPACE ${stderr}`);
     writer.close();
   });
 
   it.each([
     ['ends with 3 although it names a snapshot', 'restic "$@"; exit 3', /^ARCHIVE_FAILED .*exit code 3/],
-    [
-      'reads only a part and says that all is well',
-      'head -c 1000 | restic "$@"',
-      /^ARCHIVE_FAILED .*and 1000 are there/,
-    ],
+    ['reads only part of its input and reports success', 'head -c 1000 | restic "$@"', /^ARCHIVE_FAILED .*has 1000$/],
     [
       'names a snapshot that is not there',
       `cat >/dev/null; echo '{"message_type":"summary","snapshot_id":"${'ab'.repeat(32)}"}'`,
-      /^ARCHIVE_FAILED .*none are there/,
+      /^ARCHIVE_FAILED .*has none/,
     ],
     [
       'names a short id',
       `cat >/dev/null; echo '{"message_type":"summary","snapshot_id":"abababab"}'`,
-      /^ARCHIVE_FAILED .*did not say which/,
+      /^ARCHIVE_FAILED .*no snapshot ID/,
     ],
-    ['says nothing', 'cat >/dev/null', /^ARCHIVE_FAILED .*did not say which/],
+    ['prints nothing', 'cat >/dev/null', /^ARCHIVE_FAILED .*no snapshot ID/],
     ['floods', 'cat >/dev/null; yes "{}" | head -c 5000000', /^ARCHIVE_FAILED/],
     [
-      'has no room',
+      'runs out of disk space',
       'cat >/dev/null; echo "Fatal: write: no space left on device" >&2; exit 1',
       /^ARCHIVE_NO_SPACE .*no space left/,
     ],
-    ['dies at once', 'exit 1', /^ARCHIVE_FAILED/],
-  ])('counts for nothing when restic %s', async (_, script, said) => {
-    begin();
+    ['exits immediately', 'exit 1', /^ARCHIVE_FAILED/],
+  ])('fails when restic %s', async (_, script, expected) => {
+    setUp();
     const program = fakeRestic(world.dir, `[ "$1" = backup ] || exec restic "$@"; ${script}`);
     const writer = await open({ program }).open(signal);
-    expect(await saidOf(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(said);
+    expect(await saidOf(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(expected);
     writer.close();
   });
 
-  it('goes with the next collection when restic stored it nevertheless', async () => {
-    begin();
+  it('is garbage-collected if restic stored a snapshot anyway', async () => {
+    setUp();
     const program = fakeRestic(world.dir, '[ "$1" = backup ] || exec restic "$@"; restic "$@"; exit 3');
     const writer = await open({ program }).open(signal);
     expect(await saidOf(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(/^ARCHIVE_/);
     writer.close();
-    expect(idsOf()).toHaveLength(1);
+    expect(listSnapshotIds()).toHaveLength(1);
     await open().collect(none);
-    expect([idsOf(), tracesOf()]).toEqual([[], []]);
+    expect([listSnapshotIds(), listCleanupRecords()]).toEqual([[], []]);
   });
 
-  it('is taken away after kill -9 of its writer, and the next one works', async () => {
-    begin();
+  it('is cleaned up after kill -9 of its writer, and the next backup works', async () => {
+    setUp();
     const before = await put(open(), Buffer.from('before'));
     const child = spawn(
       process.execPath,
@@ -409,52 +408,52 @@ describe('a payload that does not come to its end', { timeout: TIMEOUT_MS }, () 
     child.kill('SIGKILL');
     await new Promise((done) => child.once('exit', done));
     const after = await put(open(), Buffer.from('after'));
-    // The orphaned restic sees the end of its input and may yet store what it has got: nobody names it.
+    // The orphaned restic sees the end of its input and may still store a snapshot, which no manifest references.
     for (let tries = 0; world.restic('list', 'locks', '--no-lock').trim() !== '' && tries < 50; tries++)
       await sleep(200);
-    expect(tracesOf().length).toBe(3);
+    expect(listCleanupRecords().length).toBe(3);
     await open().collect(async () => new Set([before.restic.snapshot, after.restic.snapshot]));
-    expect(idsOf().sort()).toEqual([before.restic.snapshot, after.restic.snapshot].sort());
-    expect(tracesOf()).toEqual([]);
+    expect(listSnapshotIds().sort()).toEqual([before.restic.snapshot, after.restic.snapshot].sort());
+    expect(listCleanupRecords()).toEqual([]);
     expect((await readAll(open().read(after.restic, after.blob))).toString()).toBe('after');
   });
 });
 
-describe('a look at a restic repository', { timeout: TIMEOUT_MS }, () => {
-  it('says whether it can be used, and makes nothing', async () => {
-    begin('empty');
+describe('checking a restic repository', { timeout: TIMEOUT_MS }, () => {
+  it('reports whether it is usable without creating it', async () => {
+    setUp('empty');
     expect(await open().look(signal)).toBeNull();
     expect(existsSync(world.repository)).toBe(false);
     const { restic } = await put(open(), Buffer.from('x'));
     expect(await open().look(signal)).toBe(restic.repository);
     rmSync(world.repository, { recursive: true });
-    expect(await saidOf(open().look(signal))).toMatch(/^REPOSITORY_REFUSED .*there is none/);
+    await expect(open().look(signal)).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED', data: { found: null } });
     chmodSync(world.passwordFile, 0o644);
     expect(await saidOf(open().look(signal))).toMatch(/^REPOSITORY_REFUSED .*chmod 600/);
   });
 });
 
-describe('collecting', { timeout: TIMEOUT_MS }, () => {
-  it('removes what was said to be unneeded and frees its space, never what a manifest names', async () => {
-    begin();
+describe('garbage collection', { timeout: TIMEOUT_MS }, () => {
+  it('removes and prunes released snapshots, unless a manifest still references them', async () => {
+    setUp();
     const repository = open();
     const [gone, named] = [
       await put(repository, randomBytes(4_000_000)),
       await put(repository, randomBytes(1_000_000)),
     ];
     await repository.named([gone.restic, named.restic]);
-    expect(tracesOf()).toEqual([]);
+    expect(listCleanupRecords()).toEqual([]);
     await repository.unneeded([gone.restic, named.restic]);
     const before = sizeBelow(world.repository);
     expect(await repository.collect(async () => new Set([named.restic.snapshot]))).toBe(1);
-    expect(idsOf()).toEqual([named.restic.snapshot]);
+    expect(listSnapshotIds()).toEqual([named.restic.snapshot]);
     expect(before - sizeBelow(world.repository)).toBeGreaterThan(3_000_000);
-    expect(tracesOf()).toEqual([]);
+    expect(listCleanupRecords()).toEqual([]);
     expect(await readAll(repository.read(named.restic, named.blob))).toHaveLength(1_000_000);
   });
 
-  it('removes nothing that has no trace, not even when no manifest can be found', async () => {
-    begin();
+  it('removes no snapshot without a cleanup record, even if there are no manifests', async () => {
+    setUp();
     const repository = open();
     const { restic } = await put(repository, Buffer.from('named'));
     await repository.named([restic]);
@@ -464,29 +463,29 @@ describe('collecting', { timeout: TIMEOUT_MS }, () => {
     await put(other, Buffer.from('of another controller'));
     await repository.unneeded([{ ...restic, snapshot: 'f'.repeat(64) }]);
     expect(await repository.collect(none)).toBe(0);
-    expect(idsOf()).toHaveLength(3);
+    expect(listSnapshotIds()).toHaveLength(3);
   });
 
-  it('removes nothing when it is not known what is named', async () => {
-    begin();
+  it('removes nothing when the manifests cannot be read', async () => {
+    setUp();
     const repository = open();
     const { restic } = await put(repository, Buffer.from('x'));
     await repository.unneeded([restic]);
-    const said = await saidOf(repository.collect(() => Promise.reject(new Fault('ARCHIVE_DAMAGED', 'unreadable'))));
-    expect(said).toMatch(/^ARCHIVE_DAMAGED/);
-    expect(idsOf()).toEqual([restic.snapshot]);
-    expect(tracesOf()).toHaveLength(2);
+    const failure = await saidOf(repository.collect(() => Promise.reject(new Fault('ARCHIVE_DAMAGED', 'unreadable'))));
+    expect(failure).toMatch(/^ARCHIVE_DAMAGED/);
+    expect(listSnapshotIds()).toEqual([restic.snapshot]);
+    expect(listCleanupRecords()).toHaveLength(2);
   });
 
-  it('clears the lock of a dead process of ours, and respects that of a living one', async () => {
-    begin();
+  it('respects the lock of a running process, and clears it after that process is killed', async () => {
+    setUp();
     const repository = open();
     const { restic } = await put(repository, Buffer.from('x'));
     await repository.unneeded([restic]);
-    const { pid, end } = await somebodyAtWork();
+    const { pid, end } = await startOtherBackup();
     expect(await saidOf(repository.collect(none))).toMatch(new RegExp(`^REPOSITORY_LOCKED .*process ${pid} on `));
-    expect(idsOf()).toEqual([restic.snapshot]);
-    // To add something needs no other lock than a shared one.
+    expect(listSnapshotIds()).toEqual([restic.snapshot]);
+    // A backup needs only a shared lock.
     await put(repository, Buffer.from('beside'));
     await end();
     expect(readdirSync(join(world.repository, 'locks'))).toHaveLength(1);
@@ -494,10 +493,10 @@ describe('collecting', { timeout: TIMEOUT_MS }, () => {
     expect(readdirSync(join(world.repository, 'locks'))).toEqual([]);
   });
 
-  it('needs no lock to read, so that none ever blocks a restore', async () => {
-    begin();
+  it('takes no lock for reading, so that locks never block a restore', async () => {
+    setUp();
     const { restic, blob } = await put(open(), Buffer.from('x'));
-    const { end } = await somebodyAtWork();
+    const { end } = await startOtherBackup();
     const writer = await open().open(signal);
     expect((await readAll(open().read(restic, blob))).toString()).toBe('x');
     writer.close();

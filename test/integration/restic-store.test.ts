@@ -1,4 +1,4 @@
-// An archive store with a restic repository beside it: what lies there is listed, read, verified, carried out and collected as all else.
+// Tests that archives with payloads in restic are listed, read, verified, exported and collected like any others.
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ afterEach(async () => {
   world.dispose();
 });
 
-function repositoryOf(): ResticRepository {
+function openRepository(): ResticRepository {
   return new ResticRepository({
     programs: { run, spawnStream },
     redactor: { add() {} },
@@ -48,7 +48,7 @@ function open(repository: ResticRepository | null, directory = join(world.dir, '
 
 const snapshots = (): number => (JSON.parse(world.restic('snapshots', '--json')) as unknown[]).length;
 
-/** One archive whose volume lies in the repository; its small files lie in the store. */
+/** Stores an archive with its volume in the repository and its small files in the store. */
 async function putArchive(store: ArchiveStore, repository: ResticRepository, tar: Uint8Array, madeAtMs = 1) {
   for (const text of SAMPLE_TEXTS) if (text !== VOLUME_TEXT) await store.putBlob(chunksOf(text));
   const writer = await repository.open(signal);
@@ -66,9 +66,9 @@ async function putArchive(store: ArchiveStore, repository: ResticRepository, tar
   return { id, payload, bytes };
 }
 
-function begin() {
+function setUp() {
   world = makeWorld();
-  const repository = repositoryOf();
+  const repository = openRepository();
   return { repository, store: open(repository) };
 }
 
@@ -84,9 +84,9 @@ function flipByte(): void {
   writeFileSync(path, bytes);
 }
 
-describe('an archive whose data lies in restic', { timeout: TIMEOUT_MS }, () => {
-  it('is listed, read under the digest of its tar, and found right', async () => {
-    const { repository, store } = begin();
+describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
+  it('is listed, read by the digest of its tar, and verified', async () => {
+    const { repository, store } = setUp();
     const tar = randomBytes(2_000_000);
     const { id, payload } = await putArchive(store, repository, tar);
     expect(await store.list()).toMatchObject([{ kind: 'archive', id }]);
@@ -99,8 +99,8 @@ describe('an archive whose data lies in restic', { timeout: TIMEOUT_MS }, () => 
     expect((await store.verify(id)).sizeBytes).toBeGreaterThan(tar.length);
   });
 
-  it('is damaged when a byte of a pack flipped, and verifying says which blob', async () => {
-    const { repository, store } = begin();
+  it('reports which blob is damaged or missing', async () => {
+    const { repository, store } = setUp();
     const { id, payload } = await putArchive(store, repository, randomBytes(2_000_000));
     flipByte();
     expect((await store.verify(id)).wrong).toEqual([{ digest: payload.blob.digest, kind: 'blob', what: 'damaged' }]);
@@ -108,8 +108,8 @@ describe('an archive whose data lies in restic', { timeout: TIMEOUT_MS }, () => 
     expect((await store.verify(id)).wrong).toEqual([{ digest: payload.blob.digest, kind: 'blob', what: 'missing' }]);
   });
 
-  it('is never called right nor wrong when restic cannot be asked', async () => {
-    const { repository, store } = begin();
+  it('cannot be verified while restic is unavailable', async () => {
+    const { repository, store } = setUp();
     const { id, payload } = await putArchive(store, repository, Buffer.from('tar'));
     const without = open(null);
     expect(await codeOf(without.verify(id))).toBe('REPOSITORY_REFUSED');
@@ -119,20 +119,20 @@ describe('an archive whose data lies in restic', { timeout: TIMEOUT_MS }, () => 
     expect(await codeOf(store.verify(id))).toBe('REPOSITORY_REFUSED');
   });
 
-  it('is not taken in where its data is nowhere', async () => {
-    const { repository, store } = begin();
+  it('is rejected by a store that has no access to its data', async () => {
+    const { repository, store } = setUp();
     const { bytes, payload } = await putArchive(store, repository, Buffer.from('tar'));
     const other = open(null, join(world.dir, 'other'));
     for (const text of SAMPLE_TEXTS) await other.putBlob(chunksOf(text));
     expect(await codeOf(other.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
     world.restic('forget', payload.restic!.snapshot);
-    const again = open(repositoryOf(), join(world.dir, 'again'));
+    const again = open(openRepository(), join(world.dir, 'again'));
     for (const text of SAMPLE_TEXTS) await again.putBlob(chunksOf(text));
     expect(await codeOf(again.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
   });
 
-  it('is whole as .bak: where there is no restic it is the same archive, under the same id', async () => {
-    const { repository, store } = begin();
+  it('exports to a self-contained .bak that imports without restic under the same ID', async () => {
+    const { repository, store } = setUp();
     const tar = randomBytes(700_000);
     const { id, payload } = await putArchive(store, repository, tar);
     const bak = await readAll(exportArchive(store, id));
@@ -141,53 +141,54 @@ describe('an archive whose data lies in restic', { timeout: TIMEOUT_MS }, () => 
     expect(await other.verify(id)).toMatchObject({ wrong: [] });
     expect((await readAll(other.readBlob(payload.blob.digest))).equals(tar)).toBe(true);
     await other.collect();
-    expect((await readAll(other.readBlob(payload.blob.digest))).equals(tar), 'its own copy is no blob too many').toBe(
-      true,
-    );
+    expect(
+      (await readAll(other.readBlob(payload.blob.digest))).equals(tar),
+      'garbage collection keeps the imported copy',
+    ).toBe(true);
     flipByte();
     expect(await codeOf(readAll(exportArchive(store, id)))).toBe('ARCHIVE_DAMAGED');
   });
 
   it('is read from any snapshot that holds the same data', async () => {
-    const { repository, store } = begin();
+    const { repository, store } = setUp();
     const tar = randomBytes(500_000);
-    const one = await putArchive(store, repository, tar, 1);
-    const two = await putArchive(store, repository, tar, 2);
-    expect(one.payload.blob).toEqual(two.payload.blob);
-    world.restic('forget', two.payload.restic!.snapshot);
-    expect((await readAll(store.readBlob(two.payload.blob.digest))).equals(tar)).toBe(true);
+    const first = await putArchive(store, repository, tar, 1);
+    const second = await putArchive(store, repository, tar, 2);
+    expect(first.payload.blob).toEqual(second.payload.blob);
+    world.restic('forget', second.payload.restic!.snapshot);
+    expect((await readAll(store.readBlob(second.payload.blob.digest))).equals(tar)).toBe(true);
   });
 
-  it('gives its space back once it is removed, and those beside it keep theirs', async () => {
-    const { repository, store } = begin();
-    const gone = await putArchive(store, repository, randomBytes(300_000), 1);
-    const stays = await putArchive(store, repository, randomBytes(300_000), 2);
+  it('loses its snapshot after removal, while other archives keep theirs', async () => {
+    const { repository, store } = setUp();
+    const removed = await putArchive(store, repository, randomBytes(300_000), 1);
+    const kept = await putArchive(store, repository, randomBytes(300_000), 2);
     await store.collect();
     expect(snapshots()).toBe(2);
-    expect(await store.remove(gone.id)).toBe(true);
+    expect(await store.remove(removed.id)).toBe(true);
     expect(snapshots()).toBe(2);
     await store.collect();
     expect(snapshots()).toBe(1);
-    expect(await store.verify(stays.id)).toMatchObject({ wrong: [] });
+    expect(await store.verify(kept.id)).toMatchObject({ wrong: [] });
   });
 
-  it('keeps its data when a manifest cannot be read, and when the manifests are not there', async () => {
-    const { repository, store } = begin();
-    const one = await putArchive(store, repository, randomBytes(300_000), 1);
-    const two = await putArchive(store, repository, randomBytes(300_000), 2);
-    await store.remove(one.id);
-    const path = join(world.dir, 'archives/manifests', `${two.id}.json`);
+  it('keeps its data when its manifest is unreadable or missing', async () => {
+    const { repository, store } = setUp();
+    const first = await putArchive(store, repository, randomBytes(300_000), 1);
+    const second = await putArchive(store, repository, randomBytes(300_000), 2);
+    await store.remove(first.id);
+    const path = join(world.dir, 'archives/manifests', `${second.id}.json`);
     chmodSync(path, 0o600);
     writeFileSync(path, 'spoiled');
     expect(await codeOf(store.collect())).toBe('ARCHIVE_DAMAGED');
     expect(snapshots()).toBe(2);
-    await open(repositoryOf(), join(world.dir, 'unmounted')).collect();
-    // What was removed on purpose may go; what is only not found may not.
-    expect(JSON.stringify(JSON.parse(world.restic('snapshots', '--json')))).toContain(two.payload.restic!.snapshot);
+    await open(openRepository(), join(world.dir, 'unmounted')).collect();
+    // Only the snapshot of the explicitly removed archive may be deleted.
+    expect(JSON.stringify(JSON.parse(world.restic('snapshots', '--json')))).toContain(second.payload.restic!.snapshot);
   });
 
   it('is not listed, and leaves nothing, when its data could not be read to the end', async () => {
-    const { repository, store } = begin();
+    const { repository, store } = setUp();
     const writer = await repository.open(signal);
     async function* half(): AsyncGenerator<Uint8Array> {
       yield randomBytes(100_000);

@@ -1,5 +1,5 @@
-// Data of a stack in a restic repository, on the real engine and through the CLI: there and back with all that volumes hold, the second time
-// at no cost, and refused before anything is touched when restic is too old or a pack is damaged.
+// Backs up a stack to restic and restores it, through the CLI on a real engine. It covers deduplication, a killed
+// backup, an outdated restic and a damaged pack.
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ const STACK = 'wlt-restic';
 const COPY = 'wlt-restic-copy';
 const WEB = `${STACK}-web-1`;
 const never = new AbortController().signal;
-/** So much that a backup can be killed in its middle. */
+/** This is large enough to kill a backup while it runs. */
 const LARGE_BYTES = 48_000_000;
 
 const TREE: readonly MadeEntry[] = [
@@ -48,23 +48,23 @@ const TREE: readonly MadeEntry[] = [
 
 let fleet: Fleet;
 let world: ResticWorld;
-let house: OpenHouse;
-let bench: Workbench;
+let deps: OpenHouse;
+let ctx: Workbench;
 
-const good = async (...args: string[]): Promise<string> => {
+const runWindlass = async (...args: string[]): Promise<string> => {
   const { code, out, err } = await fleet.windlass(...args);
   expect(code, `${args.join(' ')}: ${out}${err}`).toBe(0);
   return out.trim();
 };
-async function payloadsOf(id: string): Promise<readonly PayloadRecord[]> {
-  const read = readManifest((await house.archives!.store.manifest(id)).bytes);
+async function readPayloads(id: string): Promise<readonly PayloadRecord[]> {
+  const read = readManifest((await deps.archives!.store.manifest(id)).bytes);
   return read.kind === 'archive' ? read.manifest.payloads : [];
 }
-const archives = async (): Promise<number> => (await house.archives!.store.list()).length;
+const archives = async (): Promise<number> => (await deps.archives!.store.list()).length;
 const mountpoint = (volume: string): string => docker('volume', 'inspect', '--format', '{{.Mountpoint}}', volume);
 const snapshots = (): number => (JSON.parse(world.restic('snapshots', '--json')) as unknown[]).length;
 
-function digestOf(path: string): string {
+function hashFolder(path: string): string {
   const tar = execFileSync('tar', createArguments(path, []), {
     maxBuffer: 2 * LARGE_BYTES,
     env: { LC_ALL: 'C', PATH: process.env['PATH'] },
@@ -79,7 +79,7 @@ function filesBelow(folder: string): string[] {
 }
 const sizeBelow = (folder: string): number => filesBelow(folder).reduce((sum, path) => sum + statSync(path).size, 0);
 
-/** Bytes that do not repeat, the same in each run. */
+/** Returns deterministic data that restic cannot deduplicate. */
 const noise = (sizeBytes: number): Buffer =>
   createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(sizeBytes));
 
@@ -111,83 +111,83 @@ archives:
 volumes: { data: {} }
 `,
   });
-  await good('apply', '--yes');
+  await runWindlass('apply', '--yes');
   const path = mountpoint(`${STACK}_data`);
   execFileSync('tar', ['-x', '-C', path, '--xattrs', '--xattrs-include=*', '--numeric-owner', '-p'], {
     input: tarOf(TREE),
   });
   writeFileSync(join(path, 'large'), noise(LARGE_BYTES));
-  house = await openHouse({
+  deps = await openHouse({
     stateDir: fleet.state,
     source: { name: 'main', url: fleet.bare, ref: 'main' },
     settleMs: 500,
     settleSamples: 2,
     archives: { restic: { repository: world.repository, passwordFile: world.passwordFile } },
   });
-  bench = new Workbench(house);
-  await house.source.fetch();
+  ctx = new Workbench(deps);
+  await deps.source.fetch();
 });
 afterAll(async () => {
-  await house?.close();
+  await deps?.close();
   await fleet?.dispose();
   world?.dispose();
 });
 
-describe('a stack whose data lies in restic', () => {
+describe('a stack with data in restic', () => {
   let first = '';
 
-  it('is backed up whole: its archive names the full ids, and the store holds none of its data', async () => {
-    first = await good('backup', STACK);
-    const [payload] = await payloadsOf(first);
-    expect(payload).toMatchObject({ format: 'tar', plainDigest: digestOf(mountpoint(`${STACK}_data`)) });
+  it('is backed up to restic, with full IDs in the manifest and no payload in the store', async () => {
+    first = await runWindlass('backup', STACK);
+    const [payload] = await readPayloads(first);
+    expect(payload).toMatchObject({ format: 'tar', plainDigest: hashFolder(mountpoint(`${STACK}_data`)) });
     expect(payload!.blob.digest).toBe(payload!.plainDigest);
     for (const id of Object.values(payload!.restic!)) expect(id).toMatch(/^[0-9a-f]{64}$/);
     expect(sizeBelow(join(fleet.state, 'archives'))).toBeLessThan(1_000_000);
     expect(inspect(WEB).State.Status).toBe('running');
-    await good('backups', 'verify', first);
+    await runWindlass('backups', 'verify', first);
   });
 
-  it('costs next to nothing the second time', async () => {
+  it('needs almost no space for a second backup', async () => {
     const before = sizeBelow(world.repository);
-    const second = await good('backup', STACK);
+    const second = await runWindlass('backup', STACK);
     expect(second).not.toBe(first);
-    expect((await payloadsOf(second))[0]!.blob).toEqual((await payloadsOf(first))[0]!.blob);
+    expect((await readPayloads(second))[0]!.blob).toEqual((await readPayloads(first))[0]!.blob);
     expect(sizeBelow(world.repository) - before).toBeLessThan(50_000);
   });
 
-  it('is backed up after kill -9 in the middle of a backup, of which nothing is listed', async () => {
+  it('lists no archive for a killed backup, and backs up again afterwards', async () => {
     const count = await archives();
     writeFileSync(join(mountpoint(`${STACK}_data`), 'large'), noise(LARGE_BYTES).reverse());
     const locks = join(world.repository, 'locks');
     await fleet.killed(['backup', STACK], () => readdirSync(locks).length > 0);
     expect(await archives()).toBe(count);
-    const after = await good('backup', STACK);
+    const after = await runWindlass('backup', STACK);
     expect(inspect(WEB).State.Status).toBe('running');
     expect(await archives()).toBe(count + 1);
-    expect((await payloadsOf(after))[0]!.plainDigest).toBe(digestOf(mountpoint(`${STACK}_data`)));
-    await good('backups', 'prune', '--yes');
-    // What the killed one left is gone, and what archives name is not.
+    expect((await readPayloads(after))[0]!.plainDigest).toBe(hashFolder(mountpoint(`${STACK}_data`)));
+    await runWindlass('backups', 'prune', '--yes');
+    // Only the snapshots that archives reference remain.
     expect(snapshots()).toBe(count + 1);
-    await good('backups', 'verify', first, after);
+    await runWindlass('backups', 'verify', first, after);
   });
 
   it('is restored as it was: owners, modes, links, attributes and every byte', async () => {
-    const answer = await planRestore(bench, { stack: STACK, archive: first, target: COPY }, never);
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    await restore(bench, answer.plan, {
+    const result = await planRestore(ctx, { stack: STACK, archive: first, target: COPY }, never);
+    if (result.kind === 'wait') throw new Error(result.why);
+    await restore(ctx, result.plan, {
       signal: never,
       backup: () => Promise.reject(new Error('nothing lives there')),
       id: 'copy',
     });
     const path = mountpoint(`${COPY}_data_g1`);
-    expect(digestOf(path)).toBe((await payloadsOf(first))[0]!.plainDigest);
+    expect(hashFolder(path)).toBe((await readPayloads(first))[0]!.plainDigest);
     const { uid, gid, mode } = statSync(path);
     expect([uid, gid, mode & 0o7777]).toEqual([26, 26, 0o700]);
     expect(statSync(join(path, 'run')).ino).toBe(statSync(join(path, 'run-too')).ino);
     expect(statSync(join(path, 'run')).mode & 0o7777).toBe(0o6755);
   });
 
-  it('is left alone by a restic that is too old: nothing stops, and nothing is listed', async () => {
+  it('is neither stopped nor backed up when restic is too old', async () => {
     const [count, started] = [await archives(), inspect(WEB).State.StartedAt];
     const bin = join(world.dir, 'bin');
     mkdirSync(bin);
@@ -200,10 +200,7 @@ describe('a stack whose data lies in restic', () => {
     process.env['PATH'] = `${bin}:${path}`;
     try {
       const { code, err } = await fleet.windlass('backup', STACK);
-      expect([code, err]).toEqual([
-        1,
-        expect.stringMatching(/RESTIC_UNFIT.*restic 0\.14 is too old[\s\S]*help +install restic 0\.18/),
-      ]);
+      expect([code, err]).toEqual([1, expect.stringMatching(/RESTIC_UNFIT.*restic 0\.14[\s\S]*help .*restic 0\.18/)]);
     } finally {
       process.env['PATH'] = path;
     }
@@ -212,7 +209,7 @@ describe('a stack whose data lies in restic', () => {
     expect(inspect(WEB).State.StartedAt).toBe(started);
   });
 
-  it('is not restored from a damaged pack: it is said before anything is touched', async () => {
+  it('fails to restore from a damaged pack before anything is changed', async () => {
     const volumes = docker('volume', 'ls', '-q', '--filter', `name=${STACK}`);
     const packs = filesBelow(join(world.repository, 'data'));
     for (const pack of packs) {
@@ -221,7 +218,7 @@ describe('a stack whose data lies in restic', () => {
       chmodSync(pack, 0o600);
       writeFileSync(pack, bytes);
     }
-    const refused = await planRestore(bench, { stack: STACK, archive: first }, never).catch((error: unknown) => error);
+    const refused = await planRestore(ctx, { stack: STACK, archive: first }, never).catch((error: unknown) => error);
     expect(refused).toBeInstanceOf(Fault);
     expect((refused as Fault).code).toBe('ARCHIVE_DAMAGED');
     expect(docker('volume', 'ls', '-q', '--filter', `name=${STACK}`)).toBe(volumes);
@@ -230,7 +227,7 @@ describe('a stack whose data lies in restic', () => {
     expect([code, out + err]).toEqual([1, expect.stringMatching(/damaged/)]);
   });
 
-  it('says what is missing when windlass.yaml names no repository', async () => {
+  it('reports REPOSITORY_REFUSED when no repository is configured', async () => {
     const without = await openHouse({
       stateDir: join(fleet.dir, 'state'),
       source: { name: 'main', url: fleet.bare, ref: 'main' },

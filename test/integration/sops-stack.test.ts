@@ -1,4 +1,4 @@
-// The life of a stack with SOPS files, with the real sops program and the real engine.
+// Deploys, updates and restores a stack with SOPS files, using the real sops program and a real engine.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -112,19 +112,19 @@ it('updates the file inside a running container, and rolls back', async () => {
 
 it('restores from an archive that holds only ciphertext', async () => {
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
-  const house = await openHouse({ stateDir: fleet.state, source, overlay, settleMs: 500, settleSamples: 2 });
+  const deps = await openHouse({ stateDir: fleet.state, source, overlay, settleMs: 500, settleSamples: 2 });
   const { signal } = new AbortController();
   const target = `${STACK}-copy`;
   fleet.owns(target);
   try {
-    const bench = new Workbench(house);
-    await house.source.fetch();
-    const { archive } = await backup(bench, STACK, { signal });
-    const answer = await planRestore(bench, { stack: STACK, archive, target }, signal);
-    if (answer.kind === 'wait') throw new Error(answer.why);
-    await restore(bench, answer.plan, { signal, backup: async () => archive, id: 'copy' });
+    const ctx = new Workbench(deps);
+    await deps.source.fetch();
+    const { archive } = await backup(ctx, STACK, { signal });
+    const result = await planRestore(ctx, { stack: STACK, archive, target }, signal);
+    if (result.kind === 'wait') throw new Error(result.why);
+    await restore(ctx, result.plan, { signal, backup: async () => archive, id: 'copy' });
   } finally {
-    await house.close();
+    await deps.close();
   }
   expect(shell('copy-web', 'echo $FROM_FILE $(cat /token /conf/app.yaml)')).toBe('hush-b hush-c a: hush-1');
   for (const service of ['web', 'copy-web']) expect(shell(service, 'cat /host/key /host-token')).toBe('hush-f\nhush-g');

@@ -36,15 +36,15 @@ describe('a real KV v2 store', () => {
   });
 
   const api = async (method: string, path: string, body?: object): Promise<void> => {
-    const answer = await fetch(`http://127.0.0.1:${server?.port}/v1/${path}`, {
+    const response = await fetch(`http://127.0.0.1:${server?.port}/v1/${path}`, {
       method,
       headers: { 'X-Vault-Token': VAULT_TOKEN },
       ...(body ? { body: JSON.stringify(body) } : {}),
     });
-    if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${await answer.text()}`);
+    if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${await response.text()}`);
   };
 
-  it('whose newest version was deleted there has no such secret, and gets a new one over it', async () => {
+  it('treats a secret whose latest version is deleted as missing, and generates a new one', async () => {
     const first = await openOnServer().mint('db', 'fleet', policy);
     await api('DELETE', `secret/data/windlass/${folders}/fleet/db`);
     expect(await openOnServer().find('db', ['fleet'])).toBeNull();
@@ -54,14 +54,14 @@ describe('a real KV v2 store', () => {
     expect(await openOnServer().find('db', ['fleet'])).toBe(second);
   });
 
-  it('that asks every writer for the version it saw takes what is put and minted', async () => {
+  it('accepts writes under cas_required', async () => {
     await openOnServer().mint('db', 'fleet', policy);
     await api('POST', `secret/metadata/windlass/${folders}/fleet/db`, { cas_required: true });
     await openOnServer().put('db', 'fleet', 'by hand');
     expect(await openOnServer().find('db', ['fleet'])).toBe('by hand');
   });
 
-  it('that denies, or has no such mount, is never taken for an empty one', async () => {
+  it('is not mistaken for an empty vault when the token or the mount is wrong', async () => {
     const denied = { code: 'VAULT_DENIED' };
     await expect(openOnServer({ token: () => 'hvs.of-nobody' }).find('db', ['fleet'])).rejects.toMatchObject(denied);
     await expect(openOnServer({ token: () => 'hvs.of-nobody' }).mint('db', 'fleet', policy)).rejects.toMatchObject(
@@ -72,7 +72,7 @@ describe('a real KV v2 store', () => {
     });
   });
 
-  it('of version 1 is told as one, for it would say of everything that it is not there', async () => {
+  it('rejects a version 1 mount, which would report every secret as missing', async () => {
     const unreachable = { code: 'VAULT_UNREACHABLE', message: expect.stringContaining('vault kv enable-versioning') };
     await api('POST', 'sys/mounts/old', { type: 'kv', options: { version: '1' } });
     const old = openOnServer({ mount: 'old' });
@@ -81,7 +81,7 @@ describe('a real KV v2 store', () => {
     await expect(old.mark('db', ['fleet'])).rejects.toMatchObject(unreachable);
   });
 
-  it('that lets the controller read and write its own folder alone is enough for it', async () => {
+  it('needs only a policy for its own prefix', async () => {
     const own = (kind: string) => `path "secret/${kind}/windlass/${folders}/*"`;
     const rules = `${own('data')} { capabilities = ["create", "read", "update"] }
 ${own('metadata')} { capabilities = ["read", "list", "delete"] }`;
@@ -95,11 +95,11 @@ ${own('metadata')} { capabilities = ["read", "list", "delete"] }`;
     await vault.check();
     const minted = await vault.mint('db', 'stack/shop', policy);
     expect(await vault.find('db', ['stack/shop', 'fleet'])).toBe(minted);
-    expect((await vault.list()).map((one) => one.key)).toEqual(['db']);
+    expect((await vault.list()).map((secret) => secret.key)).toEqual(['db']);
     expect(await vault.remove('db', 'stack/shop')).toBe(true);
   });
 
-  it('that is sealed cannot be asked', async () => {
+  it('is unreachable while sealed', async () => {
     await openOnServer().put('db', 'fleet', 'v');
     await api('PUT', 'sys/seal');
     await expect(openOnServer().find('db', ['fleet'])).rejects.toMatchObject({

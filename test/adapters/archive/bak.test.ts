@@ -15,12 +15,12 @@ import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '..
 import { chunksOf, readAll, saidOf } from './store-fixture.ts';
 
 let directory = '';
-let here: DirStore;
-let there: DirStore;
+let source: DirStore;
+let destination: DirStore;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'wl-bak-'));
-  here = new DirStore({ directory: join(directory, 'here') });
-  there = new DirStore({ directory: join(directory, 'there') });
+  source = new DirStore({ directory: join(directory, 'here') });
+  destination = new DirStore({ directory: join(directory, 'there') });
 });
 afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
@@ -45,14 +45,14 @@ const putGroup = async (store: DirStore) => {
   return { group, pg, sso, extra };
 };
 
-const filesOf = (names: readonly string[]): readonly string[] => names.filter((name) => /[0-9a-f]{64}$/.test(name));
+const filterBlobs = (names: readonly string[]): readonly string[] => names.filter((name) => /[0-9a-f]{64}$/.test(name));
 
-/** The files with another content at `index`. */
-const put = (files: [string, Buffer][], index: number, content: Buffer): [string, Buffer][] =>
-  files.map((file, at) => (at === index ? [file[0], content] : file));
+/** Replaces the content of the file at `index`. */
+const replaceContent = (files: [string, Buffer][], index: number, content: Buffer): [string, Buffer][] =>
+  files.map((file, position) => (position === index ? [file[0], content] : file));
 
-/** An export, taken apart, changed and put together again. */
-async function forged(bytes: Uint8Array, change: (files: [string, Buffer][]) => [string, Buffer][]): Promise<Buffer> {
+/** Unpacks an export, applies `change` and packs it again. */
+async function repack(bytes: Uint8Array, change: (files: [string, Buffer][]) => [string, Buffer][]): Promise<Buffer> {
   const files: [string, Buffer][] = [];
   for await (const file of readEnvelope(chunksOf(bytes))) files.push([file.name, await readAll(file.content)]);
   const changed = change(files);
@@ -62,12 +62,13 @@ async function forged(bytes: Uint8Array, change: (files: [string, Buffer][]) => 
   return await readAll(writeEnvelope(again()));
 }
 
-const importing = (bytes: Uint8Array, options: ImportOptions = {}) => importArchive(there, chunksOf(bytes), options);
+const importing = (bytes: Uint8Array, options: ImportOptions = {}) =>
+  importArchive(destination, chunksOf(bytes), options);
 
 describe('a .bak', () => {
-  it('carries an archive into another store, under the same id', async () => {
-    const id = await putSample(here);
-    const imported = await importArchive(there, exportArchive(here, id));
+  it('copies an archive to another store under the same ID', async () => {
+    const id = await putSample(source);
+    const imported = await importArchive(destination, exportArchive(source, id));
     expect(imported).toEqual({
       kind: 'archive',
       id,
@@ -75,15 +76,15 @@ describe('a .bak', () => {
       blobs: 4,
       sizeBytes: SAMPLE_TEXTS.join('').length,
     });
-    expect(await there.manifest(id)).toEqual(await here.manifest(id));
-    expect((await there.verify(id)).wrong).toEqual([]);
-    expect(await there.list()).toEqual(await here.list());
+    expect(await destination.manifest(id)).toEqual(await source.manifest(id));
+    expect((await destination.verify(id)).wrong).toEqual([]);
+    expect(await destination.list()).toEqual(await source.list());
   });
 
-  it('can be looked into with tar and sha256sum alone', async () => {
-    const id = await putSample(here);
+  it('can be inspected with only tar and sha256sum', async () => {
+    const id = await putSample(source);
     const file = join(directory, 'sso.bak');
-    await writeFile(file, exportArchive(here, id));
+    await writeFile(file, exportArchive(source, id));
     const names = execFileSync('tar', ['-tf', file], { encoding: 'utf8' }).trim().split('\n');
     const digests = SAMPLE_TEXTS.map((text) => blobOf(text).digest).sort();
     expect(names).toEqual(['manifest.json', 'manifest.sig', ...digests.map((digest) => `blobs/${digest}`)]);
@@ -97,75 +98,78 @@ describe('a .bak', () => {
     expect(await readdir(join(directory, 'blobs'))).toHaveLength(4);
   });
 
-  it('is the same file whenever it is made', async () => {
-    const id = await putSample(here);
-    const first = await readAll(exportArchive(here, id));
+  it('is reproducible', async () => {
+    const id = await putSample(source);
+    const first = await readAll(exportArchive(source, id));
     await importing(first);
-    expect((await readAll(exportArchive(there, id))).equals(first)).toBe(true);
+    expect((await readAll(exportArchive(destination, id))).equals(first)).toBe(true);
   });
 
-  it('mends what has been damaged in the store', async () => {
-    const id = await putSample(here);
-    const bytes = await readAll(exportArchive(here, id));
+  it('repairs a damaged blob on import', async () => {
+    const id = await putSample(source);
+    const bytes = await readAll(exportArchive(source, id));
     await importing(bytes);
     const { digest } = blobOf(SAMPLE_TEXTS[0]);
     const path = join(directory, 'there/blobs/sha256', digest.slice(0, 2), digest);
     await rm(path);
     await writeFile(path, 'x'.repeat(SAMPLE_TEXTS[0].length));
-    expect((await there.verify(id)).wrong).toHaveLength(1);
+    expect((await destination.verify(id)).wrong).toHaveLength(1);
     await importing(bytes);
-    expect((await there.verify(id)).wrong).toEqual([]);
+    expect((await destination.verify(id)).wrong).toEqual([]);
   });
 
-  it('of a damaged archive has no end', async () => {
-    const id = await putSample(here);
+  it('cannot be imported if it was exported from a damaged archive', async () => {
+    const id = await putSample(source);
     const { digest } = blobOf(SAMPLE_TEXTS[0]);
     const path = join(directory, 'here/blobs/sha256', digest.slice(0, 2), digest);
     await rm(path);
     await writeFile(path, 'x'.repeat(SAMPLE_TEXTS[0].length));
     const file = join(directory, 'x.bak');
-    await expect(writeFile(file, exportArchive(here, id))).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+    await expect(writeFile(file, exportArchive(source, id))).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
     expect(await saidOf(importing(await readFile(file)))).toMatch(/^ARCHIVE_(DAMAGED|INVALID)/);
-    expect(await there.list()).toEqual([]);
-    expect(await saidOf(readAll(exportArchive(here, 'f'.repeat(64))))).toMatch(/^ARCHIVE_MISSING/);
+    expect(await destination.list()).toEqual([]);
+    expect(await saidOf(readAll(exportArchive(source, 'f'.repeat(64))))).toMatch(/^ARCHIVE_MISSING/);
   });
 
-  it('keeps its signature, which is asked for before any blob is stored', async () => {
+  it('keeps its signature, which is checked before any blob is stored', async () => {
     const key = openSigningKey(join(directory, 'ours'));
     const other = openSigningKey(join(directory, 'other'));
     const { bytes } = encodeManifest(sampleManifest());
-    const id = await putSample(here, {}, key.sign(bytes));
-    const file = await readAll(exportArchive(here, id));
+    const id = await putSample(source, {}, key.sign(bytes));
+    const file = await readAll(exportArchive(source, id));
     const trusting = (publicKey: string): ImportOptions => ({
       check: (manifest, signature) => checkSignature(manifest, signature, [publicKey]),
     });
     expect(await saidOf(importing(file, trusting(other.publicKey)))).toMatch(/^ARCHIVE_UNTRUSTED/);
-    expect(await there.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
+    expect(await destination.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
     expect((await importing(file, trusting(key.publicKey))).id).toBe(id);
   });
 
-  it('is refused when it is not the one that was asked for', async () => {
-    const id = await putSample(here);
-    const file = await readAll(exportArchive(here, id));
-    expect(await saidOf(importing(file, { expectedId: 'a'.repeat(64) }))).toMatch(/^ARCHIVE_INVALID.*not aaa/);
+  it('is rejected if it does not have the expected ID', async () => {
+    const id = await putSample(source);
+    const file = await readAll(exportArchive(source, id));
+    await expect(importing(file, { expectedId: 'a'.repeat(64) })).rejects.toMatchObject({
+      code: 'ARCHIVE_INVALID',
+      data: { expected: 'a'.repeat(64), found: id },
+    });
     expect((await importing(file, { expectedId: id })).id).toBe(id);
   });
 
-  it('stops when it is told to', async () => {
-    const id = await putSample(here);
+  it('stops importing when cancelled', async () => {
+    const id = await putSample(source);
     const controller = new AbortController();
-    const bytes = await readAll(exportArchive(here, id));
+    const bytes = await readAll(exportArchive(source, id));
     async function* hanging() {
       yield bytes.subarray(0, -2_000);
       controller.abort();
       await new Promise(() => {});
     }
-    expect(await saidOf(importArchive(there, hanging(), { signal: controller.signal }))).toMatch(/^CANCELLED/);
-    expect(await there.list()).toEqual([]);
+    expect(await saidOf(importArchive(destination, hanging(), { signal: controller.signal }))).toMatch(/^CANCELLED/);
+    expect(await destination.list()).toEqual([]);
   });
 });
 
-describe('a .bak from a stranger', () => {
+describe('an untrusted .bak', () => {
   const rawManifest = (manifest: unknown): [string, Buffer][] => [
     ['manifest.json', Buffer.from(canonicalBytes(manifest))],
     ['manifest.sig', Buffer.from('signed\n')],
@@ -173,37 +177,37 @@ describe('a .bak from a stranger', () => {
   const text = Buffer.from('x');
 
   it.each<[string, (files: [string, Buffer][]) => [string, Buffer][], RegExp]>([
-    ['without a blob', (files) => files.slice(0, -1), /^ARCHIVE_INVALID.*not whole/],
+    ['without a blob', (files) => files.slice(0, -1), /^ARCHIVE_INVALID.*incomplete/],
     ['without a signature', (files) => files.filter(([name]) => name !== 'manifest.sig'), /^ARCHIVE_HOSTILE/],
     ['with its manifest last', (files) => [...files.slice(1), files[0]!], /^ARCHIVE_INVALID/],
     [
-      'with a blob that nobody names',
+      'with an unreferenced blob',
       (files) => [...files, [`blobs/${createHash('sha256').update(text).digest('hex')}`, text]],
-      /^ARCHIVE_HOSTILE.*no manifest/,
+      /^ARCHIVE_HOSTILE.*none of its manifests/,
     ],
     [
-      'with a blob of another name',
+      'with an invalid blob name',
       (files) => [...files.slice(0, 2), ['blobs/x', text], ...files.slice(2)],
-      /^ARCHIVE_HOSTILE.*no manifest/,
+      /^ARCHIVE_HOSTILE.*none of its manifests/,
     ],
     [
-      'with a name that goes up',
+      'with .. in a name',
       (files) => [...files.slice(0, 2), [`blobs/../${'a'.repeat(64)}`, text], ...files.slice(2)],
-      /^ARCHIVE_HOSTILE.*no manifest/,
+      /^ARCHIVE_HOSTILE.*none of its manifests/,
     ],
     ['with a second manifest', (files) => [...files, ['group.json', text]], /^ARCHIVE_HOSTILE/],
     [
-      'with another size of a blob',
-      (files) => put(files, 2, Buffer.concat([files[2]![1], text])),
-      /^ARCHIVE_HOSTILE.*another size/,
+      'with a wrong blob size',
+      (files) => replaceContent(files, 2, Buffer.concat([files[2]![1], text])),
+      /^ARCHIVE_HOSTILE.*size does not match/,
     ],
     [
-      'with another byte in a blob',
-      (files) => put(files, 3, Buffer.from(files[3]![1]).fill('?', 0, 1)),
+      'with a corrupted blob',
+      (files) => replaceContent(files, 3, Buffer.from(files[3]![1]).fill('?', 0, 1)),
       /^ARCHIVE_DAMAGED/,
     ],
     [
-      'with a manifest that is none',
+      'with an invalid manifest',
       () => [
         ['manifest.json', text],
         ['manifest.sig', text],
@@ -221,36 +225,36 @@ describe('a .bak from a stranger', () => {
       () => rawManifest(sampleGroup([{ stack: 'a', archive: 'a'.repeat(64) }])),
       /^ARCHIVE_HOSTILE/,
     ],
-    ['with a signature without end', (files) => put(files, 1, Buffer.alloc(5_000, 0x61)), /^ARCHIVE_HOSTILE/],
-    ['with an empty signature', (files) => put(files, 1, Buffer.alloc(0)), /^ARCHIVE_INVALID/],
+    ['with an oversized signature', (files) => replaceContent(files, 1, Buffer.alloc(5_000, 0x61)), /^ARCHIVE_HOSTILE/],
+    ['with an empty signature', (files) => replaceContent(files, 1, Buffer.alloc(0)), /^ARCHIVE_INVALID/],
     ['that is empty', () => [], /^ARCHIVE_INVALID/],
   ])('%s is refused, and nothing is listed or kept', async (_, change, expected) => {
-    const id = await putSample(here);
-    const bytes = await forged(await readAll(exportArchive(here, id)), change);
-    const said = await saidOf(importing(bytes));
-    expect(said).toMatch(expected);
-    expect(await there.list()).toEqual([]);
-    expect(await readdir(join(directory, 'there/blobs'), { recursive: true }).then(filesOf, () => [])).toEqual([]);
-    for (const text of SAMPLE_TEXTS) expect(await there.hasBlob(blobOf(text).digest)).toBe(false);
+    const id = await putSample(source);
+    const bytes = await repack(await readAll(exportArchive(source, id)), change);
+    const failure = await saidOf(importing(bytes));
+    expect(failure).toMatch(expected);
+    expect(await destination.list()).toEqual([]);
+    expect(await readdir(join(directory, 'there/blobs'), { recursive: true }).then(filterBlobs, () => [])).toEqual([]);
+    for (const text of SAMPLE_TEXTS) expect(await destination.hasBlob(blobOf(text).digest)).toBe(false);
   });
 
-  it('that is not whole takes away what it brought, and nothing that another archive names', async () => {
+  it('that is incomplete has its blobs removed, except those that another archive references', async () => {
     const [shared, own] = ['zstd of the database', 'zstd of the cache'];
-    await here.putBlob(chunksOf(own));
-    for (const store of [here, there]) await store.putBlob(chunksOf(shared));
+    await source.putBlob(chunksOf(own));
+    for (const store of [source, destination]) await store.putBlob(chunksOf(shared));
     const payloads = [payloadOf('data', shared), payloadOf('cache', own)];
-    const known = await putSample(there, { stack: 'pg', project: 'pg', payloads: [payloadOf('data', shared)] });
-    const id = await putSample(here, { payloads });
-    const bytes = await forged(await readAll(exportArchive(here, id)), (files) => files.slice(0, -1));
+    const known = await putSample(destination, { stack: 'pg', project: 'pg', payloads: [payloadOf('data', shared)] });
+    const id = await putSample(source, { payloads });
+    const bytes = await repack(await readAll(exportArchive(source, id)), (files) => files.slice(0, -1));
     expect(await saidOf(importing(bytes))).toMatch(/^ARCHIVE_INVALID/);
-    expect((await there.verify(known)).wrong).toEqual([]);
-    expect(await there.hasBlob(blobOf(own).digest)).toBe(false);
+    expect((await destination.verify(known)).wrong).toEqual([]);
+    expect(await destination.hasBlob(blobOf(own).digest)).toBe(false);
   });
 
-  it('with any one byte changed is refused when its signature is asked for', async () => {
+  it('with any bit flipped is rejected when signatures are checked', async () => {
     const key = openSigningKey(join(directory, 'ours'));
-    const id = await putSample(here, {}, key.sign(encodeManifest(sampleManifest()).bytes));
-    const whole = await readAll(exportArchive(here, id));
+    const id = await putSample(source, {}, key.sign(encodeManifest(sampleManifest()).bytes));
+    const whole = await readAll(exportArchive(source, id));
     const check: ImportOptions['check'] = (bytes, signature) => checkSignature(bytes, signature, [key.publicKey]);
     const places = fc.record({
       at: fc.integer({ min: 0, max: whole.length - 1 }),
@@ -261,36 +265,36 @@ describe('a .bak from a stranger', () => {
         const bytes = Buffer.from(whole);
         bytes[at]! ^= 1 << bit;
         expect(await saidOf(importing(bytes, { check }))).toMatch(/^ARCHIVE_/);
-        expect(await there.list()).toEqual([]);
+        expect(await destination.list()).toEqual([]);
       }),
       { numRuns: 60 },
     );
   });
 
-  it('with another manifest is another archive, which the asked-for id shows', async () => {
-    const id = await putSample(here);
-    const bytes = await forged(await readAll(exportArchive(here, id)), (files) =>
-      put(files, 0, Buffer.from(files[0]![1].toString().replace('sso', 'ssp'))),
+  it('with a changed manifest has a different ID', async () => {
+    const id = await putSample(source);
+    const bytes = await repack(await readAll(exportArchive(source, id)), (files) =>
+      replaceContent(files, 0, Buffer.from(files[0]![1].toString().replace('sso', 'ssp'))),
     );
     expect(await saidOf(importing(bytes, { expectedId: id }))).toMatch(/^ARCHIVE_INVALID/);
     const { id: other } = await importing(bytes);
     expect(other).not.toBe(id);
-    expect((await there.list()).map((one) => one.id)).toEqual([other]);
+    expect((await destination.list()).map((archive) => archive.id)).toEqual([other]);
   });
 
-  it('is refused wherever it is cut', async () => {
-    const bytes = await readAll(exportArchive(here, await putSample(here)));
+  it('is rejected when truncated at any offset', async () => {
+    const bytes = await readAll(exportArchive(source, await putSample(source)));
     for (let end = 0; end < bytes.length; end += 500)
       expect(await saidOf(importing(bytes.subarray(0, end))), String(end)).toMatch(/^ARCHIVE_(INVALID|DAMAGED)/);
-    expect(await there.list()).toEqual([]);
+    expect(await destination.list()).toEqual([]);
   });
 });
 
 describe('a .bkg', () => {
   it('carries a group with its members, each shared blob once', async () => {
-    const { group, pg, sso } = await putGroup(here);
+    const { group, pg, sso } = await putGroup(source);
     const file = join(directory, 'identity.bkg');
-    await writeFile(file, exportArchive(here, group));
+    await writeFile(file, exportArchive(source, group));
     const names = execFileSync('tar', ['-tf', file], { encoding: 'utf8' }).trim().split('\n');
     expect(names.slice(0, 6)).toEqual([
       'group.json',
@@ -303,25 +307,29 @@ describe('a .bkg', () => {
     expect(names).toHaveLength(6 + 5);
     const imported = await importing(await readFile(file));
     expect(imported).toMatchObject({ kind: 'group', id: group, archives: [pg, sso], blobs: 5 });
-    expect((await there.verify(group)).wrong).toEqual([]);
-    expect(await there.list()).toEqual(await here.list());
+    expect((await destination.verify(group)).wrong).toEqual([]);
+    expect(await destination.list()).toEqual(await source.list());
   });
 
   it.each<[string, (files: [string, Buffer][]) => [string, Buffer][], RegExp]>([
     ['without a member', (files) => [...files.slice(0, 4), ...files.slice(6)], /^ARCHIVE_HOSTILE/],
-    ['with members swapped', (files) => put(put(files, 2, files[4]![1]), 4, files[2]![1]), /^ARCHIVE_DAMAGED/],
+    [
+      'with members swapped',
+      (files) => replaceContent(replaceContent(files, 2, files[4]![1]), 4, files[2]![1]),
+      /^ARCHIVE_DAMAGED/,
+    ],
     ['without a blob', (files) => files.slice(0, -1), /^ARCHIVE_INVALID/],
-    ['with an archive as group', (files) => put(files, 0, files[2]![1]), /^ARCHIVE_HOSTILE/],
+    ['with an archive as group', (files) => replaceContent(files, 0, files[2]![1]), /^ARCHIVE_HOSTILE/],
   ])('%s is refused, and nothing is listed', async (_, change, expected) => {
-    const { group } = await putGroup(here);
-    const bytes = await forged(await readAll(exportArchive(here, group)), change);
+    const { group } = await putGroup(source);
+    const bytes = await repack(await readAll(exportArchive(source, group)), change);
     expect(await saidOf(importing(bytes))).toMatch(expected);
-    expect(await there.list()).toEqual([]);
+    expect(await destination.list()).toEqual([]);
   });
 });
 
 describe('a large archive', () => {
-  it('is put, exported and imported with flat memory', () => {
+  it('is stored, exported and imported in constant memory', () => {
     const module = (name: string) => join(import.meta.dirname, '../../..', name);
     const script = `
       const { DirStore } = await import(process.argv[1]);
@@ -341,7 +349,7 @@ describe('a large archive', () => {
       const { wrong } = await there.verify(id);
       console.log(JSON.stringify({ wrong, grownKib: process.resourceUsage().maxRSS - before }));
     `;
-    const said = execFileSync(
+    const output = execFileSync(
       process.execPath,
       [
         '--input-type=module',
@@ -355,7 +363,7 @@ describe('a large archive', () => {
       ],
       { encoding: 'utf8' },
     );
-    const { wrong, grownKib } = JSON.parse(said) as { wrong: unknown[]; grownKib: number };
+    const { wrong, grownKib } = JSON.parse(output) as { wrong: unknown[]; grownKib: number };
     expect(wrong).toEqual([]);
     expect(grownKib, 'KiB for 192 MiB').toBeLessThan(100 * 1024);
   }, 60_000);

@@ -1,4 +1,4 @@
-// A process that stores archives without end until it is killed; says the id of each once it is listed.
+// Stores archives until it is killed, and prints each ID once the archive is listed.
 import { randomBytes } from 'node:crypto';
 import { DirStore } from '../../../src/adapters/archive/dir-store.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
@@ -7,7 +7,7 @@ import { payloadOf, SAMPLE_TEXTS, sampleManifest } from '../../core/archive/samp
 const store = new DirStore({ directory: process.argv[2]! });
 
 async function* chunksOf(text: string): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < text.length; at += 4_096) yield Buffer.from(text.slice(at, at + 4_096));
+  for (let offset = 0; offset < text.length; offset += 4_096) yield Buffer.from(text.slice(offset, offset + 4_096));
 }
 
 for (const text of SAMPLE_TEXTS) await store.putBlob(chunksOf(text));

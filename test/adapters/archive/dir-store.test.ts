@@ -36,8 +36,8 @@ async function putSample(store: DirStore): Promise<string> {
   return await store.putManifest(encodeManifest(sampleManifest()).bytes, 'signed');
 }
 
-describe('the directory', () => {
-  it('holds files that plain tools can check, and that nobody else may read', async () => {
+describe('the store directory', () => {
+  it('contains private files that standard tools can verify', async () => {
     const store = new DirStore({ directory });
     const id = await putSample(store);
     await store.close();
@@ -67,7 +67,7 @@ describe('the directory', () => {
     expect((await stat(join(directory, 'manifests'))).mode & 0o077).toBe(0);
   });
 
-  it('is neither made nor changed by reading', async () => {
+  it('is not created by a read', async () => {
     const absent = join(directory, 'absent');
     const store = new DirStore({ directory: absent });
     expect(await store.list()).toEqual([]);
@@ -75,7 +75,7 @@ describe('the directory', () => {
     await expect(stat(absent)).rejects.toThrow();
   });
 
-  it('is left alone where it holds what is not ours', async () => {
+  it('keeps unknown files during garbage collection', async () => {
     const store = new DirStore({ directory });
     const id = await putSample(store);
     await store.remove(id);
@@ -92,12 +92,13 @@ describe('the directory', () => {
     ]);
   });
 
-  it('does not read through a link, or a manifest larger than any', async () => {
+  it('rejects a symlinked blob and an oversized manifest', async () => {
     const store = new DirStore({ directory });
     const { digest } = await store.putBlob(chunksOf('x'));
     const path = join(directory, 'blobs/sha256', digest.slice(0, 2), digest);
     await rm(path);
-    await symlink('/etc/hostname', path);
+    await writeFile(join(directory, 'outside'), 'x');
+    await symlink(join(directory, 'outside'), path);
     const reading = (async () => {
       for await (const _ of store.readBlob(digest));
     })();
@@ -107,7 +108,7 @@ describe('the directory', () => {
     expect(await store.list()).toMatchObject([{ kind: 'damaged', id }]);
   });
 
-  it('may be on a disk that is only read', async () => {
+  it('can be on a read-only file system', async () => {
     const store = new DirStore({ directory });
     const id = await putSample(store);
     await store.close();
@@ -129,26 +130,26 @@ describe('the directory', () => {
       directory,
       blobOf(SAMPLE_TEXTS[0]).digest,
     ];
-    let said: string;
+    let output: string;
     try {
       const script = `mount --bind "$0" "$0" && mount -o remount,ro,bind "$0" && exec "$@"`;
-      said = execFileSync('unshare', ['--mount', 'sh', '-c', script, directory, ...command], {
+      output = execFileSync('unshare', ['--mount', 'sh', '-c', script, directory, ...command], {
         encoding: 'utf8',
         stdio: 'pipe',
       });
     } catch {
-      // Without the right to mount: at least as somebody who may not write.
+      // Without permission to mount, fall back to read-only directory modes.
       for (const folder of ['', 'blobs', 'manifests', 'incoming']) await chmod(join(directory, folder), 0o500);
-      said = execFileSync(command[0]!, command.slice(1), { encoding: 'utf8' });
+      output = execFileSync(command[0]!, command.slice(1), { encoding: 'utf8' });
       for (const folder of ['', 'blobs', 'manifests', 'incoming']) await chmod(join(directory, folder), 0o700);
     }
-    expect(JSON.parse(said)).toEqual([id, [], true]);
+    expect(JSON.parse(output)).toEqual([id, [], true]);
   });
 });
 
 describe('a full disk', () => {
-  // A limit of the size of files is met as a full disk is: in the midst of a write.
-  it('lists nothing, leaves nothing behind, and says what is missing', async () => {
+  // A file size limit fails in the middle of a write, as a full disk does.
+  it('reports ARCHIVE_NO_SPACE and leaves no partial file', async () => {
     const writer = `
       const { DirStore } = await import(process.argv[1]);
       const store = new DirStore({ directory: process.argv[2] });
@@ -157,19 +158,19 @@ describe('a full disk', () => {
       process.exit();
     `;
     const module = join(import.meta.dirname, '../../../src/adapters/archive/dir-store.ts');
-    const said = execFileSync(
+    const output = execFileSync(
       'prlimit',
       ['--fsize=1000000', process.execPath, '--input-type=module', '-e', writer, module, directory],
       { encoding: 'utf8' },
     );
-    expect(said).toMatch(/^ARCHIVE_NO_SPACE a blob could not be written: no space is left/);
+    expect(output).toMatch(/^ARCHIVE_NO_SPACE /);
     expect(await filesBelow(join(directory, 'blobs'))).toEqual([]);
     expect((await filesBelow(join(directory, 'incoming'))).filter((path) => !path.endsWith('/owner'))).toEqual([]);
     await new DirStore({ directory }).collect();
     expect(await readdir(join(directory, 'incoming'))).toEqual([]);
   });
 
-  it('that is really full is told apart from one that is broken', async () => {
+  it('still allows archives to be verified and removed', async () => {
     const mounted = join(directory, 'small');
     await mkdir(mounted);
     try {
@@ -185,13 +186,13 @@ describe('a full disk', () => {
       }
       expect(await codeOf(store.putBlob(endless()))).toBe('ARCHIVE_NO_SPACE');
       const free = await store.freeBytes();
-      expect(free, 'the part was taken away').toBeGreaterThan(500_000);
+      expect(free, 'the temporary file was removed').toBeGreaterThan(500_000);
       await writeFile(join(mounted, 'filler'), Buffer.alloc(free!)).catch(() => {});
       const more = encodeManifest(
         sampleManifest({ notCaptured: Array.from({ length: 2_000 }, () => 'x'.repeat(400)) }),
       );
       expect(await codeOf(store.putManifest(more.bytes, 'signed'))).toBe('ARCHIVE_NO_SPACE');
-      expect((await store.list()).map((one) => one.id)).toEqual([id]);
+      expect((await store.list()).map((archive) => archive.id)).toEqual([id]);
       expect((await store.verify(id)).wrong).toEqual([]);
       const other = new DirStore({ directory: join(mounted, 'archives') });
       expect(await other.remove(id), 'space can be made').toBe(true);
@@ -212,7 +213,7 @@ describe('a killed writer', () => {
     return child;
   };
 
-  it('leaves every archive that it said was listed, none that is half there, and no blob that nobody needs', async () => {
+  it('leaves every confirmed archive intact, and no partial archive or unreferenced blob', async () => {
     const store = new DirStore({ directory });
     let seen = 0;
     const runOne = async (): Promise<readonly string[]> => {
@@ -228,16 +229,16 @@ describe('a killed writer', () => {
       return text.split('\n').filter((line) => line.length === 64);
     };
     for (let round = 0; round < 2; round++) {
-      const said = await Promise.all([runOne(), runOne(), runOne()]);
+      const confirmed = await Promise.all([runOne(), runOne(), runOne()]);
       const listed = await store.list();
-      for (const one of listed) {
-        expect(one.kind).toBe('archive');
-        expect((await store.verify(one.id)).wrong).toEqual([]);
+      for (const archive of listed) {
+        expect(archive.kind).toBe('archive');
+        expect((await store.verify(archive.id)).wrong).toEqual([]);
       }
-      seen += said.flat().length;
-      // Each third one is removed again by the writer itself.
-      const kept = said.flatMap((ids) => ids.filter((_, index) => (index + 1) % 3 !== 0));
-      expect(listed.map((one) => one.id)).toEqual(expect.arrayContaining(kept));
+      seen += confirmed.flat().length;
+      // The writer itself removes every third archive.
+      const kept = confirmed.flatMap((ids) => ids.filter((_, index) => (index + 1) % 3 !== 0));
+      expect(listed.map((archive) => archive.id)).toEqual(expect.arrayContaining(kept));
       await store.collect();
       expect(await filesBelow(join(directory, 'blobs'))).toHaveLength(listed.length === 0 ? 0 : 3 + listed.length);
       expect(await filesBelow(join(directory, 'incoming'))).toEqual([]);
@@ -246,7 +247,7 @@ describe('a killed writer', () => {
     expect(seen).toBeGreaterThanOrEqual(6);
   }, 60_000);
 
-  it('does not keep others waiting for its lock', async () => {
+  it('does not block other writers with its lock', async () => {
     const child = start();
     await once(child.stdout!, 'data');
     child.kill('SIGKILL');
@@ -256,7 +257,7 @@ describe('a killed writer', () => {
     expect(performance.now() - began).toBeLessThan(10_000);
   });
 
-  it('is told from one that lives in another container, where process numbers mean nothing', async () => {
+  it('is distinguished from a running writer in another PID namespace', async () => {
     const store = new DirStore({ directory });
     const { digest } = await store.putBlob(chunksOf('new'));
     const collector = `
@@ -279,14 +280,14 @@ describe('a killed writer', () => {
     expect(collect()).toEqual({ blobs: 1, sizeBytes: 3 });
   });
 
-  it('is told from one that lives: what that one is writing stays', async () => {
+  it('loses its folder, while a running writer keeps it', async () => {
     const child = start();
     await once(child.stdout!, 'data');
     child.kill('SIGSTOP');
     const store = new DirStore({ directory });
     const before = (await readdir(join(directory, 'incoming'))).length;
     expect(before).toBe(1);
-    // Its folder is cleaned by whoever writes first, were it not alive.
+    // The next write would remove the folder if its owner had exited.
     child.kill('SIGCONT');
     await store.putBlob(chunksOf('other'));
     expect(await readdir(join(directory, 'incoming'))).toHaveLength(2);
@@ -296,7 +297,7 @@ describe('a killed writer', () => {
     expect(await readdir(join(directory, 'incoming'))).toHaveLength(1);
   });
 
-  it('says of an archive that goes while it is read that it is gone, not that it is damaged', async () => {
+  it('reports an archive that is removed during a read as missing, not damaged', async () => {
     const { bytes, id } = encodeManifest(sampleManifest());
     const reads = [bytes, null];
     const work = storedManifest(id, { manifest: async () => reads.shift() ?? null, signature: async () => null });

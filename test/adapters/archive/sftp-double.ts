@@ -1,4 +1,4 @@
-// SFTP double: the server side of SSH and SFTP over a scratch folder, on loopback. `behave` lets a call fail as servers do.
+// An SFTP server on loopback that serves a scratch folder. Tests inject failures through `behave`.
 import { createHash, timingSafeEqual } from 'node:crypto';
 import {
   closeSync,
@@ -28,17 +28,17 @@ const { OPEN_MODE, STATUS_CODE } = ssh2.utils.sftp;
 export interface SftpCall {
   readonly name: string;
   readonly path: string;
-  /** Calls of this name, from 1. */
+  /** How many requests of this type the server has received, including this one. */
   readonly nth: number;
 }
 
-/** `nothing`: a list of no names, which is not its end. */
+/** `nothing` sends an empty batch of directory entries instead of the end of the listing. */
 export type SftpBehaviour = { readonly status: number } | 'cut' | 'hang' | 'nothing' | null;
 
 export class SftpDouble {
   readonly calls: SftpCall[] = [];
   behave: (call: SftpCall) => SftpBehaviour = () => null;
-  /** Else nothing is answered to who asks for it. */
+  /** If false, the server never responds to a request for the SFTP subsystem. */
   offersSftp = true;
   connections = 0;
   readonly hostKey: Buffer;
@@ -96,7 +96,7 @@ export class SftpDouble {
     return `SHA256:${createHash('sha256').update(this.hostKey).digest('base64').replace(/=+$/, '')}`;
   }
 
-  /** On this machine. */
+  /** Maps a remote path to the local scratch folder. */
   pathOf(remote: string): string {
     return join(this.#folder, remote);
   }
@@ -114,11 +114,11 @@ export class SftpDouble {
   #serve(connection: Connection, sftp: SFTPWrapper): void {
     const handles = new Map<number, { readonly fd: number } | { readonly path: string; isRead: boolean }>();
     let next = 0;
-    const of = (handle: Buffer) => handles.get(handle.readUInt32BE(0));
-    const give = (what: { readonly fd: number } | { readonly path: string; isRead: boolean }): Buffer => {
+    const findHandle = (handle: Buffer) => handles.get(handle.readUInt32BE(0));
+    const createHandle = (resource: { readonly fd: number } | { readonly path: string; isRead: boolean }): Buffer => {
       const handle = Buffer.alloc(4);
       handle.writeUInt32BE(next, 0);
-      handles.set(next++, what);
+      handles.set(next++, resource);
       return handle;
     };
     const serve = (name: string, path: string, id: number, work: () => void): void => {
@@ -126,12 +126,12 @@ export class SftpDouble {
       this.#counts.set(name, nth);
       const call = { name, path, nth };
       this.calls.push(call);
-      const how = this.behave(call);
-      if (how === 'hang') return;
+      const behaviour = this.behave(call);
+      if (behaviour === 'hang') return;
       try {
-        if (how === 'cut') connection.end();
-        else if (how === 'nothing') sftp.name(id, [] as never);
-        else if (how !== null) sftp.status(id, how.status);
+        if (behaviour === 'cut') connection.end();
+        else if (behaviour === 'nothing') sftp.name(id, [] as never);
+        else if (behaviour !== null) sftp.status(id, behaviour.status);
         else work();
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
@@ -151,33 +151,33 @@ export class SftpDouble {
         const isNew = (flags & OPEN_MODE.EXCL) !== 0;
         sftp.handle(
           id,
-          give({ fd: openSync(local(path), (flags & OPEN_MODE.WRITE) === 0 ? 'r' : isNew ? 'wx' : 'w') }),
+          createHandle({ fd: openSync(local(path), (flags & OPEN_MODE.WRITE) === 0 ? 'r' : isNew ? 'wx' : 'w') }),
         );
       }),
     );
-    sftp.on('WRITE', (id, handle, at, data) =>
+    sftp.on('WRITE', (id, handle, offset, data) =>
       serve('WRITE', '', id, () => {
-        const known = of(handle);
-        if (!known || !('fd' in known)) return sftp.status(id, STATUS_CODE.FAILURE);
-        writeSync(known.fd, data, 0, data.length, at);
+        const resource = findHandle(handle);
+        if (!resource || !('fd' in resource)) return sftp.status(id, STATUS_CODE.FAILURE);
+        writeSync(resource.fd, data, 0, data.length, offset);
         sftp.status(id, STATUS_CODE.OK);
       }),
     );
-    sftp.on('READ', (id, handle, at, length) =>
+    sftp.on('READ', (id, handle, offset, length) =>
       serve('READ', '', id, () => {
-        const known = of(handle);
-        if (!known || !('fd' in known)) return sftp.status(id, STATUS_CODE.FAILURE);
-        // As servers may, less than was asked for.
+        const resource = findHandle(handle);
+        if (!resource || !('fd' in resource)) return sftp.status(id, STATUS_CODE.FAILURE);
+        // Return fewer bytes than requested, as real servers may.
         const data = Buffer.alloc(Math.min(length, 20_000));
-        const count = readSync(known.fd, data, 0, data.length, at);
+        const count = readSync(resource.fd, data, 0, data.length, offset);
         if (count === 0) sftp.status(id, STATUS_CODE.EOF);
         else sftp.data(id, data.subarray(0, count));
       }),
     );
     sftp.on('CLOSE', (id, handle) =>
       serve('CLOSE', '', id, () => {
-        const known = of(handle);
-        if (known && 'fd' in known) closeSync(known.fd);
+        const resource = findHandle(handle);
+        if (resource && 'fd' in resource) closeSync(resource.fd);
         handles.delete(handle.readUInt32BE(0));
         sftp.status(id, STATUS_CODE.OK);
       }),
@@ -185,18 +185,18 @@ export class SftpDouble {
     sftp.on('OPENDIR', (id, path) =>
       serve('OPENDIR', path, id, () => {
         readdirSync(local(path));
-        sftp.handle(id, give({ path, isRead: false }));
+        sftp.handle(id, createHandle({ path, isRead: false }));
       }),
     );
     sftp.on('READDIR', (id, handle) =>
       serve('READDIR', '', id, () => {
-        const known = of(handle);
-        if (!known || 'fd' in known) return sftp.status(id, STATUS_CODE.FAILURE);
-        if (known.isRead) return sftp.status(id, STATUS_CODE.EOF);
-        known.isRead = true;
-        const names = readdirSync(local(known.path)).flatMap((filename) => {
+        const resource = findHandle(handle);
+        if (!resource || 'fd' in resource) return sftp.status(id, STATUS_CODE.FAILURE);
+        if (resource.isRead) return sftp.status(id, STATUS_CODE.EOF);
+        resource.isRead = true;
+        const names = readdirSync(local(resource.path)).flatMap((filename) => {
           try {
-            const attrs = attrsOf(lstatSync(join(local(known.path), filename)));
+            const attrs = toAttributes(lstatSync(join(local(resource.path), filename)));
             return [{ filename, longname: filename, attrs }];
           } catch {
             return [];
@@ -206,12 +206,14 @@ export class SftpDouble {
         else sftp.name(id, names as never);
       }),
     );
-    sftp.on('LSTAT', (id, path) => serve('LSTAT', path, id, () => sftp.attrs(id, attrsOf(lstatSync(local(path))))));
-    sftp.on('STAT', (id, path) => serve('STAT', path, id, () => sftp.attrs(id, attrsOf(statSync(local(path))))));
+    sftp.on('LSTAT', (id, path) =>
+      serve('LSTAT', path, id, () => sftp.attrs(id, toAttributes(lstatSync(local(path))))),
+    );
+    sftp.on('STAT', (id, path) => serve('STAT', path, id, () => sftp.attrs(id, toAttributes(statSync(local(path))))));
     sftp.on('FSTAT', (id, handle) =>
       serve('FSTAT', '', id, () => {
-        const known = of(handle);
-        if (known && 'fd' in known) sftp.attrs(id, attrsOf(fstatSync(known.fd)));
+        const resource = findHandle(handle);
+        if (resource && 'fd' in resource) sftp.attrs(id, toAttributes(fstatSync(resource.fd)));
         else sftp.status(id, STATUS_CODE.FAILURE);
       }),
     );
@@ -229,7 +231,7 @@ export class SftpDouble {
     );
     sftp.on('RENAME', (id, from, to) =>
       serve('RENAME', to, id, () => {
-        // Version 3 renames over nothing that is there.
+        // In SFTP version 3, a rename fails if the target exists.
         if (statSync(local(to), { throwIfNoEntry: false })) return sftp.status(id, STATUS_CODE.FAILURE);
         renameSync(local(from), local(to));
         sftp.status(id, STATUS_CODE.OK);
@@ -239,7 +241,7 @@ export class SftpDouble {
 }
 
 function keyPair() {
-  // About one key of some hundreds that ssh2 makes it cannot read itself.
+  // ssh2 cannot parse about one in a few hundred of the keys that it generates.
   for (let tries = 1; ; tries++) {
     const pem = ssh2.utils.generateKeyPairSync('ed25519').private;
     const parsed = ssh2.utils.parseKey(pem);
@@ -248,7 +250,7 @@ function keyPair() {
   }
 }
 
-const attrsOf = ({ mode, uid, gid, size, atimeMs, mtimeMs }: Stats) => ({
+const toAttributes = ({ mode, uid, gid, size, atimeMs, mtimeMs }: Stats) => ({
   mode,
   uid,
   gid,

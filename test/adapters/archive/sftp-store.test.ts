@@ -1,4 +1,4 @@
-// The sftp store against a server that fails as servers do. What every store keeps to is in the contract suite.
+// Tests the SFTP store against injected server failures. The behaviour common to all stores is in the contract suite.
 import { createHmac, randomBytes } from 'node:crypto';
 import { readdir, utimes, writeFile } from 'node:fs/promises';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
@@ -12,26 +12,26 @@ import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
 import { PASSWORD, SftpDouble } from './sftp-double.ts';
 import { asks, chunksOf, eachOnDouble, faultOf, putArchives, readAll, sftpPlaceOf } from './store-fixture.ts';
 
-const PATIENCE = { tries: 3, deadlineMs: 700, pauseMs: 2 };
+const RETRY = { tries: 3, deadlineMs: 700, pauseMs: 2 };
 
 describe('the sftp store', () => {
-  const bench = eachOnDouble(SftpDouble.start);
+  const fixture = eachOnDouble(SftpDouble.start);
   let double: SftpDouble;
   beforeEach(() => {
-    double = bench.double;
+    double = fixture.double;
   });
 
   const open = (change: Partial<SftpPlace> = {}, more: { maxKeys?: number } = {}): RemoteStore => {
-    const objects = new SftpObjects({ place: sftpPlaceOf(double, change), patience: PATIENCE, ...more });
-    return bench.keep(new RemoteStore({ objects, patience: PATIENCE }));
+    const objects = new SftpObjects({ place: sftpPlaceOf(double, change), patience: RETRY, ...more });
+    return fixture.keep(new RemoteStore({ objects, patience: RETRY }));
   };
 
-  const partsLeft = async (): Promise<readonly string[]> =>
+  const listTempFiles = async (): Promise<readonly string[]> =>
     (await readdir(double.pathOf('/archives'), { recursive: true }).catch(() => [])).filter((name) =>
       name.endsWith('.part'),
     );
 
-  it('takes no note away that is not in place yet, and one that was left so after days', async () => {
+  it('collects the temporary file of a marker only after a week', async () => {
     const store = open();
     await store.collect();
     let held = 0;
@@ -40,22 +40,22 @@ describe('the sftp store', () => {
     const writing = store.putBlob(chunksOf('of a volume'));
     await vi.waitUntil(() => held > 0);
     await open().collect();
-    const [part = '', ...others] = await partsLeft();
+    const [part = '', ...others] = await listTempFiles();
     expect(others).toEqual([]);
     await writing;
     await store.close();
-    // As one that was killed there leaves it.
+    // Recreate the file, as a killed writer would have left it.
     const left = double.pathOf(`/archives/${part}`);
     await writeFile(left, '{}');
     await open().collect();
-    expect(await partsLeft()).toEqual([part]);
+    expect(await listTempFiles()).toEqual([part]);
     const before = Date.now() / 1000 - 8 * 86_400;
     await utimes(left, before, before);
     await open().collect();
-    expect(await partsLeft()).toEqual([]);
+    expect(await listTempFiles()).toEqual([]);
   });
 
-  it('talks to no server that shows another key than the known one, and names the key that it saw', async () => {
+  it('rejects an unknown host key and reports its fingerprint', async () => {
     const store = open({ hostKeys: async () => pinnedKey(`SHA256:${'A'.repeat(43)}`) });
     const fault = await faultOf(store.list());
     expect(fault.code).toBe('ARCHIVE_DENIED');
@@ -63,20 +63,20 @@ describe('the sftp store', () => {
     expect(double.calls).toEqual([]);
   });
 
-  it('takes a server by its line in known_hosts, and no other', async () => {
+  it('accepts only a host key that known_hosts lists', async () => {
     const line = `[127.0.0.1]:${double.port} ssh-ed25519 ${double.hostKey.toString('base64')}`;
-    const of = (text: string) => async () => {
+    const trustKnownHosts = (text: string) => async () => {
       const keys = knownHostKeys(text, '127.0.0.1', double.port);
       if (keys === null) throw new Fault('ARCHIVE_DENIED', 'unknown host');
       return keys;
     };
-    expect(await open({ hostKeys: of(`# mine\n${line}\n`) }).list()).toEqual([]);
+    expect(await open({ hostKeys: trustKnownHosts(`# mine\n${line}\n`) }).list()).toEqual([]);
     const other = line.replace(/AAAA[^ ]{20}/, (key) => `${key.slice(0, -1)}${key.endsWith('A') ? 'B' : 'A'}`);
     for (const text of [other, `@revoked ${line}\n${line}`, line.replace('127.0.0.1', '127.0.0.2')])
-      expect((await faultOf(open({ hostKeys: of(text) }).list())).code, text).toBe('ARCHIVE_DENIED');
+      expect((await faultOf(open({ hostKeys: trustKnownHosts(text) }).list())).code, text).toBe('ARCHIVE_DENIED');
   });
 
-  it('logs in by key or by password, and says neither when it is refused', async () => {
+  it('logs in with a key or password, and does not leak a rejected one', async () => {
     expect(await open({ login: async () => ({ password: PASSWORD }) }).list()).toEqual([]);
     const fault = await faultOf(open({ login: async () => ({ password: 'a wrong one of mine' }) }).list());
     expect(fault.code).toBe('ARCHIVE_DENIED');
@@ -84,16 +84,16 @@ describe('the sftp store', () => {
     expect((await faultOf(open({ login: async () => ({ privateKey: 'no key' }) }).list())).code).toBe('ARCHIVE_DENIED');
   });
 
-  it('says that nobody answers', async () => {
+  it('reports a refused connection', async () => {
     const store = open();
     await double.stop();
     const fault = await faultOf(store.list());
     expect(fault.code).toBe('ARCHIVE_UNREACHABLE');
     expect(fault.message).toContain('ECONNREFUSED');
-    bench.double = await SftpDouble.start();
+    fixture.double = await SftpDouble.start();
   });
 
-  it('leaves nothing in place when the connection is cut in the middle of a write, and takes it all the next time', async () => {
+  it('fails an upload when the connection drops, and reconnects for the next one', async () => {
     const store = open();
     const content = randomBytes(900_000);
     double.behave = ({ name, nth }) => (name === 'WRITE' && nth === 12 ? 'cut' : null);
@@ -103,16 +103,16 @@ describe('the sftp store', () => {
     expect(double.connections).toBe(2);
   });
 
-  it('writes nothing of one file into another after a connection was lost', async () => {
+  it('does not mix up file handles after a reconnect', async () => {
     const store = open();
     const contents = Array.from({ length: 4 }, () => randomBytes(700_000));
     let writes = 0;
     double.behave = ({ name }) => (name === 'WRITE' && ++writes === 30 ? 'cut' : null);
-    const ended = await Promise.allSettled(contents.map((content) => store.putBlob(chunksOf(content))));
+    const results = await Promise.allSettled(contents.map((content) => store.putBlob(chunksOf(content))));
     double.behave = () => null;
-    for (const [at, one] of ended.entries())
-      if (one.status === 'fulfilled')
-        expect((await readAll(store.readBlob(one.value.digest))).equals(contents[at]!)).toBe(true);
+    for (const [index, result] of results.entries())
+      if (result.status === 'fulfilled')
+        expect((await readAll(store.readBlob(result.value.digest))).equals(contents[index]!)).toBe(true);
     for (const content of contents) {
       const { digest } = await store.putBlob(chunksOf(content));
       expect((await readAll(store.readBlob(digest))).equals(content)).toBe(true);
@@ -120,18 +120,18 @@ describe('the sftp store', () => {
   });
 
   it.each([
-    ['a failure without a reason, as of a full disk', 4, 'ARCHIVE_FAILED', 'full disk'],
+    ['a generic failure, such as a full disk,', 4, 'ARCHIVE_FAILED', 'full disk'],
     ['no permission', 3, 'ARCHIVE_DENIED', ''],
-  ])('tells %s while writing, and leaves nothing of it', async (_, status, code, words) => {
+  ])('reports %s during a write and removes the temporary file', async (_, status, code, phrase) => {
     const store = open();
     await store.release([(await store.putBlob(chunksOf('first'))).digest]);
-    // The note of the writer is small; the blob is what does not fit.
+    // Let the small writer marker succeed, so that the blob is the write that fails.
     double.behave = ({ name, nth }) => (name === 'WRITE' && nth > 6 ? { status } : null);
     const fault = await faultOf(store.putBlob(chunksOf(randomBytes(400_000))));
     expect(fault.code).toBe(code);
-    expect(fault.message).toContain(words);
+    expect(fault.message).toContain(phrase);
     double.behave = () => null;
-    expect(await partsLeft()).toEqual([]);
+    expect(await listTempFiles()).toEqual([]);
   });
 
   it.each([
@@ -139,14 +139,14 @@ describe('the sftp store', () => {
     ['a failure', { status: 4 }, 'ARCHIVE_FAILED'],
     ['a cut connection', 'cut', 'ARCHIVE_UNREACHABLE'],
     ['silence', 'hang', 'ARCHIVE_UNREACHABLE'],
-  ] as const)('never takes %s for something that is not there', async (_, how, code) => {
+  ] as const)('does not mistake %s for a missing file', async (_, behaviour, code) => {
     const store = open();
     const { digest } = await store.putBlob(chunksOf('there'));
-    double.behave = ({ name }) => (/LSTAT|OPENDIR|OPEN|READ/.test(name) ? how : null);
+    double.behave = ({ name }) => (/LSTAT|OPENDIR|OPEN|READ/.test(name) ? behaviour : null);
     for (const work of asks(store, digest)) expect((await faultOf(work())).code).toBe(code);
   });
 
-  it('goes on where a read broke off', async () => {
+  it('resumes an interrupted download', async () => {
     const store = open();
     const content = randomBytes(8_000_000);
     const { digest } = await store.putBlob(chunksOf(content));
@@ -155,7 +155,7 @@ describe('the sftp store', () => {
     expect(double.connections).toBeGreaterThan(2);
   });
 
-  it('refuses a list that is longer than any store has, rather than hold it or a part of it', async () => {
+  it('rejects a listing that exceeds the key limit', async () => {
     const store = open();
     await putArchives(store, 4);
     const fault = await faultOf(open({}, { maxKeys: 7 }).list());
@@ -163,31 +163,31 @@ describe('the sftp store', () => {
     expect(await open({}, { maxKeys: 8 }).list()).toHaveLength(4);
   });
 
-  it('gives up a list of nothing that does not end, and asks no further', async () => {
+  it('stops a listing that returns empty batches forever', async () => {
     const store = open();
     await putArchives(store, 1);
     double.behave = ({ name }) => (name === 'READDIR' ? 'nothing' : null);
     expect(await faultOf(store.list())).toMatchObject({
       code: 'ARCHIVE_FAILED',
-      message: expect.stringContaining('holds nothing and has no end'),
+      message: expect.stringContaining('empty responses'),
     });
-    const asked = double.calls.length;
+    const callCount = double.calls.length;
     await new Promise((resolve) => setTimeout(resolve, 200));
-    expect(double.calls).toHaveLength(asked);
+    expect(double.calls).toHaveLength(callCount);
     double.behave = ({ name, nth }) => (name === 'READDIR' && nth % 2 === 0 ? 'nothing' : null);
     expect(await store.list()).toHaveLength(1);
   });
 
-  it('gives up a server that lets it in and offers nothing, and goes on with one that does', async () => {
+  it('times out when the server never starts SFTP, and recovers when it does', async () => {
     double.offersSftp = false;
     const store = open();
     expect((await faultOf(store.list())).code).toBe('ARCHIVE_UNREACHABLE');
     double.offersSftp = true;
-    await new Promise((resolve) => setTimeout(resolve, PATIENCE.deadlineMs));
+    await new Promise((resolve) => setTimeout(resolve, RETRY.deadlineMs));
     expect(await store.list()).toEqual([]);
   });
 
-  it('lists no archive whose manifest did not get through', async () => {
+  it('lists no archive whose manifest upload failed', async () => {
     const store = open();
     for (const text of SAMPLE_TEXTS) await store.putBlob(chunksOf(text));
     double.behave = ({ name, path }) => (name === 'RENAME' && path.endsWith('.json') ? 'cut' : null);
@@ -230,7 +230,7 @@ describe('known hosts', () => {
     expect(keys?.isKnown(randomBytes(51)) ?? false).toBe(false);
   });
 
-  it('ask for the kinds of keys that are known, and never for an RSA signature by SHA-1', () => {
+  it('negotiate only the known key types, and never RSA with SHA-1', () => {
     const keys = knownHostKeys(`h ssh-rsa ${key}\nh ssh-ed25519 ${randomBytes(51).toString('base64')}`, 'h', 22);
     expect(keys?.types).toEqual(['rsa-sha2-512', 'rsa-sha2-256', 'ssh-ed25519']);
   });

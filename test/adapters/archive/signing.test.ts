@@ -15,7 +15,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-const codeOf = (work: () => unknown): string => {
+const describeFailure = (work: () => unknown): string => {
   try {
     work();
   } catch (error) {
@@ -26,7 +26,7 @@ const codeOf = (work: () => unknown): string => {
 const BYTES = Buffer.from('{"format":"windlass-archive"}');
 
 describe('the signing key', () => {
-  it('is made once, for its owner alone, and is the same afterwards', async () => {
+  it('is created once with mode 600 and then reused', async () => {
     const state = join(directory, 'state');
     const first = openSigningKey(state);
     expect(await readdir(state)).toEqual(['archive-signing.pem']);
@@ -60,8 +60,8 @@ describe('the signing key', () => {
   });
 
   it.each([
-    ['others may read', async (path: string) => chmod(path, 0o640), 'may be read by others (mode 640)'],
-    ['is no key', async (path: string) => writeFile(path, 'words'), 'does not hold a private key'],
+    ['others may read', async (path: string) => chmod(path, 0o640), 'mode 640'],
+    ['is not a key', async (path: string) => writeFile(path, 'text'), 'private key'],
     [
       'is of another kind',
       async (path: string) =>
@@ -69,36 +69,34 @@ describe('the signing key', () => {
           path,
           generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ format: 'pem', type: 'pkcs8' }),
         ),
-      'is no ed25519 key',
+      'an ed25519',
     ],
-    ['is a folder', async (path: string) => rm(path).then(() => execFileSync('mkdir', [path])), 'is not a file'],
-  ])('that %s is refused, and not made anew', async (_, spoil, words) => {
+    ['is a folder', async (path: string) => rm(path).then(() => execFileSync('mkdir', [path])), 'regular file'],
+  ])('that %s is rejected and not replaced', async (_, corrupt, phrase) => {
     openSigningKey(directory);
-    await spoil(join(directory, 'archive-signing.pem'));
-    const said = codeOf(() => openSigningKey(directory));
-    expect(said).toMatch(/^SIGNING_KEY_WRONG/);
-    expect(said).toContain(words);
+    await corrupt(join(directory, 'archive-signing.pem'));
+    const failure = describeFailure(() => openSigningKey(directory));
+    expect(failure).toMatch(/^SIGNING_KEY_WRONG/);
+    expect(failure).toContain(phrase);
   });
 });
 
 describe('a signature', () => {
-  it('says whose it is, and is refused when that key is not trusted', () => {
+  it('identifies its signer, and is rejected if that key is not trusted', () => {
     const [ours, theirs] = [openSigningKey(join(directory, 'a')), openSigningKey(join(directory, 'b'))];
     const signature = theirs.sign(BYTES);
     expect(checkSignature(BYTES, signature, [ours.publicKey, theirs.publicKey])).toBe(theirs.publicKey);
     expect(checkSignature(BYTES, signature, null)).toBe(theirs.publicKey);
-    expect(codeOf(() => checkSignature(BYTES, signature, [ours.publicKey]))).toContain(
-      `not trusted here (${theirs.keyId})`,
-    );
-    expect(codeOf(() => checkSignature(BYTES, signature, []))).toMatch(/^ARCHIVE_UNTRUSTED/);
+    expect(describeFailure(() => checkSignature(BYTES, signature, [ours.publicKey]))).toContain(theirs.keyId);
+    expect(describeFailure(() => checkSignature(BYTES, signature, []))).toMatch(/^ARCHIVE_UNTRUSTED/);
   });
 
   it.each<[string, (line: string) => string]>([
     ['is empty', () => ''],
-    ['has no end', (line) => line.trimEnd()],
-    ['has something behind it', (line) => `${line}x`],
+    ['has no final newline', (line) => line.trimEnd()],
+    ['has trailing data', (line) => `${line}x`],
     ['names another kind', (line) => line.replace('ed25519', 'rsa')],
-    ['is cut', (line) => `${line.slice(0, -5)}\n`],
+    ['is truncated', (line) => `${line.slice(0, -5)}\n`],
     [
       'has another key',
       (line) => line.replace(/ed25519 ./, (head) => (head.endsWith('A') ? 'ed25519 B' : 'ed25519 A')),
@@ -108,11 +106,11 @@ describe('a signature', () => {
   ])('that %s is refused', (_, change) => {
     const signature = openSigningKey(directory).sign(BYTES);
     expect(change(signature)).not.toBe(signature);
-    expect(codeOf(() => checkSignature(BYTES, change(signature), null))).toMatch(/^ARCHIVE_UNTRUSTED/);
+    expect(describeFailure(() => checkSignature(BYTES, change(signature), null))).toMatch(/^ARCHIVE_UNTRUSTED/);
   });
 
   it('of other bytes is refused', () => {
     const signature = openSigningKey(directory).sign(BYTES);
-    expect(codeOf(() => checkSignature(Buffer.from(`${BYTES} `), signature, null))).toMatch(/does not fit/);
+    expect(describeFailure(() => checkSignature(Buffer.from(`${BYTES} `), signature, null))).toMatch(/does not match/);
   });
 });

@@ -1,4 +1,4 @@
-// What the tests of archive stores have in common: bytes in and out, what was thrown, and the doubles with their places.
+// Shared fixtures for archive store tests: streams, error capture and test servers.
 import { afterEach, beforeEach } from 'vitest';
 import type { RemoteStore } from '../../../src/adapters/archive/remote-store.ts';
 import type { S3Config } from '../../../src/adapters/archive/s3-client.ts';
@@ -15,7 +15,7 @@ export async function* chunksOf(...chunks: (string | Uint8Array)[]): AsyncGenera
   for (const chunk of chunks) yield Buffer.from(chunk as string);
 }
 
-/** So many, of the same blobs. */
+/** Stores `count` archives that share the same blobs. */
 export async function putArchives(store: ArchiveStore, count: number): Promise<void> {
   for (const text of SAMPLE_TEXTS) await store.putBlob(chunksOf(text));
   for (let madeAtMs = 1; madeAtMs <= count; madeAtMs++)
@@ -34,32 +34,32 @@ const thrownBy = (work: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-/** Throws when it is none. */
+/** Returns the Fault that `work` rejects with, and throws on any other outcome. */
 export async function faultOf(work: Promise<unknown>): Promise<Fault> {
   const error = await thrownBy(work);
   if (error instanceof Fault) return error;
-  throw new Error(`no Fault but ${String(error)}`);
+  throw new Error(`expected a Fault, but got ${String(error)}`);
 }
 
-/** Of what is no Fault its words; `null` when nothing was thrown. */
+/** Returns the Fault's code, the text of any other error, or 'null' if `work` succeeds. */
 export async function codeOf(work: Promise<unknown>): Promise<string> {
   const error = await thrownBy(work);
   return error instanceof Fault ? error.code : String(error);
 }
 
-/** The same, and what the Fault says. */
+/** Works like `catchFaultCode`, but appends the Fault's message. */
 export async function saidOf(work: Promise<unknown>): Promise<string> {
   const error = await thrownBy(work);
   return error instanceof Fault ? `${error.code} ${error.message}` : String(error);
 }
 
 interface Double {
-  /** Behaves as a good server from now on. */
+  /** Stops injecting failures. */
   calm(): void;
   stop(): Promise<void>;
 }
 
-/** A server for each test of the suite around it, and the stores that are opened on it; both are gone after the test. */
+/** Starts a server for each test of the enclosing suite, and closes it and the registered stores afterwards. */
 export function eachOnDouble<D extends Double>(start: () => Promise<D>) {
   let double: D | null = null;
   const opened: RemoteStore[] = [];
@@ -73,7 +73,7 @@ export function eachOnDouble<D extends Double>(start: () => Promise<D>) {
   });
   return {
     get double(): D {
-      if (double === null) throw new Error('there is no server before the test begins');
+      if (double === null) throw new Error('the server is available only during a test');
       return double;
     },
     set double(other: D) {
@@ -107,7 +107,7 @@ export const sftpPlaceOf = (double: SftpDouble, change: Partial<SftpPlace> = {})
   ...change,
 });
 
-/** Everything that only asks. */
+/** Returns one call for each read-only operation of a store. */
 export const asks = (
   store: {
     hasBlob(digest: string): Promise<boolean>;

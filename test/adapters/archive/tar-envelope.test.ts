@@ -20,7 +20,7 @@ const readBack = async (...chunks: Uint8Array[]): Promise<Record<string, Buffer>
   for await (const file of readEnvelope(chunksOf(...chunks))) found[file.name] = await readAll(file.content);
   return found;
 };
-const codeOf = async (work: Promise<unknown>): Promise<string> => {
+const describeFailure = async (work: Promise<unknown>): Promise<string> => {
   const error = await work.then(
     () => null,
     (error: unknown) => error,
@@ -36,15 +36,15 @@ const SAMPLE = {
 };
 
 describe('the envelope', () => {
-  it('gives back what was put in, however the stream is cut', async () => {
+  it('round-trips files regardless of chunk boundaries', async () => {
     const bytes = await written(SAMPLE);
     await fc.assert(
       fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 2_000 }), { minLength: 1, maxLength: 20 }), async (cuts) => {
         const chunks: Uint8Array[] = [];
-        for (let at = 0, turn = 0; at < bytes.length; turn++) {
-          const end = at + cuts[turn % cuts.length]!;
-          chunks.push(bytes.subarray(at, end));
-          at = end;
+        for (let offset = 0, turn = 0; offset < bytes.length; turn++) {
+          const end = offset + cuts[turn % cuts.length]!;
+          chunks.push(bytes.subarray(offset, end));
+          offset = end;
         }
         expect(await readBack(...chunks)).toEqual(SAMPLE);
       }),
@@ -52,11 +52,11 @@ describe('the envelope', () => {
     );
   });
 
-  it('is the same for the same files', async () => {
+  it('is reproducible', async () => {
     expect((await written(SAMPLE)).equals(await written(SAMPLE))).toBe(true);
   });
 
-  it('is filled up by other tools, which is no harm', async () => {
+  it('accepts the zero padding that other tools add', async () => {
     expect(await readBack(await written(SAMPLE), Buffer.alloc(8_192))).toEqual(SAMPLE);
   });
 
@@ -83,14 +83,14 @@ describe('the envelope', () => {
     ]);
   });
 
-  it.each([4, 6])('does not end well when a content of 5 bytes has %i', async (length) => {
-    async function* wrong(): AsyncGenerator<EnvelopeFile> {
+  it.each([4, 6])('fails when a file declared as 5 bytes has %i', async (length) => {
+    async function* missized(): AsyncGenerator<EnvelopeFile> {
       yield { name: 'a', sizeBytes: 5, content: chunksOf(Buffer.alloc(length)) };
     }
-    expect(await codeOf(readAll(writeEnvelope(wrong())))).toMatch(/^ARCHIVE_DAMAGED/);
+    expect(await describeFailure(readAll(writeEnvelope(missized())))).toMatch(/^ARCHIVE_DAMAGED/);
   });
 
-  it('ends the source when it is left early', async () => {
+  it('closes the source when the consumer stops early', async () => {
     let isEnded = false;
     const bytes = await written(SAMPLE);
     async function* source() {
@@ -106,11 +106,11 @@ describe('the envelope', () => {
   });
 });
 
-describe('an envelope from a stranger', () => {
-  /** Changes a header and makes its sum right again. */
-  const forged = async (change: (header: Buffer) => void, at = 0): Promise<Buffer> => {
+describe('an untrusted envelope', () => {
+  /** Changes a header and recomputes its checksum. */
+  const forged = async (change: (header: Buffer) => void, offset = 0): Promise<Buffer> => {
     const bytes = await written(SAMPLE);
-    const header = bytes.subarray(at, at + 512);
+    const header = bytes.subarray(offset, offset + 512);
     change(header);
     header.fill(' ', 148, 156);
     const sum = header.reduce((total, byte) => total + byte, 0);
@@ -139,45 +139,45 @@ describe('an envelope from a stranger', () => {
     ['a target', (header) => header.write('usr', 157), 'HOSTILE'],
     ['a negative size', (header) => header.write('-0000000001\0', 124), 'HOSTILE'],
     ['a size in base 256', (header) => header.writeUInt8(0x80, 124), 'HOSTILE'],
-    ['a size without end', (header) => header.write('77777777777\0', 124), 'INVALID the archive ends too early'],
+    ['a huge size', (header) => header.write('77777777777\0', 124), 'INVALID .*truncated'],
     ['another format', (header) => header.write('ustar  \0', 257), 'INVALID'],
-    ['the name of a file before it', named('blobs/abc'), 'HOSTILE the archive has blobs/abc twice'],
-  ])('with %s is refused', async (what, change, code) => {
-    const at = what.startsWith('the name') ? 1024 + 512 + 1536 : 0;
-    expect(await codeOf(readBack(await forged(change, at)))).toMatch(new RegExp(`^ARCHIVE_${code}`));
+    ['the name of a file before it', named('blobs/abc'), 'HOSTILE .*blobs/abc twice'],
+  ])('with %s is refused', async (title, change, code) => {
+    const offset = title.startsWith('the name') ? 1024 + 512 + 1536 : 0;
+    expect(await describeFailure(readBack(await forged(change, offset)))).toMatch(new RegExp(`^ARCHIVE_${code}`));
   });
 
-  it('that goes up inside of a plain name writes nothing, since names are never paths', async () => {
-    // `..` is made of letters that a name may have: whoever reads compares the whole name with those that it expects.
+  it('may have .. inside a name, because names are never used as paths', async () => {
+    // The importer compares each whole name with the names that it expects.
     expect(Object.keys(await readBack(await forged(named('blobs/../x'))))).toContain('blobs/../x');
   });
 
   it('is refused when a bit of a header is changed', async () => {
     const bytes = await written(SAMPLE);
     bytes[3]! ^= 1;
-    expect(await codeOf(readBack(bytes))).toMatch(/^ARCHIVE_INVALID.*wrong sum/);
+    expect(await describeFailure(readBack(bytes))).toMatch(/^ARCHIVE_INVALID.*checksum/);
   });
 
-  it('is refused wherever it is cut', async () => {
+  it('is rejected when truncated at any offset', async () => {
     const bytes = await written(SAMPLE);
     for (let end = 0; end < bytes.length; end += 256)
-      expect(await codeOf(readBack(bytes.subarray(0, end))), String(end)).toMatch(/^ARCHIVE_INVALID/);
-    expect(await codeOf(readBack(bytes.subarray(0, -1)))).toMatch(/^ARCHIVE_INVALID/);
+      expect(await describeFailure(readBack(bytes.subarray(0, end))), String(end)).toMatch(/^ARCHIVE_INVALID/);
+    expect(await describeFailure(readBack(bytes.subarray(0, -1)))).toMatch(/^ARCHIVE_INVALID/);
   });
 
-  it('is refused with something between its files or behind its end', async () => {
+  it('is rejected with data between its files or after its end marker', async () => {
     const bytes = await written(SAMPLE);
     const between = Buffer.from(bytes);
     between[512 + 2] = 1;
-    expect(await codeOf(readBack(between))).toMatch(/^ARCHIVE_HOSTILE.*between/);
-    expect(await codeOf(readBack(bytes, Buffer.from('x')))).toMatch(/^ARCHIVE_HOSTILE.*behind/);
-    expect(await codeOf(readBack(bytes, Buffer.alloc(100_000)))).toMatch(/^ARCHIVE_HOSTILE.*behind/);
-    expect(await codeOf(readBack(bytes, await written(SAMPLE)))).toMatch(/^ARCHIVE_HOSTILE.*behind/);
+    expect(await describeFailure(readBack(between))).toMatch(/^ARCHIVE_HOSTILE.*between/);
+    expect(await describeFailure(readBack(bytes, Buffer.from('x')))).toMatch(/^ARCHIVE_HOSTILE.*after its end/);
+    expect(await describeFailure(readBack(bytes, Buffer.alloc(100_000)))).toMatch(/^ARCHIVE_HOSTILE.*after its end/);
+    expect(await describeFailure(readBack(bytes, await written(SAMPLE)))).toMatch(/^ARCHIVE_HOSTILE.*after its end/);
   });
 
-  it.each(['words', '', '\x28\xb5\x2f\xfd'.repeat(200)])('that is none is refused: %j', async (text) => {
-    expect(await codeOf(readBack(Buffer.from(text.padEnd(600), 'latin1')))).toMatch(
-      /^ARCHIVE_INVALID this is no archive of Windlass/,
+  it.each(['words', '', '\x28\xb5\x2f\xfd'.repeat(200)])('that is not a tar is rejected: %j', async (text) => {
+    expect(await describeFailure(readBack(Buffer.from(text.padEnd(600), 'latin1')))).toMatch(
+      /^ARCHIVE_INVALID .*backups export/,
     );
   });
 });

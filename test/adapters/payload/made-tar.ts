@@ -1,4 +1,4 @@
-// Tars made by hand, honest and hostile ones: every field as the test wants it.
+// Builds valid and malicious tars, with full control over every header field.
 import { Buffer } from 'node:buffer';
 
 export interface MadeEntry {
@@ -11,7 +11,7 @@ export interface MadeEntry {
   readonly mtime?: number;
   readonly link?: string;
   readonly content?: string | Buffer;
-  /** What the header says, whatever the content is. */
+  /** Overrides the size in the header, regardless of the content. */
   readonly size?: number;
   readonly pax?: Readonly<Record<string, string>> | readonly (readonly [string, string | Buffer])[];
 }
@@ -45,14 +45,14 @@ export function blocksOf(entry: MadeEntry): Buffer[] {
   const head = headerOf(entry, name.subarray(0, 100), link.subarray(0, 100), entry.size ?? content.length);
   const body = [head, content, padding(content.length)];
   if (records.length === 0) return body;
-  const extended = Buffer.concat(records.map(([key, value]) => recordOf(key, Buffer.from(value))));
+  const extended = Buffer.concat(records.map(([key, value]) => buildPaxRecord(key, Buffer.from(value))));
   const extendedHead = headerOf({ path: '', type: 'x' }, Buffer.from('pax'), Buffer.alloc(0), extended.length);
   return [extendedHead, extended, padding(extended.length), ...body];
 }
 
 export const padding = (size: number): Buffer => Buffer.alloc((512 - (size % 512)) % 512);
 
-function recordOf(key: string, value: Buffer): Buffer {
+function buildPaxRecord(key: string, value: Buffer): Buffer {
   const rest = Buffer.concat([Buffer.from(` ${key}=`), value, Buffer.from('\n')]);
   let length = rest.length + 1;
   while (String(length).length + rest.length !== length) length = String(length).length + rest.length;
@@ -61,8 +61,8 @@ function recordOf(key: string, value: Buffer): Buffer {
 
 export function headerOf(entry: MadeEntry, name: Buffer, link: Buffer, size: number): Buffer {
   const header = Buffer.alloc(512);
-  const octal = (value: number, at: number, width: number) =>
-    header.write(value.toString(8).padStart(width - 1, '0'), at, 'latin1');
+  const octal = (value: number, offset: number, width: number) =>
+    header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
   name.copy(header, 0);
   octal(entry.mode ?? 0o644, 100, 8);
   octal(entry.uid ?? 0, 108, 8);

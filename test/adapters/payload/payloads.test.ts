@@ -1,5 +1,5 @@
-// Payloads without an engine: a socket answers what an engine would say of its volumes, tar is the real one or a script that misbehaves.
-// What only a real engine can show (helper containers, owners, setuid) is in test/integration/payload.test.ts.
+// Tests payloads against a fake Docker API, with the real tar or a script that simulates its failures. Helper
+// containers, owners and setuid bits need a real engine; see test/integration/payload.test.ts.
 import { createHash, randomBytes } from 'node:crypto';
 import {
   chmodSync,
@@ -20,7 +20,7 @@ import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openPayloads, type PayloadsOptions } from '../../../src/adapters/payload/payloads.ts';
 import { type Programs, type RunInput, run, spawnStream } from '../../../src/adapters/process/run.ts';
 import { TarListing } from '../../../src/core/archive/tar-listing.ts';
@@ -40,7 +40,7 @@ interface FakeVolume {
   readonly CreatedAt: string;
 }
 
-/** An engine that knows volumes and nothing else. */
+/** A Docker API that implements little more than volumes. */
 class FakeEngine {
   readonly dir = realpathSync(mkdtempSync(join(tmpdir(), 'wlt-payload-')));
   readonly volumes = new Map<string, FakeVolume>();
@@ -57,7 +57,7 @@ class FakeEngine {
       request.on('end', () => {
         const path = (request.url ?? '').replace(/^\/v[\d.]+/, '').replace(/\?.*/, '');
         if (request.method !== 'GET') this.calls.push(`${request.method} ${path}`);
-        // Of the helper of the engine's archive API: it begins, and says no more.
+        // The archive API starts its response and then stalls.
         if (path.endsWith('/archive')) return void answer.writeHead(200).write('tar');
         const [status, body] = this.#answer(request.method ?? '', path, Buffer.concat(chunks).toString());
         answer.writeHead(status, { 'content-type': 'application/json' }).end(body === null ? '' : JSON.stringify(body));
@@ -104,12 +104,12 @@ class FakeEngine {
       ];
     }
     if (path === '/volumes/create') {
-      const asked = JSON.parse(body) as {
+      const volume = JSON.parse(body) as {
         Name: string;
         DriverOpts: Record<string, string>;
         Labels: Record<string, string>;
       };
-      this.add(asked.Name, { Options: asked.DriverOpts, Labels: asked.Labels });
+      this.add(volume.Name, { Options: volume.DriverOpts, Labels: volume.Labels });
       return [201, {}];
     }
     const name = /^\/volumes\/(.+)$/.exec(path)?.[1] ?? '';
@@ -131,26 +131,30 @@ beforeEach(async () => {
   await engine.listen();
 });
 afterEach(async () => {
-  for (const one of opened.splice(0)) one.close();
+  for (const adapter of opened.splice(0)) adapter.close();
   await engine.close();
 });
+
+/** The directory that unsafe tar entries try to reach. */
+const OUTSIDE = mkdtempSync(join(tmpdir(), 'wlt-outside-'));
+afterAll(() => rmSync(OUTSIDE, { recursive: true }));
 
 const never = new AbortController().signal;
 
 function payloads(options: Partial<PayloadsOptions> = {}): Payloads {
-  const made = openPayloads({
+  const adapter = openPayloads({
     host: engine.host,
     programs: { run, spawnStream },
     helperImage: null,
     isRoot: true,
     ...options,
   });
-  opened.push(made);
-  return made;
+  opened.push(adapter);
+  return adapter;
 }
 
-/** In the place of tar: a shell script; the real one is `$TAR`. */
-function tarThat(script: string): Programs {
+/** Replaces tar with a shell script, which can call the real one as `$TAR`. */
+function fakeTar(script: string): Programs {
   const path = join(engine.dir, 'tar-script');
   const real = '/usr/bin/env tar';
   writeFileSync(path, `#!/bin/sh\nTAR='${real}'\n${script}\n`);
@@ -161,14 +165,14 @@ function tarThat(script: string): Programs {
   };
 }
 
-async function taken(reading: PayloadReading): Promise<{ blob: Buffer; facts: PayloadFacts }> {
+async function collectPayload(reading: PayloadReading): Promise<{ blob: Buffer; facts: PayloadFacts }> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of reading.stream) chunks.push(chunk);
   return { blob: Buffer.concat(chunks), facts: await reading.done };
 }
 
 const read = (from: Payloads, source: string | PayloadSource, exclude: readonly string[] = [], allowChanging = false) =>
-  taken(
+  collectPayload(
     from.read(typeof source === 'string' ? { kind: 'volume', name: source } : source, {
       signal: never,
       exclude,
@@ -176,25 +180,25 @@ const read = (from: Payloads, source: string | PayloadSource, exclude: readonly 
     }),
   );
 
-async function faultOf(work: Promise<unknown>): Promise<Fault> {
+async function catchFault(work: Promise<unknown>): Promise<Fault> {
   try {
     await work;
   } catch (error) {
     if (error instanceof Fault) return error;
     throw error;
   }
-  throw new Error('it was no mistake');
+  throw new Error('expected a Fault, but the call succeeded');
 }
 
-/** A blob with the record that its maker would have written, honest or not. */
-function recorded(tar: Buffer): { blob: Buffer; facts: PayloadFacts } {
+/** Compresses a tar, which may be malicious, and computes the matching manifest record. */
+function recordPayload(tar: Buffer): { blob: Buffer; facts: PayloadFacts } {
   const listing = new TarListing();
   let summary = { entries: { count: 0, digest: '' }, root: null } as Pick<PayloadFacts, 'entries' | 'root'>;
   try {
     listing.write(tar);
     summary = listing.end();
   } catch {
-    // Refused as a tar already; the record does not matter then.
+    // The restore rejects a malformed tar before it compares the record.
   }
   return {
     blob: zstdCompressSync(tar),
@@ -218,7 +222,7 @@ const write = (
 ) =>
   to.write(
     async function* () {
-      for (let at = 0; at < blob.length; at += 10_000) yield blob.subarray(at, at + 10_000);
+      for (let offset = 0; offset < blob.length; offset += 10_000) yield blob.subarray(offset, offset + 10_000);
     },
     target,
     { signal, expected },
@@ -243,7 +247,7 @@ function fill(path: string): void {
 }
 
 describe('reading a volume', () => {
-  it('says what a tar of it is: digest, size, entries, owner and mode of its root', async () => {
+  it('reports the digest, size, entries, and owner and mode of the root', async () => {
     fill(engine.add('data'));
     const { blob, facts } = await read(payloads(), 'data');
     const plain = zstdDecompressSync(blob);
@@ -255,38 +259,38 @@ describe('reading a volume', () => {
       way: 'host-path',
       notCaptured: [],
     });
-    // The hole is no part of it.
+    // The hole in the sparse file is not stored.
     expect(plain.length).toBeLessThan(100_000);
   });
 
-  it('gives the same bytes twice, and of a copy', async () => {
+  it('produces identical bytes for repeated reads and for a restored copy', async () => {
     fill(engine.add('data'));
-    const one = await read(payloads(), 'data');
-    const two = await read(payloads(), 'data');
-    expect(two.blob.equals(one.blob)).toBe(true);
-    await write(payloads(), one.blob, one.facts);
+    const first = await read(payloads(), 'data');
+    const second = await read(payloads(), 'data');
+    expect(second.blob.equals(first.blob)).toBe(true);
+    await write(payloads(), first.blob, first.facts);
     const copy = await read(payloads(), 'fresh');
-    expect(copy.facts).toEqual(one.facts);
-    expect(copy.blob.equals(one.blob)).toBe(true);
+    expect(copy.facts).toEqual(first.facts);
+    expect(copy.blob.equals(first.blob)).toBe(true);
   });
 
-  it('gives the plain tar when that is asked for, and writes it back from there', async () => {
+  it('can read and restore an uncompressed tar', async () => {
     fill(engine.add('data'));
     const source = { kind: 'volume', name: 'data' } as const;
-    const plain = await taken(payloads().read(source, { signal: never, plain: true }));
+    const plain = await collectPayload(payloads().read(source, { signal: never, plain: true }));
     const packed = await read(payloads(), 'data');
     expect(plain.facts).toEqual(packed.facts);
     expect(createHash('sha256').update(plain.blob).digest('hex')).toBe(plain.facts.plainDigest);
     expect(zstdDecompressSync(packed.blob).equals(plain.blob)).toBe(true);
     const expected = { ...plain.facts, format: 'tar' as const };
-    for (const wrong of [plain.blob.subarray(0, -1), Buffer.concat([plain.blob, Buffer.alloc(512)]), packed.blob])
-      expect((await faultOf(write(payloads(), wrong, expected))).code).toBe('PAYLOAD_CORRUPT');
+    for (const corrupted of [plain.blob.subarray(0, -1), Buffer.concat([plain.blob, Buffer.alloc(512)]), packed.blob])
+      expect((await catchFault(write(payloads(), corrupted, expected))).code).toBe('PAYLOAD_CORRUPT');
     expect(existsSync(engine.pathOf('fresh'))).toBe(false);
     await write(payloads(), plain.blob, expected);
     expect((await read(payloads(), 'fresh')).facts).toEqual(packed.facts);
   });
 
-  it('leaves out what is excluded, with all below it, and nothing of the same name elsewhere', async () => {
+  it('anchors exclude patterns at the root and excludes whole subtrees', async () => {
     const path = engine.add('data');
     for (const name of ['cache', 'cache/sub', 'keep', 'keep/cache']) mkdirSync(join(path, name));
     for (const name of ['cache/a', 'cache/sub/b', 'keep/cache/c', 'one.log', 'keep/two.log']) {
@@ -299,12 +303,12 @@ describe('reading a volume', () => {
     expect(names).toEqual(['./', './keep/', './keep/cache/', './keep/cache/c', './keep/two.log']);
   });
 
-  it('fails for a volume that is not there, and does not make it', async () => {
-    expect((await faultOf(read(payloads(), 'absent'))).code).toBe('PAYLOAD_MISSING');
+  it('fails for a missing volume without creating it', async () => {
+    expect((await catchFault(read(payloads(), 'absent'))).code).toBe('PAYLOAD_MISSING');
     expect(engine.calls).toEqual([]);
   });
 
-  it('fails for a volume that was made anew while it was read', async () => {
+  it('fails for a volume that is recreated during the read', async () => {
     engine.add('data');
     const programs: Programs = {
       run,
@@ -314,54 +318,54 @@ describe('reading a volume', () => {
       },
     };
     const work = read(payloads({ programs }), 'data');
-    expect((await faultOf(work)).code).toBe('PAYLOAD_MISSING');
+    expect((await catchFault(work)).code).toBe('PAYLOAD_MISSING');
   });
 
-  const complaints: readonly (readonly [string, string, string, number])[] = [
+  const tarFailures: readonly (readonly [string, string, string, number])[] = [
     ['could not be read', 'PAYLOAD_FAILED', 'tar: ./x: Cannot open: Permission denied', 2],
     ['vanished', 'PAYLOAD_FAILED', 'tar: ./x: File removed before we read it', 1],
     ['shrank', 'PAYLOAD_FAILED', 'tar: ./x: File shrank by 5 bytes; padding with zeros', 1],
     ['changed', 'PAYLOAD_CHANGED', 'tar: ./x: file changed as we read it', 1],
     ['hides its attributes', 'PAYLOAD_FAILED', 'tar: ./x: Warning: Cannot llistxattr: Operation not permitted', 0],
-    ['makes tar die', 'PAYLOAD_FAILED', '', 137],
+    ['crashes tar', 'PAYLOAD_FAILED', '', 137],
   ];
   it.each([
-    ['says nothing', 'exec sleep 60'],
-    ['stands still in the middle', '$TAR "$@" | head -c 600; exec sleep 60'],
+    ['prints nothing', 'exec sleep 60'],
+    ['stalls halfway', '$TAR "$@" | head -c 600; exec sleep 60'],
     ['does not end', '$TAR "$@"; exec >&-; exec sleep 60'],
-  ])('gives up a tar that %s, in an error of its own', async (_, script) => {
+  ])('reports PAYLOAD_STALLED for a tar that %s', async (_, script) => {
     writeFileSync(join(engine.add('data'), 'f'), 'content');
-    const told: string[] = [];
-    const reading = payloads({ programs: tarThat(script), stallMs: 600 }).read(
+    const warnings: string[] = [];
+    const reading = payloads({ programs: fakeTar(script), stallMs: 600 }).read(
       { kind: 'volume', name: 'data' },
-      { signal: never, onStill: (words) => void told.push(words) },
+      { signal: never, onStill: (message) => void warnings.push(message) },
     );
-    const fault = await faultOf(taken(reading));
+    const fault = await catchFault(collectPayload(reading));
     expect(fault).toMatchObject({ code: 'PAYLOAD_STALLED', message: expect.stringContaining('the volume data') });
-    // Before it is given up.
-    expect(told).toEqual([expect.stringContaining('the reading of the volume data stood still for 0.3 s')]);
+    // One warning comes at half the timeout.
+    expect(warnings).toEqual([expect.stringMatching(/volume data .* 0\.3 s/)]);
   });
 
-  it('tells of an engine that stands still, also when its helper cannot be taken away', async () => {
+  it('reports a stalled engine even if the helper cannot be removed', async () => {
     engine.add('data');
     engine.images = [{ Id: 'any' }];
-    const fault = await faultOf(read(payloads({ ways: ['engine-api'], stallMs: 300 }), 'data'));
+    const fault = await catchFault(read(payloads({ ways: ['engine-api'], stallMs: 300 }), 'data'));
     expect(fault).toMatchObject({ code: 'PAYLOAD_STALLED', message: expect.stringContaining('the volume data') });
     expect(engine.calls).toContain('DELETE /containers/helper');
   });
 
-  it('tells why a helper could not be started, also when it cannot be taken away', async () => {
+  it('reports why a helper failed to start even if it cannot be removed', async () => {
     engine.add('data');
     const refused: Programs = {
       spawnStream,
       run: async () => ({ exitCode: 125, stdout: '', stderr: 'docker: the engine has no memory left' }) as never,
     };
     const options = { ways: ['helper-container'], helperImage: 'helper', programs: refused } as const;
-    expect((await faultOf(read(payloads(options), 'data'))).message).toContain('the engine has no memory left');
+    expect((await catchFault(read(payloads(options), 'data'))).message).toContain('the engine has no memory left');
     expect(engine.calls).toEqual([expect.stringContaining('DELETE /containers/windlass-payload-')]);
   });
 
-  it('does not blame tar while whoever takes its bytes takes his time', async () => {
+  it('does not time out because of a slow consumer', async () => {
     writeFileSync(join(engine.add('data'), 'f'), randomBytes(400_000));
     const reading = payloads({ stallMs: 250 }).read({ kind: 'volume', name: 'data' }, { signal: never, plain: true });
     let sizeBytes = 0;
@@ -372,27 +376,27 @@ describe('reading a volume', () => {
     expect((await reading.done).plainBytes).toBe(sizeBytes);
   });
 
-  it.each(complaints)('fails when a file %s: %s', async (_, code, words, exitCode) => {
+  it.each(tarFailures)('fails when a file %s: %s', async (_, code, stderr, exitCode) => {
     engine.add('data');
-    const programs = tarThat(`$TAR "$@"; echo '${words}' >&2; exit ${exitCode}`);
+    const programs = fakeTar(`$TAR "$@"; echo '${stderr}' >&2; exit ${exitCode}`);
     const reading = payloads({ programs }).read({ kind: 'volume', name: 'data' }, { signal: never });
-    const fault = await faultOf(taken(reading));
+    const fault = await catchFault(collectPayload(reading));
     expect(fault.code).toBe(code);
-    expect(fault.message).toContain(words === '' ? 'exit code 137' : words);
-    expect(await faultOf(reading.done)).toBe(fault);
+    expect(fault.message).toContain(stderr === '' ? 'exit code 137' : stderr);
+    expect(await catchFault(reading.done)).toBe(fault);
   });
 
-  it('takes a file that changes when that is allowed, and none that vanishes', async () => {
+  it('accepts a changing file if that is allowed, but never a removed one', async () => {
     engine.add('data');
     const changed = "echo 'tar: ./x: file changed as we read it' >&2";
-    const one = await read(payloads({ programs: tarThat(`$TAR "$@"; ${changed}; exit 1`) }), 'data', [], true);
-    expect(one.facts.entries.count).toBe(1);
+    const first = await read(payloads({ programs: fakeTar(`$TAR "$@"; ${changed}; exit 1`) }), 'data', [], true);
+    expect(first.facts.entries.count).toBe(1);
     const gone = "echo 'tar: ./y: File removed before we read it' >&2";
-    const other = read(payloads({ programs: tarThat(`$TAR "$@"; ${changed}; ${gone}; exit 1`) }), 'data', [], true);
-    expect((await faultOf(other)).code).toBe('PAYLOAD_FAILED');
+    const other = read(payloads({ programs: fakeTar(`$TAR "$@"; ${changed}; ${gone}; exit 1`) }), 'data', [], true);
+    expect((await catchFault(other)).code).toBe('PAYLOAD_FAILED');
   });
 
-  it('names the sockets that it left out', async () => {
+  it('reports the sockets that it skipped', async () => {
     const path = engine.add('data');
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(join(path, 's'), resolve));
@@ -401,16 +405,16 @@ describe('reading a volume', () => {
     expect(facts.notCaptured).toEqual(['socket s']);
   });
 
-  it('fails when tar ends well but its stream is cut', async () => {
+  it('fails when tar succeeds but its output is truncated', async () => {
     engine.add('data');
-    const fault = await faultOf(read(payloads({ programs: tarThat('$TAR "$@" | head -c 600') }), 'data'));
+    const fault = await catchFault(read(payloads({ programs: fakeTar('$TAR "$@" | head -c 600') }), 'data'));
     expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_CORRUPT', 'TAR_TRUNCATED']);
   });
 
-  it('ends tar when it is called off, and when the stream is left', async () => {
+  it('kills tar on cancellation and when the consumer stops early', async () => {
     engine.add('data');
     const pids: number[] = [];
-    const slow = tarThat('cat /dev/zero | head -c 100000000 & sleep 60');
+    const slow = fakeTar('cat /dev/zero | head -c 100000000 & sleep 60');
     const programs: Programs = {
       run,
       spawnStream: async (input) => {
@@ -422,11 +426,11 @@ describe('reading a volume', () => {
     const abort = new AbortController();
     const reading = payloads({ programs }).read({ kind: 'volume', name: 'data' }, { signal: abort.signal });
     setTimeout(() => abort.abort(), 300);
-    expect((await faultOf(taken(reading))).code).toBe('CANCELLED');
+    expect((await catchFault(collectPayload(reading))).code).toBe('CANCELLED');
 
     engine.add('noise');
     writeFileSync(join(engine.pathOf('noise'), 'f'), '');
-    const long = tarThat('$TAR "$@" --sort=name /dev/null | head -c 1024; head -c 20000000 /dev/urandom; sleep 60');
+    const long = fakeTar('$TAR "$@" --sort=name /dev/null | head -c 1024; head -c 20000000 /dev/urandom; sleep 60');
     const left = payloads({
       programs: {
         run,
@@ -437,8 +441,8 @@ describe('reading a volume', () => {
         },
       },
     }).read({ kind: 'volume', name: 'noise' }, { signal: never });
-    const failed = faultOf(left.done);
-    await faultOf(
+    const failed = catchFault(left.done);
+    await catchFault(
       (async () => {
         for await (const _ of left.stream) break;
         throw new Fault('CANCELLED', 'left');
@@ -449,31 +453,31 @@ describe('reading a volume', () => {
     for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
   });
 
-  it('does not read a volume whose engine is another host’s', async () => {
+  it('does not use the host path of a remote engine', async () => {
     engine.add('data');
     engine.id = 'engine-two';
-    const fault = await faultOf(read(payloads(), 'data'));
+    const fault = await catchFault(read(payloads(), 'data'));
     expect(fault.code).toBe('PAYLOAD_NO_WAY');
     expect(fault.data['obstacles']).toEqual([
-      "host-path: the engine's folders are not those of this process",
-      'helper-container: no helper image is named',
-      'engine-api: the engine has no image to make a helper of',
+      expect.stringMatching(/^host-path: .*data root/),
+      expect.stringMatching(/^helper-container: no helper image/),
+      expect.stringMatching(/^engine-api: .*no image/),
     ]);
   });
 
-  it('does not take the empty mountpoint of a volume that is mounted only for containers', async () => {
+  it('does not read the empty mountpoint of a volume that is mounted on demand', async () => {
     engine.add('data', { Options: { type: 'none', o: 'bind', device: '/elsewhere' } });
-    expect((await faultOf(read(payloads(), 'data'))).message).toContain('the volume is mounted only for containers');
+    expect((await catchFault(read(payloads(), 'data'))).message).toContain('mounted only');
   });
 
-  it('does not go by the host path when it may not read everything', async () => {
+  it('does not use the host path without root', async () => {
     engine.add('data');
-    expect((await faultOf(read(payloads({ isRoot: false }), 'data'))).message).toContain('this process is not root');
+    expect((await catchFault(read(payloads({ isRoot: false }), 'data'))).message).toContain('as root');
   });
 });
 
 describe('reading a bind mount of the project folder', () => {
-  it('gives what a volume with the same content gives, and writes it back', async () => {
+  it('round-trips its content', async () => {
     const within = join(engine.dir, 'project');
     const path = join(within, 'data');
     mkdirSync(path, { recursive: true });
@@ -487,25 +491,26 @@ describe('reading a bind mount of the project folder', () => {
   });
 
   it.each([
-    ['/etc/passwd', false],
+    [OUTSIDE, false],
     ['../../away', false],
     ['../other/f', true],
     ['f', true],
-  ])('reads none that holds a link to %s, unless that stays within: no restore would take it', async (to, isTaken) => {
+  ])('checks that a symlink to %s stays inside the folder (accepted: %s)', async (to, isAccepted) => {
     const within = join(engine.dir, 'project');
     const path = join(within, 'data');
     mkdirSync(join(path, 'deep'), { recursive: true });
     symlinkSync(to, join(path, 'deep', 'l'));
     const reading = read(payloads(), { kind: 'folder', path, within });
-    if (isTaken) {
+    if (isAccepted) {
       const { blob, facts } = await reading;
       rmSync(path, { recursive: true });
       expect((await write(payloads(), blob, facts, { kind: 'folder', path, within })).verifiedBy).toBe('bytes');
       return;
     }
-    expect(await faultOf(reading)).toMatchObject({
+    expect(await catchFault(reading)).toMatchObject({
       code: 'PAYLOAD_FAILED',
-      message: expect.stringMatching(/^\.\/deep\/l of \S+\/data is a link that leads out of its folder, .*`exclude:`/),
+      data: { path: './deep/l' },
+      message: expect.stringMatching(/\/data: .*symlink.*backup\.exclude/),
     });
   });
 
@@ -514,18 +519,20 @@ describe('reading a bind mount of the project folder', () => {
     mkdirSync(join(engine.dir, 'outside', 'data'), { recursive: true });
     mkdirSync(within);
     symlinkSync(join(engine.dir, 'outside'), join(within, 'link'));
-    const at = (path: string) => faultOf(read(payloads(), { kind: 'folder', path, within }));
-    expect((await at(join(within, 'link'))).code).toBe('PAYLOAD_MISSING');
-    expect((await at(join(within, 'link', 'data'))).message).toContain('lies outside of');
-    expect((await at(join(within, '..', 'outside'))).message).toContain('lies outside of');
-    expect((await at(join(within, 'absent'))).code).toBe('PAYLOAD_MISSING');
+    const readFolder = (path: string) => catchFault(read(payloads(), { kind: 'folder', path, within }));
+    expect((await readFolder(join(within, 'link'))).code).toBe('PAYLOAD_MISSING');
+    expect((await readFolder(join(within, 'link', 'data'))).message).toContain('is outside');
+    expect((await readFolder(join(within, '..', 'outside'))).message).toContain('is outside');
+    expect((await readFolder(join(within, 'absent'))).code).toBe('PAYLOAD_MISSING');
   });
 
-  it('writes no link into a project folder that leads out of it, though it would into a volume', async () => {
+  it('restores an escaping symlink into a volume, but not into a project folder', async () => {
     const within = join(engine.dir, 'project');
     mkdirSync(within);
-    const { blob, facts } = recorded(tarOf([folder('./'), { path: './l', type: '2', link: '/etc', mode: 0o777 }]));
-    const fault = await faultOf(write(payloads(), blob, facts, { kind: 'folder', path: join(within, 'd'), within }));
+    const { blob, facts } = recordPayload(
+      tarOf([folder('./'), { path: './l', type: '2', link: OUTSIDE, mode: 0o777 }]),
+    );
+    const fault = await catchFault(write(payloads(), blob, facts, { kind: 'folder', path: join(within, 'd'), within }));
     expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_HOSTILE', 'ENTRY_LINK_ESCAPE']);
     expect(readdirSync(within)).toEqual([]);
     expect((await write(payloads(), blob, facts)).way).toBe('host-path');
@@ -533,13 +540,13 @@ describe('reading a bind mount of the project folder', () => {
 });
 
 describe('writing into a volume', () => {
-  const small = () => recorded(tarOf([folder('./', { mode: 0o700 }), file('./f', 'content', { mode: 0o600 })]));
-  const isGone = () => {
+  const small = () => recordPayload(tarOf([folder('./', { mode: 0o700 }), file('./f', 'content', { mode: 0o600 })]));
+  const expectVolumeRemoved = () => {
     expect(engine.volumes.has('fresh')).toBe(false);
     expect(existsSync(engine.pathOf('fresh'))).toBe(false);
   };
 
-  it('restores a tree of odd names, links, holes and modes, and has verified it', async () => {
+  it('restores and verifies unusual names, links, sparse files and modes', async () => {
     const path = engine.add('data');
     fill(path);
     const { blob, facts } = await read(payloads(), 'data');
@@ -552,16 +559,16 @@ describe('writing into a volume', () => {
     const copy = engine.pathOf('fresh');
     expect(readdirSync(copy, { recursive: true }).sort()).toEqual(readdirSync(path, { recursive: true }).sort());
     for (const name of ['.', 'plain', 'zero', 'hard', 'soft', 'empty', 'holes']) {
-      const [one, other] = [
+      const [first, other] = [
         lstatSync(join(path, name), { bigint: true }),
         lstatSync(join(copy, name), { bigint: true }),
       ];
       expect([other.mode, other.uid, other.gid, other.mtimeNs, other.nlink]).toEqual([
-        one.mode,
-        one.uid,
-        one.gid,
-        one.mtimeNs,
-        one.nlink,
+        first.mode,
+        first.uid,
+        first.gid,
+        first.mtimeNs,
+        first.nlink,
       ]);
     }
     expect(lstatSync(join(copy, 'hard')).ino).toBe(lstatSync(join(copy, 'plain')).ino);
@@ -572,14 +579,14 @@ describe('writing into a volume', () => {
     });
   });
 
-  it('takes a tar that another program made, by its content', async () => {
+  it('verifies a tar from another program by its content', async () => {
     const { blob, facts } = small();
     expect(await write(payloads(), blob, facts)).toMatchObject({ verifiedBy: 'content' });
   });
 
   const data = folder('./');
   const hostile: readonly (readonly [string, readonly MadeEntry[]])[] = [
-    ['ENTRY_ABSOLUTE', [data, file('/etc/x')]],
+    ['ENTRY_ABSOLUTE', [data, file(`${OUTSIDE}/x`)]],
     ['ENTRY_PARENT', [data, file('./a/../../x')]],
     ['ENTRY_PARENT', [data, file('..')]],
     ['ENTRY_NAME_EMPTY', [data, file('')]],
@@ -589,10 +596,10 @@ describe('writing into a volume', () => {
     ['ENTRY_DEVICE', [data, { path: './sda', type: '4' }]],
     ['ENTRY_DEVICE', [data, { path: './mem', type: '3' }]],
     ['ENTRY_DUPLICATE', [data, file('./f', 'a'), file('f', 'b')]],
-    ['ENTRY_LINK_ESCAPE', [data, { path: './h', type: '1', link: '/etc/passwd' }]],
+    ['ENTRY_LINK_ESCAPE', [data, { path: './h', type: '1', link: `${OUTSIDE}/x` }]],
     ['ENTRY_LINK_ESCAPE', [data, { path: './h', type: '1', link: '../../x' }]],
     ['ENTRY_LINK_DANGLING', [data, { path: './h', type: '1', link: './not-there' }]],
-    ['ENTRY_THROUGH_LINK', [data, { path: './l', type: '2', link: '/etc' }, file('./l/x')]],
+    ['ENTRY_THROUGH_LINK', [data, { path: './l', type: '2', link: OUTSIDE }, file('./l/x')]],
     ['ENTRY_BELOW_FILE', [data, file('./f'), file('./f/x')]],
     ['TAR_TYPE', [data, { path: './x', type: 'V' }]],
     ['TAR_SPARSE', [data, file('./x', 'y', { pax: { 'GNU.sparse.size': '9007199254740991' } })]],
@@ -610,68 +617,69 @@ describe('writing into a volume', () => {
       ],
     ],
   ];
-  it.each(hostile)('refuses an archive with %s before anything is made', async (rule, entries) => {
-    const { blob, facts } = recorded(tarOf([...entries, file('./after', 'x')]));
-    const fault = await faultOf(write(payloads(), blob, facts));
+  it.each(hostile)('rejects an archive with %s before creating the volume', async (rule, entries) => {
+    const { blob, facts } = recordPayload(tarOf([...entries, file('./after', 'x')]));
+    const fault = await catchFault(write(payloads(), blob, facts));
     expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_HOSTILE', rule]);
     expect(engine.calls).toEqual([]);
   });
 
-  it('refuses every blob with a flipped byte or a missing end before anything is made', async () => {
+  it('rejects a corrupted or truncated blob before creating the volume', async () => {
     const { blob, facts } = small();
-    for (let at = 0; at < blob.length; at += 1) {
+    for (let offset = 0; offset < blob.length; offset += 1) {
       const flipped = Buffer.from(blob);
-      flipped[at] = flipped[at]! ^ 0x10;
+      flipped[offset] = flipped[offset]! ^ 0x10;
       if (zstdEquals(flipped, blob)) continue;
-      const fault = await faultOf(write(payloads(), flipped, facts));
-      expect(fault.code, `byte ${at}`).toBe('PAYLOAD_CORRUPT');
+      const fault = await catchFault(write(payloads(), flipped, facts));
+      expect(fault.code, `byte ${offset}`).toBe('PAYLOAD_CORRUPT');
     }
     for (const size of [0, 1, 20, blob.length - 1]) {
-      expect((await faultOf(write(payloads(), blob.subarray(0, size), facts))).code).toBe('PAYLOAD_CORRUPT');
+      expect((await catchFault(write(payloads(), blob.subarray(0, size), facts))).code).toBe('PAYLOAD_CORRUPT');
     }
     expect(engine.calls).toEqual([]);
   });
 
-  it('refuses a whole payload that is another than the recorded one', async () => {
+  it('rejects a valid payload that does not match its record', async () => {
     const { blob, facts } = small();
-    const wrong = (change: Partial<PayloadFacts>) => faultOf(write(payloads(), blob, { ...facts, ...change }));
-    expect((await wrong({ plainDigest: '0'.repeat(64) })).message).toContain('digest');
-    expect((await wrong({ plainBytes: facts.plainBytes + 1 })).message).toContain('size');
-    expect((await wrong({ plainBytes: facts.plainBytes - 1 })).message).toContain('more than');
-    expect((await wrong({ entries: { ...facts.entries, count: 3 } })).message).toContain('list of entries');
-    expect((await wrong({ root: { uid: 1, gid: 0, mode: '0700' } })).message).toContain('root');
+    const writeWithRecord = (change: Partial<PayloadFacts>) =>
+      catchFault(write(payloads(), blob, { ...facts, ...change }));
+    expect((await writeWithRecord({ plainDigest: '0'.repeat(64) })).message).toContain('digest');
+    expect((await writeWithRecord({ plainBytes: facts.plainBytes + 1 })).message).toContain('size');
+    expect((await writeWithRecord({ plainBytes: facts.plainBytes - 1 })).data['rule']).toBe('SIZE');
+    expect((await writeWithRecord({ entries: { ...facts.entries, count: 3 } })).message).toContain('list of entries');
+    expect((await writeWithRecord({ root: { uid: 1, gid: 0, mode: '0700' } })).message).toContain('root');
     expect(engine.calls).toEqual([]);
   });
 
-  it('stops a blob that unpacks to more than its record at that size', async () => {
+  it('stops decompressing at the recorded size', async () => {
     const { facts } = small();
     const bomb = zstdCompressSync(Buffer.concat([...blocksOf(file('./f', Buffer.alloc(64 * 1024 * 1024))), END]));
-    expect((await faultOf(write(payloads(), bomb, facts))).data['rule']).toBe('SIZE');
+    expect((await catchFault(write(payloads(), bomb, facts))).data['rule']).toBe('SIZE');
   });
 
-  it('does not write into a volume that is there, empty or not', async () => {
+  it('does not write into an existing volume, even an empty one', async () => {
     const { blob, facts } = small();
     engine.add('fresh');
-    expect((await faultOf(write(payloads(), blob, facts))).code).toBe('PAYLOAD_EXISTS');
+    expect((await catchFault(write(payloads(), blob, facts))).code).toBe('PAYLOAD_EXISTS');
     expect(engine.volumes.has('fresh')).toBe(true);
     expect(readdirSync(engine.pathOf('fresh'))).toEqual([]);
   });
 
-  it('leaves alone what is in a new volume already', async () => {
+  it('preserves data that a newly created volume already contains', async () => {
     const { blob, facts } = small();
     mkdirSync(engine.pathOf('fresh'), { recursive: true });
     writeFileSync(join(engine.pathOf('fresh'), 'theirs'), 'x');
-    expect((await faultOf(write(payloads(), blob, facts))).code).toBe('PAYLOAD_EXISTS');
+    expect((await catchFault(write(payloads(), blob, facts))).code).toBe('PAYLOAD_EXISTS');
     expect(readdirSync(engine.pathOf('fresh'))).toEqual(['theirs']);
   });
 
-  it('does not write into a folder that holds something', async () => {
+  it('does not write into a non-empty folder', async () => {
     const { blob, facts } = small();
     const within = join(engine.dir, 'project');
     mkdirSync(join(within, 'd'), { recursive: true });
     writeFileSync(join(within, 'd', 'theirs'), 'x');
     const target: PayloadTarget = { kind: 'folder', path: join(within, 'd'), within };
-    expect((await faultOf(write(payloads(), blob, facts, target))).code).toBe('PAYLOAD_EXISTS');
+    expect((await catchFault(write(payloads(), blob, facts, target))).code).toBe('PAYLOAD_EXISTS');
     expect(readdirSync(join(within, 'd'))).toEqual(['theirs']);
   });
 
@@ -681,7 +689,7 @@ describe('writing into a volume', () => {
     ['finds a full disk', 'PAYLOAD_NO_SPACE', 'echo "tar: ./f: Cannot write: No space left on device" >&2; exit 2'],
     ['meets a quota', 'PAYLOAD_NO_SPACE', 'echo "tar: ./f: Cannot mkdir: Disk quota exceeded" >&2; exit 2'],
     ['writes a part', 'PAYLOAD_NO_SPACE', 'echo "tar: ./f: Wrote only 3072 of 10240 bytes" >&2; exit 2'],
-    ['dies at once', 'PAYLOAD_FAILED', 'exec <&-; exit 2'],
+    ['exits immediately', 'PAYLOAD_FAILED', 'exec <&-; exit 2'],
     ['complains', 'PAYLOAD_FAILED', '$TAR "$@"; echo "tar: ./f: Cannot lsetxattr" >&2'],
     ['writes something else', 'PAYLOAD_UNVERIFIED', '$TAR "$@"; for last; do :; done; echo more >>"$FOLDER/f"'],
     ['loses a file', 'PAYLOAD_UNVERIFIED', '$TAR "$@"; rm "$FOLDER/f"'],
@@ -689,41 +697,41 @@ describe('writing into a volume', () => {
   ])('leaves nothing when tar %s: %s', async (_, code, script) => {
     const { blob, facts } = small();
     const wrapped = `case "$1" in --create) exec $TAR "$@";; esac\nFOLDER='${engine.pathOf('fresh')}'\n${script}`;
-    expect((await faultOf(write(payloads({ programs: tarThat(wrapped) }), blob, facts))).code).toBe(code);
-    isGone();
+    expect((await catchFault(write(payloads({ programs: fakeTar(wrapped) }), blob, facts))).code).toBe(code);
+    expectVolumeRemoved();
   });
 
-  it('names the place that is full, and what tar said of it', async () => {
+  it('reports the path of a full disk and the error from tar', async () => {
     const { blob, facts } = small();
-    const words = ['tar: ./a: Cannot open: Permission denied', 'tar: ./big: Wrote only 3072 of 10240 bytes'];
-    const wrapped = `case "$1" in --create) exec $TAR "$@";; esac\nprintf '%s\\n' '${words.join("' '")}' >&2; exit 2`;
-    const fault = await faultOf(write(payloads({ programs: tarThat(wrapped) }), blob, facts));
+    const stderr = ['tar: ./a: Cannot open: Permission denied', 'tar: ./big: Wrote only 3072 of 10240 bytes'];
+    const wrapped = `case "$1" in --create) exec $TAR "$@";; esac\nprintf '%s\\n' '${stderr.join("' '")}' >&2; exit 2`;
+    const fault = await catchFault(write(payloads({ programs: fakeTar(wrapped) }), blob, facts));
     expect(fault.code).toBe('PAYLOAD_NO_SPACE');
-    expect(fault.message).toContain(`no room left at ${engine.pathOf('fresh')}: ${words[1]}`);
-    isGone();
+    expect(fault.message).toContain(`${engine.pathOf('fresh')}: ${stderr[1]}`);
+    expectVolumeRemoved();
   });
 
-  it('says so also of a disk that promised more than it has', async () => {
+  it('reports a full disk that only sync detects', async () => {
     const { blob, facts } = small();
     const script = 'echo "sync: error syncing: No space left on device" >&2; exit 1';
     const failing = (input: RunInput) =>
       input.program === 'sync' ? { ...input, program: 'sh', args: ['-c', script] } : input;
     const programs: Programs = { spawnStream, run: ((input: RunInput) => run(failing(input))) as Programs['run'] };
-    expect((await faultOf(write(payloads({ programs }), blob, facts))).code).toBe('PAYLOAD_NO_SPACE');
-    isGone();
+    expect((await catchFault(write(payloads({ programs }), blob, facts))).code).toBe('PAYLOAD_NO_SPACE');
+    expectVolumeRemoved();
   });
 
-  it('gives up a tar that takes no more, and leaves nothing', async () => {
-    const { blob, facts } = recorded(tarOf([folder('./'), file('./f', randomBytes(1_000_000))]));
+  it('times out a tar that stops reading, and removes the volume', async () => {
+    const { blob, facts } = recordPayload(tarOf([folder('./'), file('./f', randomBytes(1_000_000))]));
     const wrapped = 'case "$1" in --create) exec $TAR "$@";; esac\nexec sleep 60';
-    const fault = await faultOf(write(payloads({ programs: tarThat(wrapped), stallMs: 500 }), blob, facts));
+    const fault = await catchFault(write(payloads({ programs: fakeTar(wrapped), stallMs: 500 }), blob, facts));
     expect(fault).toMatchObject({ code: 'PAYLOAD_STALLED', message: expect.stringContaining('the volume fresh') });
-    isGone();
+    expectVolumeRemoved();
   });
 
-  it('leaves nothing when the blob changes between the check and the writing', async () => {
+  it('removes the volume when the blob changes after validation', async () => {
     const { blob, facts } = small();
-    const other = recorded(tarOf([folder('./', { mode: 0o700 }), file('./f', 'CONTENT', { mode: 0o600 })]));
+    const other = recordPayload(tarOf([folder('./', { mode: 0o700 }), file('./f', 'CONTENT', { mode: 0o600 })]));
     const blobs = [blob, other.blob];
     const work = payloads().write(
       async function* () {
@@ -732,11 +740,11 @@ describe('writing into a volume', () => {
       { kind: 'volume', name: 'fresh' },
       { signal: never, expected: facts },
     );
-    expect((await faultOf(work)).code).toBe('PAYLOAD_CORRUPT');
-    isGone();
+    expect((await catchFault(work)).code).toBe('PAYLOAD_CORRUPT');
+    expectVolumeRemoved();
   });
 
-  it('leaves nothing when the store breaks off in the middle', async () => {
+  it('removes the volume when the store fails halfway', async () => {
     const { blob, facts } = small();
     let opens = 0;
     const work = payloads().write(
@@ -749,27 +757,27 @@ describe('writing into a volume', () => {
       { kind: 'volume', name: 'fresh' },
       { signal: never, expected: facts },
     );
-    expect((await faultOf(work)).code).toBe('FILES_FAILED');
-    isGone();
+    expect((await catchFault(work)).code).toBe('FILES_FAILED');
+    expectVolumeRemoved();
   });
 
-  it('leaves nothing when it is called off in the middle', async () => {
+  it('removes the volume when the restore is cancelled', async () => {
     const { blob, facts } = small();
     const abort = new AbortController();
-    const programs = tarThat('case "$1" in --create) exec $TAR "$@";; esac\nsleep 60');
+    const programs = fakeTar('case "$1" in --create) exec $TAR "$@";; esac\nsleep 60');
     setTimeout(() => abort.abort(), 500);
     const work = write(payloads({ programs }), blob, facts, { kind: 'volume', name: 'fresh' }, abort.signal);
-    expect((await faultOf(work)).code).toBe('CANCELLED');
-    isGone();
+    expect((await catchFault(work)).code).toBe('CANCELLED');
+    expectVolumeRemoved();
   });
 });
 
 describe('volumes', () => {
-  it('are made once, removed without complaint, and have a size or none', async () => {
-    const one = payloads();
-    await one.createVolume({ kind: 'volume', name: 'v', labels: { x: 'y' } }, never);
-    expect((await faultOf(one.createVolume({ kind: 'volume', name: 'v' }, never))).code).toBe('PAYLOAD_EXISTS');
-    expect(await one.inspectVolume('v', never)).toEqual({
+  it('are created once, removed idempotently, and report their size if it is known', async () => {
+    const adapter = payloads();
+    await adapter.createVolume({ kind: 'volume', name: 'v', labels: { x: 'y' } }, never);
+    expect((await catchFault(adapter.createVolume({ kind: 'volume', name: 'v' }, never))).code).toBe('PAYLOAD_EXISTS');
+    expect(await adapter.inspectVolume('v', never)).toEqual({
       name: 'v',
       driver: 'local',
       driverOpts: {},
@@ -778,16 +786,16 @@ describe('volumes', () => {
       createdAt: 'made 0',
     });
     engine.add('odd');
-    expect(await one.volumeSizeBytes('v', never)).toBe(42);
-    expect(await one.volumeSizeBytes('odd', never)).toBeNull();
-    await one.removeVolume('v', never);
-    await one.removeVolume('v', never);
-    expect(await one.inspectVolume('v', never)).toBeNull();
+    expect(await adapter.volumeSizeBytes('v', never)).toBe(42);
+    expect(await adapter.volumeSizeBytes('odd', never)).toBeNull();
+    await adapter.removeVolume('v', never);
+    await adapter.removeVolume('v', never);
+    expect(await adapter.inspectVolume('v', never)).toBeNull();
   });
 });
 
 describe('the disk', () => {
-  it('of volumes is seen where the folders of the engine are ours, that of a folder also before it is there', async () => {
+  it('is found for a folder that does not exist yet, and for volumes of a local engine', async () => {
     const folder = join(engine.dir, 'not', 'yet', 'there');
     const disk = await payloads().diskOf({ folder }, never);
     expect(disk).toMatchObject({ path: engine.dir });
@@ -798,7 +806,7 @@ describe('the disk', () => {
   });
 });
 
-/** Some bits of a frame say nothing about its content. */
+/** Compares the decompressed content, because some bits of a zstd frame do not affect it. */
 function zstdEquals(left: Buffer, right: Buffer): boolean {
   try {
     return zstdDecompressSync(left).equals(zstdDecompressSync(right));

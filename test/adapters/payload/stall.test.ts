@@ -1,31 +1,29 @@
-// Stall: somebody is told in time of what stands still, once, and until when it is waited for.
+// Tests the warning and the timeout for stalled payload transfers.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { moving, STALL_MS, within } from '../../../src/adapters/payload/stall.ts';
 
 beforeEach(() => void vi.useFakeTimers({ now: Date.UTC(2026, 11, 1) }));
 afterEach(() => void vi.useRealTimers());
 
-it('tells after a minute what is waited for and until when, and gives it up no sooner than before', async () => {
-  const told: string[] = [];
-  const failed: string[] = [];
-  const work = within(new Promise(() => {}), STALL_MS, 'the reading of the volume v stood still', (words) => {
-    told.push(words);
-  }).catch((error: Error) => void failed.push(error.message));
+it('warns once after a minute, and fails after 15 minutes', async () => {
+  const warnings: string[] = [];
+  const errors: unknown[] = [];
+  const work = within(new Promise(() => {}), STALL_MS, 'reading the volume v', (message) => {
+    warnings.push(message);
+  }).catch((error: unknown) => void errors.push(error));
   await vi.advanceTimersByTimeAsync(59_999);
-  expect(told).toEqual([]);
+  expect(warnings).toEqual([]);
   await vi.advanceTimersByTimeAsync(1);
-  expect(told).toEqual([
-    'the reading of the volume v stood still for 60 s: not a byte came; it is waited for until 2026-12-01T00:15:00.000Z, and given up then',
-  ]);
+  expect(warnings).toEqual([expect.stringMatching(/^reading the volume v .* 60 s.*2026-12-01T00:15:00\.000Z/)]);
   await vi.advanceTimersByTimeAsync(839_999);
-  expect([told.length, failed]).toEqual([1, []]);
+  expect([warnings.length, errors]).toEqual([1, []]);
   await vi.advanceTimersByTimeAsync(1);
   await work;
-  expect(failed).toEqual(['the reading of the volume v stood still for 900 s and was given up']);
+  expect(errors).toMatchObject([{ code: 'PAYLOAD_STALLED', message: expect.stringMatching(/volume v .* 900 s/) }]);
 });
 
-it('tells nothing of what moves', async () => {
-  const told: string[] = [];
+it('does not warn while the transfer makes progress', async () => {
+  const warnings: string[] = [];
   async function* slow(): AsyncGenerator<number> {
     for (const count of [1, 2, 3]) {
       await new Promise((resolve) => setTimeout(resolve, 59_000));
@@ -33,10 +31,10 @@ it('tells nothing of what moves', async () => {
     }
   }
   const all = (async () => {
-    for await (const _ of moving(slow(), STALL_MS, 'it stood still', (words) => void told.push(words)));
+    for await (const _ of moving(slow(), STALL_MS, 'reading the volume v', (message) => void warnings.push(message)));
   })();
   await vi.advanceTimersByTimeAsync(180_000);
   await all;
   await vi.advanceTimersByTimeAsync(STALL_MS);
-  expect(told).toEqual([]);
+  expect(warnings).toEqual([]);
 });

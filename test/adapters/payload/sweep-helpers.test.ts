@@ -8,13 +8,13 @@ const helper = (id: string, owner?: string) => ({
   Labels: { 'dev.windlass.helper': 'payload', ...(owner === undefined ? {} : { 'dev.windlass.helper-owner': owner }) },
 });
 
-/** An engine that answers each list with `found`. */
+/** Fakes an engine that returns `found` for every container listing. */
 function engine(found: readonly object[]) {
-  const asked: unknown[] = [];
+  const filters: unknown[] = [];
   const removed: string[] = [];
   const client = {
     json: async ({ query }: { query: { filters: string } }) => {
-      asked.push(JSON.parse(query.filters));
+      filters.push(JSON.parse(query.filters));
       return found;
     },
     send: async ({ method, path, query }: { method: string; path: string; query: object }) => {
@@ -23,20 +23,20 @@ function engine(found: readonly object[]) {
       return { status: 204 };
     },
   };
-  return { client: client as unknown as Parameters<typeof sweepHelpers>[0], asked, removed };
+  return { client: client as unknown as Parameters<typeof sweepHelpers>[0], asked: filters, removed };
 }
 
-describe('helpers that were left', () => {
-  it('go when their process has ended; one that may live, or names no owner, stays', async () => {
+describe('leftover helper containers', () => {
+  it('are removed only if their owner is known to have exited', async () => {
     const { client, removed } = engine([helper('a', 'here:1'), helper('b', 'here:2'), helper('c')]);
     expect(await sweepHelpers(client, (owner) => owner === 'here:1', never)).toEqual(['windlass-payload-a']);
     expect(removed).toEqual(['/containers/a']);
   });
 
-  it('of setting an owner go with their volume, only those that were never started', async () => {
-    const { client, asked, removed } = engine([helper('a')]);
+  it('that set the owner of a volume are removed with it, if they were never started', async () => {
+    const { client, asked: filters, removed } = engine([helper('a')]);
     await removeOwnerHelpers(client, 'shop_data_g1', never);
-    expect(asked).toEqual([
+    expect(filters).toEqual([
       { volume: ['shop_data_g1'], label: ['dev.windlass.helper=volume-owner'], status: ['created'] },
     ]);
     expect(removed).toEqual(['/containers/a']);

@@ -1,5 +1,5 @@
-// A writer that is killed in the middle of a payload: argv = directory of the traces, repository, password file, cache. Says `half` when
-// restic has got some of it, and goes on for ever.
+// Writes an endless payload until it is killed, and prints `half` once restic has received some data. Its arguments are
+// the directory of the cleanup records, the repository, the password file and the cache.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { run, spawnStream } from '../../../src/adapters/process/run.ts';
 import { ResticRepository } from '../../../src/adapters/restic/repository.ts';

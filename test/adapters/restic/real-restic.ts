@@ -1,4 +1,4 @@
-// A real restic for tests: made sure of by scripts/restic, which says the cure when it cannot be had, and one empty repository to copy.
+// Provides tests with a real restic, installed by scripts/restic, and copies of one empty repository.
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, createHash, randomBytes, scryptSync } from 'node:crypto';
 import {
@@ -17,7 +17,7 @@ import { join, relative, resolve } from 'node:path';
 const SCRIPT = resolve(import.meta.dirname, '../../../scripts/restic');
 export const PASSWORD = 'correct horse battery staple';
 
-/** Throws with the words of the script: tests of restic are never skipped. */
+/** Throws the script's error if restic is unavailable, so that its tests fail instead of being skipped. */
 export function ensureRestic(): void {
   execFileSync('bash', [SCRIPT], { stdio: ['ignore', 'inherit', 'pipe'], encoding: 'utf8' });
 }
@@ -26,7 +26,7 @@ export interface ResticWorld {
   readonly dir: string;
   readonly repository: string;
   readonly passwordFile: string;
-  /** As a person at a terminal would call it. */
+  /** Runs restic directly, as an operator would. */
   restic(...args: string[]): string;
   dispose(): void;
 }
@@ -34,8 +34,8 @@ export interface ResticWorld {
 /** The files of an empty repository. */
 let template: ReadonlyMap<string, Buffer> | null = null;
 
-/** `empty`: there is no repository yet. Making one takes seconds, so that it is made once. */
-export function makeWorld(how: 'made' | 'empty' = 'made'): ResticWorld {
+/** With `empty`, no repository is created. Otherwise a template is copied, because `restic init` takes seconds. */
+export function makeWorld(state: 'made' | 'empty' = 'made'): ResticWorld {
   const dir = realpathSync(mkdtempSync(join(tmpdir(), 'wlt-restic-')));
   const repository = join(dir, 'repository');
   const passwordFile = join(dir, 'password');
@@ -51,7 +51,7 @@ export function makeWorld(how: 'made' | 'empty' = 'made'): ResticWorld {
         RESTIC_CACHE_DIR: join(dir, 'cache-by-hand'),
       },
     });
-  if (how === 'made' && template === null) {
+  if (state === 'made' && template === null) {
     restic('init');
     cheapenKey(repository, JSON.parse(restic('cat', 'masterkey')));
     template = new Map(
@@ -60,7 +60,7 @@ export function makeWorld(how: 'made' | 'empty' = 'made'): ResticWorld {
         .map((entry) => join(entry.parentPath, entry.name))
         .map((path) => [relative(repository, path), readFileSync(path)]),
     );
-  } else if (how === 'made') {
+  } else if (state === 'made') {
     for (const folder of ['data', 'index', 'keys', 'locks', 'snapshots'])
       mkdirSync(join(repository, folder), { recursive: true });
     for (const [path, bytes] of template ?? []) writeFileSync(join(repository, path), bytes, { mode: 0o400 });
@@ -69,8 +69,8 @@ export function makeWorld(how: 'made' | 'empty' = 'made'): ResticWorld {
 }
 
 /**
- * Restic makes its key so that each opening costs half a second of work; tests open hundreds of times. The same master key, sealed with the
- * same password, and scrypt told to be quick.
+ * Re-encrypts the master key with minimal scrypt parameters. With restic's own, each of the hundreds of commands in
+ * these tests would take half a second longer.
  */
 function cheapenKey(repository: string, masterKey: unknown): void {
   const [name = ''] = readdirSync(join(repository, 'keys'));
@@ -90,18 +90,18 @@ function cheapenKey(repository: string, masterKey: unknown): void {
 }
 
 function poly1305(message: Buffer, key: Buffer, pad: Buffer): Buffer {
-  const numberOf = (bytes: Buffer): bigint => BigInt(`0x${Buffer.from(bytes).reverse().toString('hex') || '0'}`);
-  const r = numberOf(key) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
+  const toBigInt = (bytes: Buffer): bigint => BigInt(`0x${Buffer.from(bytes).reverse().toString('hex') || '0'}`);
+  const r = toBigInt(key) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
   let sum = 0n;
-  for (let at = 0; at < message.length; at += 16) {
-    const block = Buffer.concat([message.subarray(at, at + 16), Buffer.of(1)]);
-    sum = ((sum + numberOf(block)) * r) % ((1n << 130n) - 5n);
+  for (let offset = 0; offset < message.length; offset += 16) {
+    const block = Buffer.concat([message.subarray(offset, offset + 16), Buffer.of(1)]);
+    sum = ((sum + toBigInt(block)) * r) % ((1n << 130n) - 5n);
   }
-  const tag = (sum + numberOf(pad)) & ((1n << 128n) - 1n);
+  const tag = (sum + toBigInt(pad)) & ((1n << 128n) - 1n);
   return Buffer.from(tag.toString(16).padStart(32, '0'), 'hex').reverse();
 }
 
-/** In the place of restic: a shell script; the real one is `restic`. */
+/** Writes a shell script to use instead of restic. It can call the real one as `restic`. */
 export function fakeRestic(dir: string, script: string): string {
   const path = join(dir, 'fake-restic');
   writeFileSync(path, `#!/bin/sh\n${script}\n`);

@@ -2,32 +2,30 @@ import { expect, it } from 'vitest';
 import { envSecrets } from '../../../src/adapters/secrets/env.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
 
-const AT: Listing = { commit: '', entries: [], trees: new Map() };
+const TREE: Listing = { commit: '', entries: [], trees: new Map() };
 
 function provider(env: Record<string, string>, allowed: readonly string[] = []) {
   const redacted: string[] = [];
-  const one = envSecrets({ env, allowed, redactor: { add: (value) => void redacted.push(value) } });
-  return { read: (name: string) => one.read(name, AT), redacted };
+  const secrets = envSecrets({ env, allowed, redactor: { add: (value) => void redacted.push(value) } });
+  return { read: (name: string) => secrets.read(name, TREE), redacted };
 }
 
-it('a variable that is named for it is read, and redacted before it is used', async () => {
+it('reads a prefixed variable and registers it for redaction', async () => {
   const { read, redacted } = provider({ WINDLASS_SECRET_SMTP: 'correct horse' });
   expect(await read('WINDLASS_SECRET_SMTP')).toBe('correct horse');
   expect(redacted).toEqual(['correct horse']);
 });
 
-it('a variable on the list of the controller is read', async () => {
+it('reads an allow-listed variable', async () => {
   expect(await provider({ SMTP: 'correct horse' }, ['SMTP']).read('SMTP')).toBe('correct horse');
 });
 
-it('every other variable is refused with the cure, whether it is there or not, and not read', async () => {
+it('rejects any other variable, set or not, and explains how to allow it', async () => {
   const { read, redacted } = provider({ SMTP: 'correct horse' });
   for (const name of ['SMTP', 'NOT_THERE'])
     await expect(read(name)).rejects.toMatchObject({
       code: 'SECRET_REFUSED',
-      message: expect.stringMatching(
-        `WINDLASS_SECRET_${name}, or list ${name} under secrets.environment in windlass.yaml`,
-      ),
+      message: expect.stringMatching(`WINDLASS_SECRET_${name}.* ${name} .*secrets.environment`),
     });
   expect(redacted).toEqual([]);
 });
@@ -37,13 +35,13 @@ it.each(['WINDLASS_AGE_KEY', 'WINDLASS_VAULT_TOKEN'])('%s is never read, listed 
 });
 
 it.each(['', 'A B', 'WINDLASS_SECRET_A=B', 'WINDLASS_SECRET_A\nB', '1A', 'a'.repeat(300)])(
-  'what names no variable is refused: %j',
+  'rejects an invalid variable name: %j',
   async (name) => {
     await expect(provider({ [name]: 'x' }, [name]).read(name)).rejects.toMatchObject({ code: 'SECRET_REFUSED' });
   },
 );
 
-it('a variable that is not set or empty is missing, not empty', async () => {
+it('treats an unset or empty variable as missing', async () => {
   const { read } = provider({ WINDLASS_SECRET_EMPTY: '' });
   expect(await read('WINDLASS_SECRET_EMPTY')).toBeNull();
   expect(await read('WINDLASS_SECRET_UNSET')).toBeNull();

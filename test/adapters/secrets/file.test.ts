@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { fileSecrets } from '../../../src/adapters/secrets/file.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
 
-const AT: Listing = { commit: '', entries: [], trees: new Map() };
+const TREE: Listing = { commit: '', entries: [], trees: new Map() };
 
 let base: string;
 let secrets: string;
@@ -20,9 +20,9 @@ beforeEach(() => {
 afterEach(() => rmSync(base, { recursive: true, force: true }));
 
 const read = (path: string, directory: string | null = secrets): Promise<string | null> =>
-  fileSecrets({ directory, redactor: { add: (value) => void redacted.push(value) } }).read(path, AT);
+  fileSecrets({ directory, redactor: { add: (value) => void redacted.push(value) } }).read(path, TREE);
 
-it('a file below the directory is read without its last line end, and redacted before it is used', async () => {
+it('reads a file without its trailing newline and registers it for redaction', async () => {
   mkdirSync(join(secrets, 'shop'));
   writeFileSync(join(secrets, 'shop/smtp'), 'correct horse\n');
   expect(await read('shop/smtp')).toBe('correct horse');
@@ -34,25 +34,25 @@ it.each([
   ['one\n\n', 'one\n'],
   [' one ', ' one '],
   ['\ufeffone', '\ufeffone'],
-])('of %j only one line end is dropped', async (text, value) => {
+])('strips at most one trailing newline from %j', async (text, value) => {
   writeFileSync(join(secrets, 'a'), text);
   expect(await read('a')).toBe(value);
 });
 
-it('what is not there is missing', async () => {
+it('returns null for a missing file', async () => {
   writeFileSync(join(secrets, 'a'), 'x');
   expect(await read('b')).toBeNull();
   expect(await read('a/b')).toBeNull();
 });
 
-it('without a directory nothing is read, and the cure is named', async () => {
+it('names the setting to add when no directory is configured', async () => {
   await expect(read('a', null)).rejects.toMatchObject({
     code: 'SECRET_REFUSED',
     message: expect.stringMatching(/secrets\.directory in windlass\.yaml/),
   });
 });
 
-it('a directory that is gone is a fault of the host, not a missing secret', async () => {
+it('reports a missing directory as FILES_FAILED, not as a missing secret', async () => {
   await expect(read('a', join(base, 'gone'))).rejects.toMatchObject({ code: 'FILES_FAILED' });
 });
 
@@ -67,32 +67,32 @@ it.each([
   'a\u0000b',
   'a\\b',
   'a'.repeat(2_000),
-])('a path that is none below the directory is refused: %j', async (path) => {
+])('rejects an invalid or escaping path: %j', async (path) => {
   writeFileSync(join(base, 'outside'), 'not yours');
   await expect(read(path)).rejects.toMatchObject({ code: 'SECRET_REFUSED' });
   expect(redacted).toEqual([]);
 });
 
-it('no link leads out, be it the file or a folder on the way', async () => {
+it('rejects an escaping symlink, whether it is the file or a parent', async () => {
   writeFileSync(join(base, 'outside'), 'not yours');
   symlinkSync('../outside', join(secrets, 'link'));
   symlinkSync('..', join(secrets, 'up'));
   for (const path of ['link', 'up/outside'])
     await expect(read(path)).rejects.toMatchObject({
       code: 'SECRET_REFUSED',
-      message: expect.stringMatching(/leads out/),
+      message: expect.stringContaining('symlink'),
     });
   expect(redacted).toEqual([]);
 });
 
-it('a directory whose name begins like the one of secrets is outside', async () => {
+it('treats a sibling directory with the same name prefix as outside', async () => {
   mkdirSync(`${secrets}-other`);
   writeFileSync(`${secrets}-other/a`, 'not yours');
   symlinkSync('../secrets-other/a', join(secrets, 'a'));
   await expect(read('a')).rejects.toMatchObject({ code: 'SECRET_REFUSED' });
 });
 
-it('links within the directory are followed, as mounted secrets have them', async () => {
+it('follows symlinks within the directory, which mounted secrets use', async () => {
   mkdirSync(join(secrets, '..2026'));
   writeFileSync(join(secrets, '..2026/smtp'), 'correct horse');
   symlinkSync('..2026', join(secrets, '..data'));
@@ -107,20 +107,20 @@ it('a file of 64 KiB is read, a larger one is refused', async () => {
   await expect(read('b')).rejects.toThrow(/larger than 65536 bytes/);
 });
 
-it('what is no regular file is refused, and a pipe is not waited for', async () => {
+it('rejects a directory, and a named pipe without blocking', async () => {
   mkdirSync(join(secrets, 'folder'));
   execFileSync('mkfifo', [join(secrets, 'pipe')]);
   for (const path of ['folder', 'pipe']) await expect(read(path)).rejects.toThrow(/is not a regular file/);
 });
 
-it('an empty file and bytes that are no text are refused', async () => {
+it('rejects an empty or binary file', async () => {
   writeFileSync(join(secrets, 'a'), '\n');
   writeFileSync(join(secrets, 'b'), Buffer.from([0xff, 0xfe]));
   await expect(read('a')).rejects.toThrow(/is empty/);
   await expect(read('b')).rejects.toThrow(/base64/);
 });
 
-it('a file that may not be read is refused by its name', async () => {
+it('names a file that it has no permission to read', async () => {
   writeFileSync(join(secrets, 'a'), 'x');
   chmodSync(join(secrets, 'a'), 0);
   // Root may read anything.

@@ -1,4 +1,4 @@
-// An encoder of the SOPS format for tests, written from its description: data key, sealed values, MAC. The reader is not its author.
+// A SOPS encoder for tests, written from the format's description. It shares no code with the reader.
 import { createCipheriv, createHash, randomBytes } from 'node:crypto';
 import { armor, Encrypter } from 'age-encryption';
 import { stringify } from 'yaml';
@@ -7,11 +7,11 @@ export type Clear = string | number | boolean | null | readonly Clear[] | { read
 
 export interface SealOptions {
   readonly recipients: readonly string[];
-  /** Keys that end so stay in clear. */
+  /** The values of keys with this suffix stay unencrypted. */
   readonly clearSuffix?: string;
   readonly onlySealed?: boolean;
   readonly format?: 'yaml' | 'json';
-  /** Beside what SOPS writes. */
+  /** Extra or overriding fields for the `sops` section. */
   readonly more?: Readonly<Record<string, unknown>>;
 }
 
@@ -20,10 +20,10 @@ export interface Sealed {
   readonly dataKey: Buffer;
 }
 
-const kindOf = (value: string | number | boolean): string =>
+const getSopsType = (value: string | number | boolean): string =>
   typeof value === 'string' ? 'str' : typeof value === 'boolean' ? 'bool' : Number.isInteger(value) ? 'int' : 'float';
 
-const bytesOf = (value: string | number | boolean): string =>
+const formatScalar = (value: string | number | boolean): string =>
   typeof value === 'boolean'
     ? value
       ? 'True'
@@ -32,11 +32,11 @@ const bytesOf = (value: string | number | boolean): string =>
       ? value.toLocaleString('en', { useGrouping: false, maximumFractionDigits: 20 })
       : value;
 
-export function sealValue(text: string, kind: string, key: Uint8Array, about: string): string {
+export function sealValue(text: string, kind: string, key: Uint8Array, additionalData: string): string {
   if (text === '') return '';
   const iv = randomBytes(32);
   const cipher = createCipheriv('aes-256-gcm', key, iv);
-  cipher.setAAD(Buffer.from(about));
+  cipher.setAAD(Buffer.from(additionalData));
   const data = Buffer.concat([cipher.update(text, 'utf8'), cipher.final()]);
   const [d, i, t] = [data, iv, cipher.getAuthTag()].map((part) => part.toString('base64'));
   return `ENC[AES256_GCM,data:${d},iv:${i},tag:${t},type:${kind}]`;
@@ -52,10 +52,10 @@ export async function sealSops(clear: { readonly [key: string]: Clear }, options
     if (Array.isArray(value)) return value.map((item: Clear) => walk(item, path));
     if (typeof value === 'object')
       return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, walk(item as Clear, [...path, key])]));
-    const one = value as string | number | boolean;
+    const scalar = value as string | number | boolean;
     const inClear = path.some((step) => step.endsWith(clearSuffix));
-    if (!onlySealed || !inClear) hash.update(bytesOf(one));
-    return inClear ? one : sealValue(bytesOf(one), kindOf(one), dataKey, `${path.join(':')}:`);
+    if (!onlySealed || !inClear) hash.update(formatScalar(scalar));
+    return inClear ? scalar : sealValue(formatScalar(scalar), getSopsType(scalar), dataKey, `${path.join(':')}:`);
   };
   const body = walk(clear, []) as object;
   const lastmodified = '2026-11-30T08:00:00Z';

@@ -35,10 +35,10 @@ beforeEach(() => {
   reads = 0;
 });
 
-/** A repository of one file. */
+/** Fakes a repository that contains one SOPS file. */
 function repository(
   text: string | Uint8Array,
-  own: string | null = identity,
+  vaultKey: string | null = identity,
   mode: '100644' | '120000' | '160000' = '100644',
 ) {
   const bytes = Buffer.from(text as string);
@@ -49,9 +49,9 @@ function repository(
       reads++;
       return bytes;
     },
-    identity: () => own,
+    identity: () => vaultKey,
     env: {},
-    redactor: { add: (value) => void (value === own || redacted.push(value)) },
+    redactor: { add: (value) => void (value === vaultKey || redacted.push(value)) },
   });
   return {
     read: (key: string) => provider.read(`secrets/shop.enc.yaml${key}`, at),
@@ -78,22 +78,22 @@ describe.each(['yaml', 'json'] as const)('a %s file', (format) => {
     expect(redacted).toEqual([value]);
   });
 
-  it('whose MAC covers its sealed values only is read, too', async () => {
+  it('can have a MAC that covers only its encrypted values', async () => {
     expect(await repository(await sealed({ format, onlySealed: true })).read('#smtp')).toBe(CLEAR.smtp);
   });
 
-  it('for several recipients is opened by each of them', async () => {
+  it('can have several recipients', async () => {
     const text = await sealed({ format, recipients: [other, recipient] });
     expect(await repository(text).read('#smtp')).toBe(CLEAR.smtp);
   });
 });
 
-it('a comment, sealed or not, is no value', async () => {
+it('ignores comments, encrypted or not', async () => {
   const text = `# hello\n#ENC[AES256_GCM,data:AAAA,iv:AAAA,tag:AAAA,type:comment]\n${await sealed()}`;
   expect(await repository(text).read('#smtp')).toBe(CLEAR.smtp);
 });
 
-it('a file is opened once for all its values', async () => {
+it('decrypts a file once for all its values', async () => {
   const { read } = repository(await sealed());
   await Promise.all([read('#smtp')]);
   await read('#port');
@@ -101,66 +101,71 @@ it('a file is opened once for all its values', async () => {
 });
 
 describe('refusing', () => {
-  const refused = async (text: string | Uint8Array, why: RegExp, key = '#smtp', mode?: '120000' | '160000') => {
+  const expectRefused = async (
+    text: string | Uint8Array,
+    reason: RegExp,
+    key = '#smtp',
+    mode?: '120000' | '160000',
+  ) => {
     const error = await repository(text, identity, mode)
       .read(key)
       .catch((thrown: Error & { code?: string }) => thrown);
-    expect(error).toMatchObject({ code: 'SECRET_REFUSED', message: expect.stringMatching(why) });
-    // Nothing of what was read gets into the words.
+    expect(error).toMatchObject({ code: 'SECRET_REFUSED', message: expect.stringMatching(reason) });
+    // The error must not contain any plaintext.
     expect(String((error as Error).stack)).not.toContain(CLEAR.smtp);
     expect(redacted).toEqual([]);
   };
 
-  it('a value that is in the file in clear', async () => {
-    await refused(await sealed(), /is not encrypted: encrypt it first/, '#region_unencrypted');
+  it('an unencrypted value', async () => {
+    await expectRefused(await sealed(), /is not encrypted: encrypt it first/, '#region_unencrypted');
   });
 
   it('an empty value', async () => {
-    await refused(await sealed({}, { smtp: 'x', empty: '' }), /is not encrypted|is empty/, '#empty');
+    await expectRefused(await sealed({}, { smtp: 'x', empty: '' }), /is not encrypted|is empty/, '#empty');
   });
 
-  it('every value of a file of which one was changed without sops', async () => {
-    await refused((await sealed()).replace('eu-central', 'eu-west'), /MAC does not fit/);
+  it('a file in which a value was changed without sops', async () => {
+    await expectRefused((await sealed()).replace('eu-central', 'eu-west'), /MAC does not match/);
   });
 
-  it('every value of a file of which one was removed', async () => {
-    await refused((await sealed()).replace(/^port: .*\n/m, ''), /MAC does not fit/);
+  it('a file from which a value was removed', async () => {
+    await expectRefused((await sealed()).replace(/^port: .*\n/m, ''), /MAC does not match/);
   });
 
-  it('every value of a file to which one was added', async () => {
-    await refused(`more_unencrypted: hello\n${await sealed()}`, /MAC does not fit/);
+  it('a file to which a value was added', async () => {
+    await expectRefused(`more_unencrypted: hello\n${await sealed()}`, /MAC does not match/);
   });
 
-  it('values that were put in another order', async () => {
-    const two = await sealed({}, { a: 'one', b: 'two' });
-    const [a, b, ...rest] = two.split('\n');
-    await refused([b, a, ...rest].join('\n'), /MAC does not fit/, '#a');
+  it('reordered values', async () => {
+    const second = await sealed({}, { a: 'one', b: 'two' });
+    const [a, b, ...rest] = second.split('\n');
+    await expectRefused([b, a, ...rest].join('\n'), /MAC does not match/, '#a');
   });
 
   it('a value that was moved to another key', async () => {
     const text = await sealed();
     const value = /^smtp: (.*)$/m.exec(text)?.[1] ?? '';
-    await refused(text.replace(/^port: .*$/m, `port: ${value}`), /\/port cannot be decrypted: it was moved/);
+    await expectRefused(text.replace(/^port: .*$/m, `port: ${value}`), /\/port cannot be decrypted: it was moved/);
   });
 
-  it('a value whose tag was cut', async () => {
+  it('a value with a truncated tag', async () => {
     const text = await sealed();
-    await refused(text.replace(/(smtp: .*tag:)[A-Za-z0-9+/]{22}==/, '$1AAAAAA=='), /cannot be decrypted/);
+    await expectRefused(text.replace(/(smtp: .*tag:)[A-Za-z0-9+/]{22}==/, '$1AAAAAA=='), /cannot be decrypted/);
   });
 
-  it('a value in clear where a sealed one was, when only sealed ones count', async () => {
+  it('an encrypted value replaced by plaintext under mac_only_encrypted', async () => {
     const text = await sealed({ onlySealed: true });
-    await refused(text.replace(/^port: .*$/m, 'port: 25'), /MAC does not fit/);
+    await expectRefused(text.replace(/^port: .*$/m, 'port: 25'), /MAC does not match/);
   });
 
   it('a MAC of another file', async () => {
-    const [one, two] = [await sealed(), await sealed()];
-    const mac = /^ {2}mac: .*$/m.exec(two)?.[0] ?? '';
-    await refused(one.replace(/^ {2}mac: .*$/m, mac), /the MAC cannot be decrypted/);
+    const [first, second] = [await sealed(), await sealed()];
+    const mac = /^ {2}mac: .*$/m.exec(second)?.[0] ?? '';
+    await expectRefused(first.replace(/^ {2}mac: .*$/m, mac), /the MAC cannot be decrypted/);
   });
 
-  it('another time of change than the MAC was made at', async () => {
-    await refused((await sealed()).replace('2026-11-30T08', '2026-11-30T09'), /the MAC cannot be decrypted/);
+  it('a changed lastmodified timestamp', async () => {
+    await expectRefused((await sealed()).replace('2026-11-30T08', '2026-11-30T09'), /the MAC cannot be decrypted/);
   });
 
   it.each([
@@ -169,42 +174,42 @@ describe('refusing', () => {
     ['no age recipient', { age: [] }, /not encrypted to any age recipient/],
     ['a damaged list of recipients', { age: [{ recipient: 'age1x' }] }, /is damaged/],
     ['a damaged data key', { age: [{ recipient: 'age1x', enc: 'hello' }] }, /is damaged/],
-  ])('a file with %s', async (_, more, why) => {
-    await refused(await sealed({ more }), why);
+  ])('a file with %s', async (_, more, reason) => {
+    await expectRefused(await sealed({ more }), reason);
   });
 
   it.each([
     ['that is not encrypted', 'smtp: correct-horse-battery\n', /has no `sops` section/],
-    ['that is no YAML', 'smtp: [correct-horse-battery\n', /not valid YAML/],
-    ['that is no map', '- a\n', /is not a map/],
+    ['that is not YAML', 'smtp: [correct-horse-battery\n', /not valid YAML/],
+    ['that is not a map', '- a\n', /is not a map/],
     ['that is empty', '', /not valid YAML|is not a map/],
     ['of bytes', Buffer.from([0xff, 0xfe]), /not UTF-8/],
-  ])('a file %s', async (_, text, why) => {
-    await refused(text, why);
+  ])('a file %s', async (_, text, reason) => {
+    await expectRefused(text, reason);
   });
 
-  it('a file with an alias, which could be one of many', async () => {
+  it('a file with YAML aliases, which could expand exponentially', async () => {
     const bomb = `a: &a [x, x]\nb: &b [*a, *a]\n${await sealed()}`;
-    await refused(bomb, /alias/);
+    await expectRefused(bomb, /alias/);
   });
 
   it('a value of an unknown type', async () => {
     const { dataKey, text } = await sealSops({ smtp: 'x' }, { recipients: [recipient] });
     const value = sealValue('v', 'thing', dataKey, 'smtp:');
-    await refused(text.replace(/^smtp: .*$/m, `smtp: ${value}`), /unknown type thing/);
+    await expectRefused(text.replace(/^smtp: .*$/m, `smtp: ${value}`), /unknown type thing/);
   });
 
   it.each(['', '#'])('a ref without a key: %j', async (key) => {
-    await refused(await sealed(), /names no value/, key);
+    await expectRefused(await sealed(), /needs a path and a key/, key);
   });
 
   it.each(['120000', '160000'] as const)('a file of mode %s', async (mode) => {
-    await refused(await sealed(), /no regular file/, '#smtp', mode);
+    await expectRefused(await sealed(), /not a regular file/, '#smtp', mode);
   });
 });
 
-describe('a file for somebody else', () => {
-  it('is named with those it is for, and the cure', async () => {
+describe('a file encrypted to another key', () => {
+  it('is reported with its recipients and those of the available keys', async () => {
     const text = await sealed({ recipients: [other] });
     await expect(repository(text).read('#smtp')).rejects.toMatchObject({
       code: 'VAULT_KEY_WRONG',
@@ -213,23 +218,23 @@ describe('a file for somebody else', () => {
     });
   });
 
-  it('is named also by a controller without a key, which makes none', async () => {
+  it('points to `windlass vault key` when the controller has no key', async () => {
     await expect(repository(await sealed(), null).read('#smtp')).rejects.toThrow(/windlass vault key/);
   });
 });
 
-it('what is not there is missing: file and value', async () => {
+it('reports a missing file or value as missing', async () => {
   const { provider, at, read } = repository(await sealed());
   expect(await provider.read('secrets/other.yaml#smtp', at)).toBeNull();
   expect(await provider.mark?.('secrets/other.yaml#smtp', at)).toBeNull();
   await expect(read('#imap')).rejects.toMatchObject({ code: 'SECRET_MISSING' });
 });
 
-it('its mark is that of the file at the commit, and opens nothing', async () => {
-  const one = repository(await sealed());
-  const two = repository(await sealed());
-  expect(await one.mark('#smtp')).toBe(await one.mark('#smtp'));
-  expect(await one.mark('#smtp')).not.toBe(await one.mark('#port'));
-  expect(await one.mark('#smtp')).not.toBe(await two.mark('#smtp'));
+it('derives the version of a secret from the git object without decrypting it', async () => {
+  const first = repository(await sealed());
+  const second = repository(await sealed());
+  expect(await first.mark('#smtp')).toBe(await first.mark('#smtp'));
+  expect(await first.mark('#smtp')).not.toBe(await first.mark('#port'));
+  expect(await first.mark('#smtp')).not.toBe(await second.mark('#smtp'));
   expect(reads).toBe(0);
 });

@@ -36,8 +36,8 @@ function open(key?: string): EmbeddedVault {
 
 const keyPath = () => join(directory, 'age.key');
 
-describe('finding and making', () => {
-  it('minting finds what is there, and creates what is not', async () => {
+describe('reading and writing', () => {
+  it('generates a secret only if it does not exist', async () => {
     const vault = open();
     const minted = await vault.mint('db', 'stack/shop', policy);
     expect(minted).toMatch(/^[A-Za-z0-9]{24}$/);
@@ -47,23 +47,23 @@ describe('finding and making', () => {
     expect(await vault.mint('db', 'stack/third', policy)).toBe('set by hand');
   });
 
-  it('callers at once, through one opening or two, get the same value', async () => {
-    const one = open();
-    const two = open();
-    const values = await Promise.all([one, two, one, two].map((vault) => vault.mint('db', 'fleet', policy)));
+  it('concurrent callers get the same value, across connections too', async () => {
+    const first = open();
+    const second = open();
+    const values = await Promise.all([first, second, first, second].map((vault) => vault.mint('db', 'fleet', policy)));
     expect(new Set(values).size).toBe(1);
   });
 
-  it('what another process has changed is seen at once', async () => {
-    const one = open();
-    const two = open();
-    await one.put('db', 'fleet', 'first');
-    expect(await two.find('db', ['fleet'])).toBe('first');
-    await one.put('db', 'fleet', 'second');
-    expect(await two.find('db', ['fleet'])).toBe('second');
-    expect(await one.remove('db', 'fleet')).toBe(true);
-    expect(await two.find('db', ['fleet'])).toBeNull();
-    expect(await two.remove('db', 'fleet')).toBe(false);
+  it('changes by another process are visible immediately', async () => {
+    const first = open();
+    const second = open();
+    await first.put('db', 'fleet', 'first');
+    expect(await second.find('db', ['fleet'])).toBe('first');
+    await first.put('db', 'fleet', 'second');
+    expect(await second.find('db', ['fleet'])).toBe('second');
+    expect(await first.remove('db', 'fleet')).toBe(true);
+    expect(await second.find('db', ['fleet'])).toBeNull();
+    expect(await second.remove('db', 'fleet')).toBe(false);
   });
 
   it('the list holds names, never values', async () => {
@@ -82,7 +82,7 @@ describe('finding and making', () => {
     expect(await open().find('odd', ['fleet'])).toBe(value);
   });
 
-  it('every value that leaves the vault is told to the redactor', async () => {
+  it('every returned value is registered for redaction', async () => {
     const writer = open();
     await writer.put('a', 'fleet', 'value of a');
     const minted = await writer.mint('b', 'fleet', policy);
@@ -109,7 +109,7 @@ describe('finding and making', () => {
 });
 
 describe('at rest', () => {
-  it('no clear value and no clear key is in any file but the key file', async () => {
+  it('the database files contain no plaintext value', async () => {
     const vault = open();
     await vault.put('smtp', 'fleet', 'correct-horse-battery');
     const minted = await vault.mint('db', 'fleet', policy);
@@ -124,7 +124,7 @@ describe('at rest', () => {
     expect(readdirSync(directory).sort()).toEqual(['age.key', 'vault.db']);
   });
 
-  it('the key is made on first use, for its owner only, in the form of age-keygen', async () => {
+  it('the key is created on first use, with mode 600, in the format of age-keygen', async () => {
     open();
     expect(readdirSync(directory)).toEqual([]);
     await open().mint('db', 'fleet', policy);
@@ -132,7 +132,7 @@ describe('at rest', () => {
     expect(readFileSync(keyPath(), 'utf8')).toMatch(/^# public key: age1[0-9a-z]+\nAGE-SECRET-KEY-1[0-9A-Z]+\n$/);
   });
 
-  it('with a key from the caller no key file is made', async () => {
+  it('no key file is created when the caller supplies a key', async () => {
     const key = await generateX25519Identity();
     await open(key).put('a', 'fleet', 'v');
     expect(await open(`# a comment\n${key}\n`).find('a', ['fleet'])).toBe('v');
@@ -141,11 +141,12 @@ describe('at rest', () => {
 });
 
 describe('refusing', () => {
-  const expectRefused = async (vault: EmbeddedVault, message: RegExp) => {
-    await expect(vault.find('a', ['fleet'])).rejects.toThrow(message);
-    await expect(vault.mint('new', 'fleet', policy)).rejects.toThrow(message);
-    await expect(vault.put('new', 'fleet', 'v')).rejects.toThrow(message);
-    expect((await vault.list()).map((one) => one.key)).toEqual(['a']);
+  const expectRefused = async (vault: EmbeddedVault, code: string, message: RegExp) => {
+    const fault = { code, message: expect.stringMatching(message) };
+    await expect(vault.find('a', ['fleet'])).rejects.toMatchObject(fault);
+    await expect(vault.mint('new', 'fleet', policy)).rejects.toMatchObject(fault);
+    await expect(vault.put('new', 'fleet', 'v')).rejects.toMatchObject(fault);
+    expect((await vault.list()).map((secret) => secret.key)).toEqual(['a']);
   };
   beforeEach(async () => {
     const vault = open();
@@ -153,28 +154,25 @@ describe('refusing', () => {
     vault.close();
   });
 
-  it('a key that others can read, with the cure, until it is cured', async () => {
+  it('a key that others can read, until its mode is fixed', async () => {
     chmodSync(keyPath(), 0o640);
     const vault = open();
-    await expectRefused(vault, /mode 640.*chmod 600/);
+    await expectRefused(vault, 'FILES_FAILED', /mode 640.*chmod 600/);
     chmodSync(keyPath(), 0o600);
     expect(await vault.find('a', ['fleet'])).toBe('v');
   });
 
-  it('another key, from the file or from the caller, and mints nothing', async () => {
-    await expectRefused(
-      open(await generateX25519Identity()),
-      /sealed to age1\w+, but WINDLASS_AGE_KEY is the key of age1/,
-    );
+  it('a different key, from the file or from the caller', async () => {
+    await expectRefused(open(await generateX25519Identity()), 'VAULT_KEY_WRONG', /age1\w+.*WINDLASS_AGE_KEY .*age1/);
     writeFileSync(keyPath(), await generateX25519Identity());
-    await expectRefused(open(), /sealed to age1\w+, but .*age\.key is the key of age1/);
+    await expectRefused(open(), 'VAULT_KEY_WRONG', /age1\w+.*age\.key .*age1/);
   });
 
-  it('as a whole, before anything is asked of it, and a vault that is open or not made yet passes', async () => {
+  it('a wrong, missing or invalid key in check(), which creates no files', async () => {
     const other = await generateX25519Identity();
     await expect(open(other).check()).rejects.toMatchObject({
       code: 'VAULT_KEY_WRONG',
-      message: expect.stringMatching(/give it the key of age1/),
+      data: { path: 'WINDLASS_AGE_KEY', recipient: expect.stringMatching(/^age1/) },
     });
     await open().check();
     rmSync(keyPath());
@@ -186,9 +184,9 @@ describe('refusing', () => {
     expect(readdirSync(directory).filter((name) => /^(vault\.db|age\.key)$/.test(name))).toEqual([]);
   });
 
-  it('a lost key, and makes no new one', async () => {
+  it('a missing key, without generating a new one', async () => {
     rmSync(keyPath());
-    await expectRefused(open(), /age\.key is gone/);
+    await expectRefused(open(), 'VAULT_KEY_WRONG', /age\.key is missing/);
     expect(readdirSync(directory)).not.toContain('age.key');
   });
 
@@ -197,14 +195,14 @@ describe('refusing', () => {
     ['no key', 'hello'],
     ['two keys', `AGE-SECRET-KEY-1${'Q'.repeat(58)}\nAGE-SECRET-KEY-1${'Q'.repeat(58)}`],
     ['a bad checksum', `AGE-SECRET-KEY-1${'Q'.repeat(58)}`],
-  ])('a key text that is %s, without repeating it', async (_, text) => {
+  ])('an invalid key (%s), without quoting it', async (_, text) => {
     const vault = open(text);
     const error = await vault.mint('new', 'fleet', policy).catch((thrown: Error) => thrown);
     expect(error).toMatchObject({ code: 'FILES_FAILED' });
     expect(String((error as Error).stack)).not.toContain('QQQQ');
   });
 
-  it('a damaged row, by its name', async () => {
+  it('a damaged row, naming its secret', async () => {
     const raw = new DatabaseSync(join(directory, 'vault.db'));
     raw.exec("UPDATE secrets SET sealed = x'00112233'");
     raw.close();
@@ -227,7 +225,7 @@ describe('generated values', () => {
     ['ascii', 87],
   ] as const)('%s uses its whole alphabet evenly', (alphabet, size) => {
     const counts = new Map<string, number>();
-    for (let at = 0; at < 100; at += 1)
+    for (let round = 0; round < 100; round += 1)
       for (const character of generateSecret({ length: 1_000, alphabet }))
         counts.set(character, (counts.get(character) ?? 0) + 1);
     expect(counts.size).toBe(size);
@@ -237,7 +235,7 @@ describe('generated values', () => {
     expect(chi).toBeLessThan(size - 1 + 6 * Math.sqrt(2 * (size - 1)));
   });
 
-  it('ascii leaves out what Compose, shells and env files give a meaning', () => {
+  it('ascii omits the characters that are special to Compose, shells and env files', () => {
     expect(generateSecret({ length: 1_024, alphabet: 'ascii' })).not.toMatch(/[\s"'`\\$#%]/);
   });
 });

@@ -29,7 +29,7 @@ const open = (more: Partial<Kv2Input> = {}): Vault =>
     ...more,
   });
 
-describe('finding and making', () => {
+describe('reading and writing', () => {
   it('a secret is found in the order stack, group, fleet', async () => {
     const vault = open();
     const scopes: readonly Scope[] = ['stack/shop', 'group/web', 'fleet'];
@@ -45,7 +45,7 @@ describe('finding and making', () => {
     ]);
   });
 
-  it('minting finds what is there, and creates what is not', async () => {
+  it('generates a secret only if it does not exist', async () => {
     const vault = open();
     const minted = await vault.mint('db', 'stack/shop', policy);
     expect(minted).toMatch(/^[A-Za-z0-9]{24}$/);
@@ -53,13 +53,13 @@ describe('finding and making', () => {
     expect(store.secrets.get('windlass/stack/shop/db')).toHaveLength(1);
   });
 
-  it('callers at once get the same value', async () => {
+  it('concurrent callers get the same value', async () => {
     const values = await Promise.all([open(), open(), open()].map((vault) => vault.mint('db', 'fleet', policy)));
     expect(new Set(values).size).toBe(1);
     expect(store.secrets.get('windlass/fleet/db')).toHaveLength(1);
   });
 
-  it('whoever was faster between the look and the write has made the secret', async () => {
+  it('a client that writes between the read and the write wins', async () => {
     let done = false;
     store.beforeWrite = (path) => {
       if (done) return;
@@ -69,7 +69,7 @@ describe('finding and making', () => {
     expect(await open().mint('db', 'fleet', policy)).toBe('of the faster one');
   });
 
-  it('a deleted secret is missing, and is minted anew over its deleted version', async () => {
+  it('a deleted secret is missing and can be generated again', async () => {
     const vault = open();
     const first = await vault.mint('db', 'fleet', policy);
     const [version] = store.secrets.get('windlass/fleet/db') ?? [];
@@ -81,7 +81,7 @@ describe('finding and making', () => {
     expect(await vault.find('db', ['fleet'])).toBe(second);
   });
 
-  it('a mark changes with the value, opens nothing, and is asked for again only after a while', async () => {
+  it('the version changes with the value, is cached briefly, and is read without the value', async () => {
     const vault = open();
     expect(await vault.mark('db', ['fleet'])).toBeNull();
     await vault.put('db', 'fleet', 'one');
@@ -89,15 +89,15 @@ describe('finding and making', () => {
     const first = await vault.mark('db', ['stack/shop', 'fleet']);
     expect(first).not.toBeNull();
     expect(redacted.filter((value) => value !== store.token)).toEqual([]);
-    const asked = store.requests.length;
+    const requestCount = store.requests.length;
     await vault.mark('db', ['stack/shop', 'fleet']);
-    expect(store.requests).toHaveLength(asked);
+    expect(store.requests).toHaveLength(requestCount);
     await open().put('db', 'fleet', 'two');
     nowMs += 60_000;
     expect(await vault.mark('db', ['stack/shop', 'fleet'])).not.toBe(first);
   });
 
-  it('the list holds names, never values, and leaves out what is none of ours', async () => {
+  it('the list has names but no values, and omits unrelated paths', async () => {
     const vault = open();
     expect(await vault.list()).toEqual([]);
     await vault.put('smtp/password', 'stack/shop', 'clear value');
@@ -112,7 +112,7 @@ describe('finding and making', () => {
     expect(redacted).not.toContain('clear value');
   });
 
-  it('a removed secret is gone with all its versions', async () => {
+  it('removing a secret deletes all its versions', async () => {
     const vault = open();
     await vault.put('a', 'fleet', 'one');
     expect(await vault.remove('a', 'fleet')).toBe(true);
@@ -120,14 +120,14 @@ describe('finding and making', () => {
     expect(await vault.find('a', ['fleet'])).toBeNull();
   });
 
-  it('token and values are told to the redactor before they are used', async () => {
+  it('the token and values are registered for redaction', async () => {
     await open().put('a', 'fleet', 'clear value');
     redacted = [];
     await open().find('a', ['fleet']);
     expect(redacted).toEqual([store.token, 'clear value']);
   });
 
-  it('a renewed token is taken at once', async () => {
+  it('a renewed token takes effect immediately', async () => {
     let token = store.token;
     const vault = open({ token: () => token });
     await vault.put('a', 'fleet', 'one');
@@ -151,23 +151,23 @@ const reply =
     response.end(body);
   };
 
-describe('a store that cannot be asked', () => {
+describe('a failing server', () => {
   const cases: readonly [string, Misbehave, string, RegExp][] = [
-    ['answers 500', reply(500, '{"errors":["internal error"]}'), 'VAULT_UNREACHABLE', /answered 500: internal error/],
+    ['answers 500', reply(500, '{"errors":["internal error"]}'), 'VAULT_UNREACHABLE', /500: internal error/],
     ['is sealed', reply(503, '{"errors":["Vault is sealed"]}'), 'VAULT_UNREACHABLE', /503: Vault is sealed/],
     ['is too busy', reply(429, ''), 'VAULT_UNREACHABLE', /429/],
-    ['denies', reply(403, '{"errors":["permission denied"]}'), 'VAULT_DENIED', /denies .*: permission denied/],
-    ['does not know the token', reply(401, 'no'), 'VAULT_DENIED', /denies/],
-    ['answers garbage', reply(200, 'hello'), 'VAULT_UNREACHABLE', /no JSON object/],
-    ['answers with another shape', reply(200, '{"data":[]}'), 'VAULT_UNREACHABLE', /no KV v2 secret|no list|no JSON/],
-    ['is something else that knows no such page', reply(404, '<html>'), 'VAULT_UNREACHABLE', /no KV v2 store/],
+    ['denies access', reply(403, '{"errors":["permission denied"]}'), 'VAULT_DENIED', /fleet\/db: permission denied/],
+    ['rejects the token', reply(401, 'no'), 'VAULT_DENIED', /fleet\/db/],
+    ['sends garbage', reply(200, 'hello'), 'VAULT_UNREACHABLE', /JSON object/],
+    ['sends unexpected JSON', reply(200, '{"data":[]}'), 'VAULT_UNREACHABLE', /KV v2 secret/],
+    ['sends an HTML 404 page', reply(404, '<html>'), 'VAULT_UNREACHABLE', /no KV v2 store/],
     ['has no such mount', reply(404, '{"errors":["no handler for route"]}'), 'VAULT_UNREACHABLE', /no KV v2 store/],
-    ['sends us elsewhere', reply(307, '', { location: 'http://127.0.0.1:1/' }), 'VAULT_UNREACHABLE', /answered 307/],
+    ['redirects', reply(307, '', { location: '/elsewhere' }), 'VAULT_UNREACHABLE', /status 307/],
     ['answers without an end', (_, r) => void r.writeHead(200).write('{"data":'), 'VAULT_UNREACHABLE', /in time/],
     ['does not answer', () => {}, 'VAULT_UNREACHABLE', /in time/],
     ['hangs up', (request) => void request.socket.destroy(), 'VAULT_UNREACHABLE', /cannot be reached/],
     [
-      'answers without bounds',
+      'sends an endless body',
       (_, response) => {
         response.writeHead(200);
         const more = (): void => {
@@ -181,13 +181,13 @@ describe('a store that cannot be asked', () => {
     ],
   ];
 
-  it.each(cases)('that %s is never taken for one that holds nothing', async (_, misbehave, code, words) => {
+  it.each(cases)('that %s is not mistaken for an empty vault', async (_, misbehave, code, phrase) => {
     const vault = open({ timeoutMs: 300 });
     await vault.put('db', 'fleet', 'correct horse');
     store.misbehave = misbehave;
-    const refusal = { code, message: expect.stringMatching(words) };
-    await expect(vault.find('db', ['fleet'])).rejects.toMatchObject(refusal);
-    await expect(vault.mint('db', 'fleet', policy)).rejects.toMatchObject(refusal);
+    const fault = { code, message: expect.stringMatching(phrase) };
+    await expect(vault.find('db', ['fleet'])).rejects.toMatchObject(fault);
+    await expect(vault.mint('db', 'fleet', policy)).rejects.toMatchObject(fault);
     await expect(vault.mark('db', ['fleet'])).rejects.toMatchObject({ code });
     await expect(vault.find('other', ['stack/shop', 'fleet'])).rejects.toMatchObject({ code });
     store.misbehave = null;
@@ -195,7 +195,7 @@ describe('a store that cannot be asked', () => {
     expect(await vault.find('db', ['fleet'])).toBe('correct horse');
   });
 
-  it.each(['find', 'mark', 'list', 'put', 'remove'] as const)('that is gone is unreachable for %s', async (method) => {
+  it.each(['find', 'mark', 'list', 'put', 'remove'] as const)('that is down is unreachable for %s', async (method) => {
     const vault = open();
     await store.close();
     const call = {
@@ -209,7 +209,7 @@ describe('a store that cannot be asked', () => {
     store = await startKv2();
   });
 
-  it('is named without its path and without the token', async () => {
+  it('is reported with its address but without the token', async () => {
     store.misbehave = reply(500, '');
     const error = await open()
       .find('a', ['fleet'])
@@ -222,7 +222,7 @@ describe('a store that cannot be asked', () => {
 describe('refusing', () => {
   it.each([
     ['a secret without a field value', { password: 'x' }],
-    ['a value that is no text', { value: 7 }],
+    ['a value that is not a string', { value: 7 }],
     ['an empty value', { value: '' }],
   ])('%s', async (_, value) => {
     store.secrets.set('windlass/fleet/a', [{ value, deleted: false }]);
@@ -230,14 +230,14 @@ describe('refusing', () => {
   });
 
   it.each(['../a', 'a/../b', 'a//b', './a', 'a/.', '', 'a b', 'a?b', 'a%2e'])(
-    'a name that could lead elsewhere, and asks nobody: %j',
+    'an unsafe name, before any request: %j',
     async (key) => {
       await expect(open().find(key, ['fleet'])).rejects.toMatchObject({ code: 'USAGE' });
       expect(store.requests).toEqual([]);
     },
   );
 
-  it.each(['world', 'stack/', 'stack/a/b', 'group/..'])('a scope that is none: %s', async (scope) => {
+  it.each(['world', 'stack/', 'stack/a/b', 'group/..'])('an invalid scope: %s', async (scope) => {
     await expect(open().find('a', [scope as Scope])).rejects.toMatchObject({ code: 'USAGE' });
     expect(store.requests).toEqual([]);
   });
@@ -247,7 +247,7 @@ describe('refusing', () => {
     'ftp://vault.example.org',
     'https://root:hunter2@vault.example.org',
     'https://vault.example.org/?token=hunter2',
-  ])('an address that is none, without repeating it: %s', (address) => {
+  ])('an invalid address, without quoting it: %s', (address) => {
     expect(() => open({ address })).toThrow(/vault\.address/);
     expect(() => open({ address })).not.toThrow(/hunter2/);
   });

@@ -13,14 +13,14 @@ const file = (name: string, text: string): string => {
   return join(dir, name);
 };
 
-it('the token of a file counts before the one of the environment, without its line end', () => {
+it('prefers the token file to the environment, and trims the token', () => {
   expect(readToken(file('a', 'hvs.file\n'), 'hvs.env')).toBe('hvs.file');
   expect(readToken(undefined, 'hvs.env')).toBe('hvs.env');
 });
 
-it('no token is a refusal with the cure', () => {
+it('explains how to provide a missing token', () => {
   expect(() => readToken(undefined, undefined)).toThrow(/vault\.tokenFile or WINDLASS_VAULT_TOKEN/);
-  expect(() => readToken(undefined, '')).toThrow(/is not there/);
+  expect(() => readToken(undefined, '')).toThrow(/vault\.tokenFile/);
   expect(() => readToken(join(dir, 'gone'), 'hvs.env')).toThrow(/cannot be read: ENOENT/);
 });
 
@@ -29,15 +29,17 @@ it.each([
   ['of two lines', 'hvs.one\nhvs.two'],
   ['with a control character', 'hvs.\u0007'],
   ['too large', 'x'.repeat(20_000)],
-])('a file that is %s is refused without repeating it', (name, text) => {
+])('rejects an invalid file (%s) without quoting it', (name, text) => {
   const path = file(name, text);
-  expect(() => readToken(path, undefined)).toThrow(/the token of the vault/);
+  expect(() => readToken(path, undefined)).toThrow(
+    expect.objectContaining({ code: 'VAULT_DENIED', data: { from: path } }),
+  );
   expect(() => readToken(path, undefined)).not.toThrow(/hvs\./);
 });
 
-it('what is no file is refused, and a pipe is not waited for', () => {
+it('rejects a directory, and a named pipe without blocking', () => {
   mkdirSync(join(dir, 'folder'));
   execFileSync('mkfifo', [join(dir, 'pipe')]);
-  expect(() => readToken(join(dir, 'folder'), undefined)).toThrow(/is no file|cannot be read/);
-  expect(() => readToken(join(dir, 'pipe'), undefined)).toThrow(/is no file/);
+  expect(() => readToken(join(dir, 'folder'), undefined)).toThrow(/not a regular file|cannot be read/);
+  expect(() => readToken(join(dir, 'pipe'), undefined)).toThrow(/not a regular file/);
 });
