@@ -28,7 +28,7 @@ await main(async () => {
         output: { entryFileNames: '[name].mjs', chunkFileNames: '[name]-[hash].mjs' },
       },
     },
-    ssr: { target: 'node', noExternal: true, external: ['minijinja-js', 'ssh2'] },
+    ssr: { target: 'node', noExternal: true, external: ['@aws-sdk/client-s3', 'minijinja-js', 'ssh2'] },
   });
   return 0;
 });

@@ -3,6 +3,7 @@
 //
 // `bundleDependencies` in package.json is the other half. npm unpacks a package that bundles anything before its other
 // dependencies; without it, they would be written to the destination while the nested install replaces it.
+// Any small package without dependencies of its own serves this purpose.
 import { existsSync, lstatSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import path from 'node:path';
 import { root } from './set-up.mjs';
