@@ -87,7 +87,7 @@ export async function* readEvents(
   body.on('data', (chunk: Buffer) => {
     for (const line of splitter.push(chunk)) {
       if (line.text === '') continue;
-      const apiEvent = line.cut ? null : parseEvent(line.text);
+      const apiEvent = line.truncated ? null : parseEvent(line.text);
       if (apiEvent === null) {
         queue.push(createResyncEvent('unreadable'));
         continue;

@@ -14,8 +14,8 @@ export class LineCutter {
     this.#maxBytes = maxBytes;
   }
 
-  push(chunk: Buffer): { readonly text: string; readonly cut: boolean }[] {
-    const lines: { text: string; cut: boolean }[] = [];
+  push(chunk: Buffer): { readonly text: string; readonly truncated: boolean }[] {
+    const lines: { text: string; truncated: boolean }[] = [];
     let from = 0;
     for (;;) {
       const end = chunk.indexOf(0x0a, from);
@@ -27,7 +27,7 @@ export class LineCutter {
   }
 
   /** Returns the final line if it had no line feed. */
-  flush(): { readonly text: string; readonly cut: boolean }[] {
+  flush(): { readonly text: string; readonly truncated: boolean }[] {
     return this.#size === 0 && !this.#isTruncated ? [] : [this.#takeLine()];
   }
 
@@ -40,9 +40,9 @@ export class LineCutter {
     this.#size += kept.length;
   }
 
-  #takeLine(): { text: string; cut: boolean } {
+  #takeLine(): { text: string; truncated: boolean } {
     const text = Buffer.concat(this.#parts).toString('utf8').replace(/\r$/, '');
-    const line = { text, cut: this.#isTruncated };
+    const line = { text, truncated: this.#isTruncated };
     this.#parts = [];
     this.#size = 0;
     this.#isTruncated = false;

@@ -32,8 +32,8 @@ describe('lines', () => {
     const splitter = new LineCutter(4);
     expect(splitter.push(Buffer.from('123456'))).toEqual([]);
     expect(splitter.push(Buffer.from('78\nab\n'))).toEqual([
-      { text: '1234', cut: true },
-      { text: 'ab', cut: false },
+      { text: '1234', truncated: true },
+      { text: 'ab', truncated: false },
     ]);
     expect(splitter.flush()).toEqual([]);
   });
