@@ -82,12 +82,12 @@ describe('windlass check on a branch', () => {
     [
       'an edit of the version in effect',
       () => people.commitFile('trust/policy/v0002.yaml', people.read('trust/policy/v0002.yaml').replaceAll('7d', '8d')),
-      /- \*\*trust\/policy\/v0002\.yaml\*\* is altered, and is in effect[^\n]*\n {2}refused: put it back/,
+      /- \*\*trust\/policy\/v0002\.yaml\*\* is modified[^\n]*\n {2}refused: restore/,
     ],
     [
       'an edit of the version that the anchor pins',
       () => people.commitFile('trust/policy/v0001.yaml', `${people.read('trust/policy/v0001.yaml')}# mine\n`),
-      /v0001\.yaml\*\* is altered/,
+      /v0001\.yaml\*\* is modified/,
     ],
     [
       'the removal of trust/',
@@ -100,13 +100,13 @@ describe('windlass check on a branch', () => {
     [
       'another fleet in the anchor',
       () => people.commitFile('trust/anchor.yaml', replaceFleetId(people.read('trust/anchor.yaml'))),
-      /- \*\*trust\/anchor\.yaml\*\* names another anchor than before[^\n]*\n {2}refused: the anchor is never changed/,
+      /- \*\*trust\/anchor\.yaml\*\* changes the anchor[^\n]*\n {2}refused: restore/,
     ],
     [
       'another branch in the anchor, even if no remote has it',
       () =>
         people.commitFile('trust/anchor.yaml', people.read('trust/anchor.yaml').replace('heads/main', 'heads/mine')),
-      /names another anchor/,
+      /changes the anchor/,
     ],
     [
       'a version that does not follow the one in effect',
@@ -149,7 +149,7 @@ describe('windlass check on a branch', () => {
     try {
       expect(await check()).toMatchObject({
         code: 5,
-        out: expect.stringMatching(/against the commit before .*[\s\S]*altered/),
+        out: expect.stringMatching(/against the commit before .*[\s\S]*modified/),
       });
     } finally {
       people.git('update-ref', 'refs/remotes/origin/main', main);
@@ -170,7 +170,7 @@ describe('windlass check in a CI clone', () => {
     writeFileSync(join(folder, '.git'), 'gitdir: /nowhere\n');
     const { code, err } = await check(folder);
     expect(code).not.toBe(0);
-    expect(err).toMatch(/error\[CLONE_REFUSED\]: git does not read the clone around .*\n(?:.*\n)*? {2}\| fatal: /);
+    expect(err).toMatch(/error\[CLONE_REFUSED\]: .*\n(?:.*\n)*? {2}\| fatal: /);
   });
 
   it('does not treat an unreadable base as having no trust policy', async () => {

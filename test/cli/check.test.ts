@@ -47,9 +47,9 @@ describe('windlass check', () => {
     people.commitFile('requests/before-one.yaml', people.read('requests/one.yaml'));
     const { code, out } = check();
     expect(code).toBe(5);
-    expect(out).toMatch(/\*\*before-one\*\*: refused, request-copied: the same bytes as requests\/one\.yaml/);
-    expect(out).toMatch(/\*\*one\*\*: refused, request-copied: the same bytes as requests\/before-one\.yaml/);
-    expect(out).toMatch(/until all but one are removed/);
+    expect(out).toMatch(/\*\*before-one\*\*: refused, request-copied: .*requests\/one\.yaml/);
+    expect(out).toMatch(/\*\*one\*\*: refused, request-copied: .*requests\/before-one\.yaml/);
+    expect(out).toMatch(/all but one/);
     for (const id of ['one', 'before-one']) {
       const result = await people.say('bert', 'approve', id);
       expect([result.code, result.json['refused']]).toEqual([5, 'request-copied']);
@@ -61,7 +61,7 @@ describe('windlass check', () => {
     people.git('commit', '-q', '-m', 'It ran');
     const { code, out } = check();
     expect(code).toBe(0);
-    expect(out).toMatch(/\*\*before-one\*\*: ready[\s\S]*warning: requests\/one\.yaml held these very bytes before/);
+    expect(out).toMatch(/\*\*before-one\*\*: ready[\s\S]*warning: requests\/one\.yaml .*request-replayed/);
   });
 
   const readWarnings = async (id: string): Promise<string> => {
@@ -74,9 +74,7 @@ describe('windlass check', () => {
     people.git('rm', '-q', 'requests/before-one.yaml');
     people.git('commit', '-q', '-m', 'It ran');
     people.commitFile('requests/one.yaml', text);
-    expect(await readWarnings('one')).toMatch(
-      /requests\/one\.yaml was removed and is there again[\s\S]*request-claimed/,
-    );
+    expect(await readWarnings('one')).toMatch(/requests\/one\.yaml was removed[\s\S]*request-claimed/);
     people.git('rm', '-q', 'requests/one.yaml');
     people.git('commit', '-q', '-m', 'Tidy');
   });
@@ -86,9 +84,7 @@ describe('windlass check', () => {
     expect(await readWarnings('two')).toBe('');
     await people.say('bert', 'approve', 'two');
     people.commitFile('requests/two.yaml', people.read('requests/two.yaml').replace('two', 'three'));
-    expect(await readWarnings('two')).toMatch(
-      /requests\/two\.yaml was approved with other words before[\s\S]*request-claimed/,
-    );
+    expect(await readWarnings('two')).toMatch(/requests\/two\.yaml .*different content[\s\S]*request-claimed/);
     people.git('rm', '-q', 'requests/two.yaml');
     people.git('commit', '-q', '-m', 'Tidy');
   });

@@ -18,7 +18,7 @@ it('the controller logs each hook action of a deploy', async () => {
     stop.abort();
     const { err } = await sim.run(run);
     expect(err).toMatch(/shop: 1 sleep 1s\n[\s\S]*shop: 1 sleep 1s: done\n[\s\S]*shop: 1 sleep 2s: done\n/);
-    expect(err).not.toMatch(/converge|container is new/);
+    expect(err).not.toMatch(/converge|shop-web-1/);
   } finally {
     sim.dispose();
   }

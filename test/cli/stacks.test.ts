@@ -461,8 +461,8 @@ describe('get', () => {
     expect(code).toBe(0);
     const revision = sim.source.head!.slice(0, 7);
     expect(out).toBe(`NAME  READY  REASON     REVISION  HEALTHY  DRIFTED  AGE  MESSAGE
-blog  True   Succeeded  ${revision}   True     False    0s   runs what ${revision} asks for
-shop  True   Succeeded  ${revision}   True     False    0s   runs what ${revision} asks for
+blog  True   Succeeded  ${revision}   True     False    0s   up to date with revision ${revision}
+shop  True   Succeeded  ${revision}   True     False    0s   up to date with revision ${revision}
 `);
     expect(err).toMatch(/no controller/);
   });
@@ -670,7 +670,7 @@ describe('one stack', () => {
     sim.world.clearCalls();
     const { code, err } = await run('stack scale shop web=2');
     expect(code).toBe(3);
-    expect(err).toMatch(/differs from git in more than its count/);
+    expect(err).toMatch(/differs +recreate web/);
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
@@ -748,7 +748,7 @@ describe('prune', () => {
     const { sim, run, json } = await fleet();
     sim.source.push({ 'stacks/blog': null, 'fleet.yaml': 'apiVersion: windlass/v1\nkind: Fleet\nnonsense: 1\n' });
     const { digest, guard } = await json('prune');
-    expect(guard).toMatch(/cannot be read as a whole/);
+    expect(guard).toMatch(/fleet.*`nonsense`/);
     expect((await run(`prune --confirm ${digest}`)).err).toMatch(/PRUNE_GUARD/);
     expect(sim.world.containersOf('blog')).toHaveLength(1);
   });

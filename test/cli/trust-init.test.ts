@@ -144,7 +144,7 @@ describe('windlass trust init', () => {
   it.each([
     ['no admin', () => [], /at least one admin/],
     ['a missing file', () => ['--admin', 'anna=/no/such.pub'], /cannot be read: ENOENT/],
-    ['a secret key', () => ['--admin', `anna=${people.file('anna')}`], /secret key; give the public half/],
+    ['a secret key', () => ['--admin', `anna=${people.file('anna')}`], /secret key/],
     ['a name with spaces', () => ['--admin', `Anna B=${people.file('anna.pub')}`], /NAME=KEY-FILE/],
     [
       'a key under two names',

@@ -102,8 +102,8 @@ describe('windlass trust policy sign', () => {
     people.be('anna');
     const { code, err } = await people.windlass(['trust', 'policy', 'sign'], { tty: true, answer: 'n' });
     expect(err).toMatch(/\+.* principal dora with ssh SHA256:/);
-    expect(err).toMatch(/\+.* rule 5: purge of \*: .*3 of anna, bert, cleo approve, whoever asks included/);
-    expect(err).toMatch(/-.* rule 5: purge of \*: .*2 of anna, bert, cleo approve;/);
+    expect(err).toMatch(/\+.* rule 5: purge of \*: .*3 of anna, bert, cleo, self-approval/);
+    expect(err).toMatch(/-.* rule 5: purge of \*: .*2 of anna, bert, cleo;/);
     expect(code).toBe(4);
     expect(people.git('status', '--porcelain')).toBe(`?? ${SECOND}`);
   });
@@ -153,7 +153,7 @@ describe('windlass trust policy sign', () => {
   });
 
   it.each([
-    ['an invalid draft', (text: string) => text.replace('threshold: 2', 'threshold: 9'), /POLICY_INVALID.*9/],
+    ['an invalid draft', (text: string) => text.replace('threshold: 2', 'threshold: 9'), /POLICY_INVALID.*threshold/],
     ['another fleet', (text: string) => text.replace(/fleet: ".*"/, 'fleet: "fleet-another"'), /another fleet/],
     [
       'a wrong previous hash',

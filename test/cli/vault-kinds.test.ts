@@ -118,7 +118,7 @@ describe('the embedded vault', () => {
     expect((await windlass('vault get smtp --reveal', { env })).out).toBe(`${SECRET}\n`);
     expect(readdirSync(state)).not.toContain('age.key');
     const without = await windlass('vault get smtp');
-    expect([without.code, without.err]).toEqual([1, expect.stringMatching(/VAULT_KEY_WRONG[\s\S]*put it back/)]);
+    expect([without.code, without.err]).toEqual([1, expect.stringMatching(/VAULT_KEY_WRONG.*is missing/)]);
     // Changing the last character invalidates the checksum.
     const key = env.WINDLASS_AGE_KEY;
     const wrong = { WINDLASS_AGE_KEY: `${key.slice(0, -1)}${key.endsWith('Q') ? 'P' : 'Q'}` };

@@ -287,7 +287,7 @@ describe('the process', () => {
     config('trust: { deploy: head }\n');
     expect(await node(['get'], { cwd: dir })).toMatchObject({
       code: 3,
-      err: expect.stringMatching(/trust.deploy: head/),
+      err: expect.stringMatching(/USAGE.*trust\.deploy.*head/),
     });
     config('notify: [{ url: "https://example.org/hook" }]\n');
     expect((await node(['get'], { cwd: dir })).err).toMatch(/warning: windlass.yaml.*: notify/);

@@ -101,7 +101,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       row('env', authority.hint.environment),
       'what would be lost:',
       ...lossInWords(request).map((line) => `  ${line}`),
-      'who decides:',
+      'approval rules:',
       ...formatDeciders(authority, rules),
       ...formatStanding(before),
       row('you', signerInWords(signer)),

@@ -42,7 +42,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
       'what would be lost:',
       ...lossInWords(request).map((line) => `  ${line}`),
       ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
-      'who decides:',
+      'approval rules:',
       ...formatDeciders(authority, rules),
       row('you', signerInWords(signer)),
       ...warnings.map((line) => `${io.inWords.paint('yellow', 'warning')}: ${line}`),
