@@ -2,8 +2,8 @@
 import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { deploy } from '../deploy.ts';
+import type { Judged } from '../evaluated-stack.ts';
 import { NONE_LEAVING } from '../ports-claimed.ts';
-import type { Judged } from '../survey.ts';
 import type { Workbench } from '../workbench.ts';
 
 /** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
