@@ -1,4 +1,4 @@
-// Scheduled backups by a controller on the simulated clock: hours pass in a moment, archives are real files.
+// Scheduled backups under the controller, with a simulated clock and real archive files.
 import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
@@ -18,15 +18,15 @@ const compose = `services:\n  web:\n    image: ${IMAGE}\n    volumes: ["data:/da
 const stack = (backup: string): string => `apiVersion: windlass/v1\nkind: Stack\nbackup: ${backup}\n`;
 const HOURLY = '{ schedule: "0 * * * *", keep: { last: 2 } }';
 
-const endings: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of endings.splice(0).reverse()) await end();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Time passes; while a real file is read or written it stands still. */
-async function pass(sim: SimHouse, ms: number): Promise<void> {
-  for (let left = ms; left > 0; left -= 10_000) {
-    await sim.clock.advance(Math.min(10_000, left));
+/** Advances the simulated clock, which pauses during real file I/O. */
+async function advance(sim: SimHouse, ms: number): Promise<void> {
+  for (let remainingMs = ms; remainingMs > 0; remainingMs -= 10_000) {
+    await sim.clock.advance(Math.min(10_000, remainingMs));
     for (let quiet = 0; quiet < 3; quiet++) {
       await new Promise((resolve) => setImmediate(resolve));
       if (process.getActiveResourcesInfo().some((name) => /^FSReq|Job|Request$/.test(name))) quiet = -1;
@@ -34,9 +34,9 @@ async function pass(sim: SimHouse, ms: number): Promise<void> {
   }
 }
 
-async function desk(files: Readonly<Record<string, string>> = { 'stacks/shop/stack.yaml': stack(HOURLY) }) {
+async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/stack.yaml': stack(HOURLY) }) {
   const sim = new SimHouse();
-  endings.push(async () => sim.dispose());
+  cleanups.push(async () => sim.dispose());
   const archives = new SimArchives(sim);
   for (const name of ['shop', 'blog']) archives.volumes.set(`${name}_data`, { file: `of ${name}` });
   sim.source.push({ 'stacks/shop/compose.yaml': compose, ...files });
@@ -49,128 +49,128 @@ async function desk(files: Readonly<Record<string, string>> = { 'stacks/shop/sta
       log: (line) => void log.push(line),
     });
     await sim.run(controller.start());
-    endings.push(() => sim.run(controller.stop()));
+    cleanups.push(() => sim.run(controller.stop()));
     return controller;
   };
   const controller = await start();
-  // Deployed, and a few minutes past the hour.
-  await pass(sim, 5 * MINUTE);
-  const made = async (name = 'shop'): Promise<readonly number[]> =>
+  // After this, the stack is deployed and it is a few minutes past the hour.
+  await advance(sim, 5 * MINUTE);
+  const archiveHours = async (name = 'shop'): Promise<readonly number[]> =>
     (await new Archives(sim.house).list(name))
       .map(({ listed }) => (listed.kind === 'archive' ? Math.floor((listed.madeAtMs / HOUR) % 24) : -1))
       .reverse();
   const backups = (name = 'shop') =>
     sim.house.store
       .runs({ stack: name, limit: 100 })
-      .filter((one) => one.operation === 'backup')
+      .filter((run) => run.operation === 'backup')
       .reverse();
-  return { sim, archives, controller, start, log, made, backups };
+  return { sim, archives, controller, start, log, archiveHours, backups };
 }
 
 describe('a schedule', () => {
-  it('makes a backup at each of its times, and keeps as many as it says', async () => {
-    const { sim, made, backups } = await desk();
-    expect(await made()).toEqual([]);
-    await pass(sim, HOUR);
-    expect(await made()).toEqual([1]);
-    await pass(sim, 3 * HOUR);
-    expect(backups().map((one) => `${one.trigger} ${one.outcome}`)).toEqual(Array(4).fill('schedule succeeded'));
-    expect(await made()).toEqual([3, 4]);
-    // Each within a minute and a half of its time.
-    for (const one of backups()) expect(one.startedAtMs % HOUR).toBeLessThan(1.5 * MINUTE);
+  it('creates a backup at each scheduled time and applies the retention policy', async () => {
+    const { sim, archiveHours, backups } = await setUp();
+    expect(await archiveHours()).toEqual([]);
+    await advance(sim, HOUR);
+    expect(await archiveHours()).toEqual([1]);
+    await advance(sim, 3 * HOUR);
+    expect(backups().map((run) => `${run.trigger} ${run.outcome}`)).toEqual(Array(4).fill('schedule succeeded'));
+    expect(await archiveHours()).toEqual([3, 4]);
+    // Each backup starts within 90 seconds of its scheduled time.
+    for (const run of backups()) expect(run.startedAtMs % HOUR).toBeLessThan(1.5 * MINUTE);
   });
 
-  it('may be that of the app; what the stack says wins', async () => {
+  it('can come from the app, with overrides from the stack', async () => {
     const files = {
       'apps/kept/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
       'apps/kept/compose.yaml': compose,
       'apps/kept/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nschedule: "0 * * * *"\nkeep: { last: 1 }\n',
       'stacks/blog.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: kept\nbackup: { keep: { last: 3 } }\n',
     };
-    const { sim, made } = await desk(files);
-    await pass(sim, 4 * HOUR);
-    expect(await made('blog')).toEqual([2, 3, 4]);
-    expect(await made('shop')).toEqual([]);
+    const { sim, archiveHours } = await setUp(files);
+    await advance(sim, 4 * HOUR);
+    expect(await archiveHours('blog')).toEqual([2, 3, 4]);
+    expect(await archiveHours('shop')).toEqual([]);
   });
 
-  it('that was missed while no controller ran is made up once', async () => {
-    const { sim, controller, start, made, backups } = await desk();
+  it('catches up once on the runs missed while no controller was running', async () => {
+    const { sim, controller, start, archiveHours, backups } = await setUp();
     await sim.run(controller.stop());
-    await pass(sim, 6 * HOUR);
-    expect(await made()).toEqual([]);
+    await advance(sim, 6 * HOUR);
+    expect(await archiveHours()).toEqual([]);
     await start();
-    await pass(sim, 10 * MINUTE);
-    expect(await made()).toEqual([6]);
-    await pass(sim, 30 * MINUTE);
+    await advance(sim, 10 * MINUTE);
+    expect(await archiveHours()).toEqual([6]);
+    await advance(sim, 30 * MINUTE);
     expect(backups()).toHaveLength(1);
   });
 
-  it('is kept by a backup that a person made after its time, and not by one from before', async () => {
-    const { sim, start, controller, backups } = await desk();
-    await pass(sim, 40 * MINUTE);
-    const byHand = () => sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal }));
-    await byHand();
-    await pass(sim, 25 * MINUTE);
-    expect(backups().map((one) => one.trigger)).toEqual(['cli', 'schedule']);
+  it('is satisfied by a manual backup after the scheduled time, but not before it', async () => {
+    const { sim, start, controller, backups } = await setUp();
+    await advance(sim, 40 * MINUTE);
+    const backUpManually = () => sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal }));
+    await backUpManually();
+    await advance(sim, 25 * MINUTE);
+    expect(backups().map((run) => run.trigger)).toEqual(['cli', 'schedule']);
     await sim.run(controller.stop());
-    await pass(sim, HOUR);
-    await byHand();
+    await advance(sim, HOUR);
+    await backUpManually();
     await start();
-    await pass(sim, 5 * MINUTE);
-    expect(backups().map((one) => one.trigger)).toEqual(['cli', 'schedule', 'cli']);
+    await advance(sim, 5 * MINUTE);
+    expect(backups().map((run) => run.trigger)).toEqual(['cli', 'schedule', 'cli']);
   });
 
-  it('of two stacks makes one after the other, and both', async () => {
-    const { sim, archives, made } = await desk({
+  it('backs up two stacks one after the other', async () => {
+    const { sim, archives, archiveHours } = await setUp({
       'stacks/shop/stack.yaml': stack(HOURLY),
       'stacks/blog/stack.yaml': stack(HOURLY),
       'stacks/blog/compose.yaml': compose,
     });
-    let atOnce = 0;
-    let most = 0;
+    let running = 0;
+    let maxRunning = 0;
     archives.during = async () => {
-      most = Math.max(most, ++atOnce);
+      maxRunning = Math.max(maxRunning, ++running);
       await sim.clock.sleep(2 * MINUTE);
-      atOnce--;
+      running--;
     };
-    await pass(sim, HOUR + 5 * MINUTE);
-    expect([await made('shop'), await made('blog')]).toEqual([[1], [1]]);
-    expect(most).toBe(1);
+    await advance(sim, HOUR + 5 * MINUTE);
+    expect([await archiveHours('shop'), await archiveHours('blog')]).toEqual([[1], [1]]);
+    expect(maxRunning).toBe(1);
   });
 
-  it('waits while somebody else works on the stack', async () => {
-    const { sim, made, backups, log } = await desk();
-    await pass(sim, 50 * MINUTE);
+  it('waits while another process holds the lease', async () => {
+    const { sim, archiveHours, backups, log } = await setUp();
+    await advance(sim, 50 * MINUTE);
     const { store, clock } = sim.house;
     store.acquire(leaseName('shop'), 'somebody', 20 * MINUTE, clock.nowMs());
-    await pass(sim, 15 * MINUTE);
-    expect(await made()).toEqual([]);
-    await pass(sim, 10 * MINUTE);
-    expect(await made()).toEqual([1]);
-    expect(backups().map((one) => one.outcome)).toEqual(['succeeded']);
+    await advance(sim, 15 * MINUTE);
+    expect(await archiveHours()).toEqual([]);
+    await advance(sim, 10 * MINUTE);
+    expect(await archiveHours()).toEqual([1]);
+    expect(backups().map((run) => run.outcome)).toEqual(['succeeded']);
     expect(log.filter((line) => line.includes('BackupFailed'))).toEqual([]);
   });
 });
 
 describe('a scheduled backup that fails', () => {
-  it('is told once, tried again with growing pauses, shown, and never takes an archive away', async () => {
-    const { sim, archives, made, backups } = await desk();
-    await pass(sim, 2 * HOUR);
-    expect(await made()).toEqual([1, 2]);
+  it('is reported once, retried with backoff and shown in the status, and removes no archive', async () => {
+    const { sim, archives, archiveHours, backups } = await setUp();
+    await advance(sim, 2 * HOUR);
+    expect(await archiveHours()).toEqual([1, 2]);
     archives.broken.set('shop_data', new Fault('PAYLOAD_FAILED', 'file: permission denied'));
-    await pass(sim, 95 * MINUTE);
-    const failed = backups().filter((one) => one.outcome === 'failed');
-    const pauses = failed.slice(1).map((one, index) => (one.startedAtMs - failed[index]!.startedAtMs) / MINUTE);
+    await advance(sim, 95 * MINUTE);
+    const failed = backups().filter((run) => run.outcome === 'failed');
+    const pauses = failed.slice(1).map((run, index) => (run.startedAtMs - failed[index]!.startedAtMs) / MINUTE);
     expect(pauses.length).toBeGreaterThanOrEqual(4);
     for (const [index, pause] of pauses.entries()) {
       expect(pause).toBeGreaterThanOrEqual(0.8 * 2 ** index);
       expect(pause).toBeLessThanOrEqual(1.2 * 2 ** index + 1.5);
     }
-    expect(await made()).toEqual([1, 2]);
-    const events = () => sim.house.store.events({ stack: 'shop' }).filter((one) => one.reason === 'BackupFailed');
+    expect(await archiveHours()).toEqual([1, 2]);
+    const events = () => sim.house.store.events({ stack: 'shop' }).filter((event) => event.reason === 'BackupFailed');
     expect(events()).toMatchObject([{ level: 'error', message: 'file: permission denied' }]);
-    const surface = new Surface(sim.house);
-    const status = await surface.statusOf('shop');
+    const app = new Surface(sim.house);
+    const status = await app.statusOf('shop');
     expect(status.backup).toMatchObject({
       schedule: '0 * * * *',
       failing: { failures: failed.length, code: 'PAYLOAD_FAILED' },
@@ -178,29 +178,29 @@ describe('a scheduled backup that fails', () => {
     const shown = formatStatus({ paint: (_, text) => text }, status, undefined, sim.clock.nowMs());
     expect(shown).toMatch(/^backup {4}[0-9a-f]{12}, 1h\d*m? ago, \d+ B, took \S+, never verified$/m);
     expect(shown).toMatch(/^schedule {2}0 \* \* \* \* UTC, next 2026-01-01T04:00Z$/m);
-    expect(shown).toMatch(/^failing {3}\d tries for \d+m: PAYLOAD_FAILED file: permission denied$/m);
+    expect(shown).toMatch(/^failing {3}\d attempts in \d+m: PAYLOAD_FAILED file: permission denied$/m);
 
     archives.broken.clear();
-    await pass(sim, HOUR);
-    expect((await made()).length).toBe(2);
-    expect((await surface.statusOf('shop')).backup?.failing).toBeNull();
+    await advance(sim, HOUR);
+    expect((await archiveHours()).length).toBe(2);
+    expect((await app.statusOf('shop')).backup?.failing).toBeNull();
     expect(events()).toHaveLength(1);
-    expect(sim.world.containersOf('shop').map((one) => one.state)).toEqual(['running']);
+    expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['running']);
   });
 
   it('does not keep the stack from being deployed', async () => {
-    const { sim, archives } = await desk();
+    const { sim, archives } = await setUp();
     archives.volumes.delete('shop_data');
-    await pass(sim, HOUR);
+    await advance(sim, HOUR);
     sim.source.push({ 'stacks/shop/compose.yaml': compose.replace(IMAGE, 'windlass-test/web:1') });
-    await pass(sim, 75 * MINUTE);
-    expect(sim.world.containersOf('shop').map((one) => `${one.spec.image} ${one.state}`)).toEqual([
+    await advance(sim, 75 * MINUTE);
+    expect(sim.world.containersOf('shop').map((container) => `${container.spec.image} ${container.state}`)).toEqual([
       'windlass-test/web:1 running',
     ]);
   });
 
-  it('because the controller stops is made by the next one; nothing stays at rest', async () => {
-    const { sim, archives, controller, start, made, backups } = await desk();
+  it('because the controller stops restarts the services and is repeated by the next controller', async () => {
+    const { sim, archives, controller, start, archiveHours, backups } = await setUp();
     let reading: () => void = () => {};
     const begun = new Promise<void>((resolve) => {
       reading = resolve;
@@ -211,50 +211,54 @@ describe('a scheduled backup that fails', () => {
       reading();
       await sim.clock.sleep(10 * MINUTE);
     };
-    await pass(sim, 56 * MINUTE);
+    await advance(sim, 56 * MINUTE);
     await begun;
-    expect(sim.world.containersOf('shop').map((one) => one.state)).toEqual(['exited']);
+    expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['exited']);
     await sim.run(controller.stop());
-    expect(sim.world.containersOf('shop').map((one) => one.state)).toEqual(['running']);
-    expect(backups().map((one) => one.outcome)).toEqual(['cancelled']);
-    expect(await made()).toEqual([]);
+    expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['running']);
+    expect(backups().map((run) => run.outcome)).toEqual(['cancelled']);
+    expect(await archiveHours()).toEqual([]);
     isSlow = false;
     await start();
-    await pass(sim, 5 * MINUTE);
-    expect(await made()).toEqual([1]);
+    await advance(sim, 5 * MINUTE);
+    expect(await archiveHours()).toEqual([1]);
   });
 });
 
 it.each(['a request', 'another process'])(
-  'what rests for a backup of %s is not healed, nor is that said',
-  async (by) => {
-    const { sim, archives, log, backups } = await desk({});
-    log.splice(0);
+  'a stack that %s quiesced for a backup is neither healed nor reported as drifted',
+  async (initiator) => {
+    const { sim, archives, log, backups } = await setUp({});
+    const isDeployOrDrift = (line: string): boolean => /shop: (heal|deploy|Drift)/.test(line);
+    expect(log.splice(0).some(isDeployOrDrift)).toBe(true);
     let isReading = false;
     archives.during = async () => {
       isReading = true;
-      // Shorter than a lease: its heartbeat is not of the simulated clock.
+      // Stay below the lease duration, because its heartbeat does not use the simulated clock.
       await sim.clock.sleep(25_000);
       isReading = false;
     };
-    const { house } = sim;
-    // Which leases are of the same process is known by the store that they were taken in.
-    const theirs = { ...house, store: Object.create(house.store), settings: { ...house.settings, owner: 'another' } };
-    const bench = by === 'a request' ? sim.bench : new Workbench(theirs);
-    const made = backup(bench, 'shop', { signal: new AbortController().signal });
-    while (!isReading) await pass(sim, 1);
-    await pass(sim, 20_000);
+    const { house: deps } = sim;
+    // Leases are attributed to a process by their store object.
+    const otherProcess = {
+      ...deps,
+      store: Object.create(deps.store),
+      settings: { ...deps.settings, owner: 'another' },
+    };
+    const ctx = initiator === 'a request' ? sim.bench : new Workbench(otherProcess);
+    const pendingBackup = backup(ctx, 'shop', { signal: new AbortController().signal });
+    while (!isReading) await advance(sim, 1);
+    await advance(sim, 20_000);
     expect([isReading, sim.world.container('shop-web-1').state]).toEqual([true, 'exited']);
-    // Real files are written after the reading: in one step the lease would run out meanwhile.
-    await pass(sim, 5_000);
-    await made;
-    await pass(sim, 15_000);
+    // Real files are written after the read. Advancing the clock in one step would let the lease expire.
+    await advance(sim, 5_000);
+    await pendingBackup;
+    await advance(sim, 15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);
     expect(sim.world.container('shop-web-1').state).toBe('running');
-    const { conditions } = new Surface(house).status().find(({ name }) => name === 'shop')!;
+    const { conditions } = new Surface(deps).status().find(({ name }) => name === 'shop')!;
     expect(conditions.find(({ type }) => type === 'Ready')?.status).toBe('True');
     expect(conditions.find(({ type }) => type === 'Reconciling')?.status).toBe('False');
-    // Nor that it drifted, and does no more.
-    expect(log.filter((line) => /shop: (heal|deploy|Drift)/.test(line))).toEqual([]);
+    expect(log.filter(isDeployOrDrift)).toEqual([]);
   },
 );

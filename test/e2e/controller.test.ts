@@ -1,4 +1,4 @@
-// `windlass run` on the real engine: pushes converge, drift heals, people are heard, a killed controller goes on.
+// `windlass run` on the real engine: deploying pushes, healing drift, manual commands and crash recovery.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -13,8 +13,8 @@ const service = (image: string, more = '') => `    image: ${image}
     init: true
     stop_grace_period: 0s
 ${more}`;
-const one = (image = 'windlass-test/busybox:1', more = '') => `services:\n  web:\n${service(image, more)}`;
-/** Two services on a network: one to bend, one beside it that must not notice. */
+const singleService = (image = 'windlass-test/busybox:1', more = '') => `services:\n  web:\n${service(image, more)}`;
+/** Two services on a network. Tests make one drift, and the other must stay untouched. */
 const pair = `services:
   web: &base
     image: windlass-test/busybox:1
@@ -37,7 +37,7 @@ describe('the controller', () => {
   const B = 'wlt-ctl-b';
   const C = 'wlt-ctl-c';
   const D = 'wlt-ctl-d';
-  const BENT = ['stopped', 'paused', 'renamed', 'disconnected'].map((how) => `wlt-ctl-${how}`);
+  const DRIFTING = ['stopped', 'paused', 'renamed', 'disconnected'].map((how) => `wlt-ctl-${how}`);
   let fleet: Fleet;
   let controller: Running;
   const ready = async (stack: string, ...more: string[]) => {
@@ -57,22 +57,22 @@ describe('the controller', () => {
   beforeAll(async () => {
     fleet = new Fleet();
     fleet.push({
-      [`stacks/${A}/compose.yaml`]: one(),
-      [`stacks/${B}/compose.yaml`]: one(
+      [`stacks/${A}/compose.yaml`]: singleService(),
+      [`stacks/${B}/compose.yaml`]: singleService(
         'windlass-test/busybox:1',
         '    volumes: ["data:/data"]\nvolumes: {data: {}}\n',
       ),
-      [`stacks/${C}/compose.yaml`]: one(),
-      [`stacks/${D}/compose.yaml`]: one(),
-      ...Object.fromEntries(BENT.map((stack) => [`stacks/${stack}/compose.yaml`, pair])),
+      [`stacks/${C}/compose.yaml`]: singleService(),
+      [`stacks/${D}/compose.yaml`]: singleService(),
+      ...Object.fromEntries(DRIFTING.map((stack) => [`stacks/${stack}/compose.yaml`, pair])),
     });
     controller = fleet.start('--poll', '2s', '--interval', '1h');
-    for (const stack of [A, B, C, D, ...BENT]) await ready(stack);
+    for (const stack of [A, B, C, D, ...DRIFTING]) await ready(stack);
   });
   afterAll(() => fleet.dispose());
 
   it('converges a push to a local repository without any command', async () => {
-    fleet.push({ [`stacks/${A}/compose.yaml`]: one('windlass-test/busybox:2') });
+    fleet.push({ [`stacks/${A}/compose.yaml`]: singleService('windlass-test/busybox:2') });
     await until(
       () => docker('inspect', '-f', '{{.Config.Image}} {{.State.Status}}', `${A}-web-1`),
       (seen) => seen === 'windlass-test/busybox:2 running',
@@ -85,13 +85,13 @@ describe('the controller', () => {
     const commits = Array.from({ length: 10 }, (_, push) => {
       writeFileSync(
         join(fleet.clone, `stacks/${A}/compose.yaml`),
-        one('windlass-test/busybox:1', `    environment: {N: "${push}"}\n`),
+        singleService('windlass-test/busybox:1', `    environment: {N: "${push}"}\n`),
       );
       fleet.git(fleet.clone, 'commit', '-q', '-a', '-m', `Push ${push}`);
       return fleet.git(fleet.clone, 'rev-parse', 'HEAD');
     });
     const last = commits.at(-1) ?? '';
-    // Their objects first, so that the ten moves of the branch fit into a second also on a busy machine.
+    // Push the objects first, so that the ten branch updates fit into a second even on a busy machine.
     fleet.git(fleet.clone, 'push', '-q', 'origin', `${last}:refs/heads/ahead`);
     for (const commit of commits) fleet.git(fleet.bare, 'update-ref', 'refs/heads/main', commit);
     await ready(A);
@@ -102,7 +102,7 @@ describe('the controller', () => {
     expect(docker('exec', `${A}-web-1`, 'sh', '-c', 'echo $N')).toBe('9');
   });
 
-  it('heals what was killed, and touches no other container', async () => {
+  it('heals a killed container and touches no other', async () => {
     const others = { ...containersOf(A), ...containersOf(C) };
     const since = Object.keys(others).map((name) => inspect(name).State.StartedAt);
     docker('kill', `${B}-web-1`);
@@ -115,21 +115,21 @@ describe('the controller', () => {
     );
   });
 
-  it('heals what was stopped, paused, renamed and disconnected without making anything anew', async () => {
-    const [stopped, paused, renamed, disconnected] = BENT.map((stack) => `${stack}-web-1`) as [
+  it('heals stopped, paused, renamed and disconnected containers without recreating them', async () => {
+    const [stopped, paused, renamed, disconnected] = DRIFTING.map((stack) => `${stack}-web-1`) as [
       string,
       string,
       string,
       string,
     ];
-    const before = Object.assign({}, ...[A, B, C, D, ...BENT].map(containersOf)) as Record<string, string>;
+    const before = Object.assign({}, ...[A, B, C, D, ...DRIFTING].map(containersOf)) as Record<string, string>;
     const since = (name: string): string => inspect(name).State.StartedAt;
     const untouched = Object.keys(before).filter((name) => name !== stopped);
     const started = untouched.map(since);
     docker('stop', '-t', '0', stopped);
     docker('pause', paused);
     docker('rename', renamed, `${renamed}-mine`);
-    docker('network', 'disconnect', `${BENT[3]}_default`, disconnected);
+    docker('network', 'disconnect', `${DRIFTING[3]}_default`, disconnected);
     await until(
       () => [
         running(stopped),
@@ -137,23 +137,23 @@ describe('the controller', () => {
         running(renamed),
         docker('inspect', '-f', '{{range $name, $_ := .NetworkSettings.Networks}}{{$name}} {{end}}', disconnected),
       ],
-      (seen) => seen.slice(0, 3).every(Boolean) && seen[3] === `${BENT[3]}_default`,
+      (seen) => seen.slice(0, 3).every(Boolean) && seen[3] === `${DRIFTING[3]}_default`,
     );
-    for (const stack of BENT) {
+    for (const stack of DRIFTING) {
       const [run] = await until(
         () => runs(stack),
         ([last]) => last?.operation === 'heal' && last.outcome !== 'running',
       );
       expect(run).toMatchObject({ outcome: 'succeeded' });
     }
-    expect(Object.assign({}, ...[A, B, C, D, ...BENT].map(containersOf))).toEqual(before);
+    expect(Object.assign({}, ...[A, B, C, D, ...DRIFTING].map(containersOf))).toEqual(before);
     expect(untouched.map(since)).toEqual(started);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   });
 
-  it('says what happened, to people and to machines', async () => {
+  it('reports a deploy in the status, history, events and trace', async () => {
     const commit = fleet.push(
-      { [`stacks/${D}/compose.yaml`]: one('windlass-test/busybox:2') },
+      { [`stacks/${D}/compose.yaml`]: singleService('windlass-test/busybox:2') },
       'Take the second image',
     );
     const reconciled = await fleet.windlass('reconcile', D, '--wait', '--timeout', '60s');
@@ -178,15 +178,15 @@ describe('the controller', () => {
     expect([late.code, late.err]).toEqual([1, expect.stringContaining('is not Drifted')]);
   });
 
-  it('is alone on its state directory', async () => {
+  it('refuses a second controller on its state directory', async () => {
     const second = await fleet.windlass('run');
     expect([second.code, second.err]).toEqual([6, expect.stringContaining('LOCK_HELD')]);
   });
 
-  it('leaves a suspended stack alone and takes it up again', async () => {
+  it('leaves a suspended stack alone until it is resumed', async () => {
     expect((await fleet.windlass('suspend', C, '--reason', 'moving')).code).toBe(0);
     docker('kill', `${C}-web-1`);
-    fleet.push({ [`stacks/${C}/compose.yaml`]: one('windlass-test/busybox:2') });
+    fleet.push({ [`stacks/${C}/compose.yaml`]: singleService('windlass-test/busybox:2') });
     await fleet.windlass('reconcile', C);
     expect(running(`${C}-web-1`)).toBe(false);
     expect((await fleet.windlass('get', C)).out).toMatch(/Suspended/);
@@ -195,7 +195,7 @@ describe('the controller', () => {
     await ready(C);
   });
 
-  it('leaves a stack stopped that a person stopped', async () => {
+  it('does not restart a manually stopped stack', async () => {
     expect((await fleet.windlass('stack', 'stop', C)).code).toBe(0);
     await fleet.windlass('reconcile', C);
     expect(running(`${C}-web-1`)).toBe(false);
@@ -203,11 +203,11 @@ describe('the controller', () => {
     await until(() => running(`${C}-web-1`), Boolean);
   });
 
-  it('goes on after kill -9 in the middle of a rollout, and after each start again', async () => {
+  it('completes a rollout after each kill -9', async () => {
     for (let kill = 0; kill < 2; kill++) {
       fleet.push({
-        [`stacks/${A}/compose.yaml`]: one('windlass-test/busybox:1', `    environment: {K: "${kill}"}\n`),
-        [`stacks/${C}/compose.yaml`]: one('windlass-test/busybox:1', `    environment: {K: "${kill}"}\n`),
+        [`stacks/${A}/compose.yaml`]: singleService('windlass-test/busybox:1', `    environment: {K: "${kill}"}\n`),
+        [`stacks/${C}/compose.yaml`]: singleService('windlass-test/busybox:1', `    environment: {K: "${kill}"}\n`),
       });
       await new Promise((resolve) => setTimeout(resolve, 100 + Math.random() * 1_500));
       await controller.kill('SIGKILL');
@@ -220,7 +220,7 @@ describe('the controller', () => {
     }
   });
 
-  it('changes nothing while the source is gone, and goes on when it is back', async () => {
+  it('changes nothing while the source is unreachable, and continues when it returns', async () => {
     const before = containersOf(A);
     const { renameSync } = await import('node:fs');
     renameSync(fleet.bare, `${fleet.bare}.away`);
@@ -228,14 +228,14 @@ describe('the controller', () => {
     expect(containersOf(A)).toEqual(before);
     renameSync(`${fleet.bare}.away`, fleet.bare);
     await controller.line(/SourceRecovered/);
-    fleet.push({ [`stacks/${A}/compose.yaml`]: one('windlass-test/busybox:2') });
+    fleet.push({ [`stacks/${A}/compose.yaml`]: singleService('windlass-test/busybox:2') });
     await ready(A);
   });
 
-  it('one broken file stops its own stack only, and a mending push cures it', async () => {
+  it('blocks only the stack with an invalid file, until a push fixes it', async () => {
     fleet.push({
       [`stacks/${A}/compose.yaml`]: 'services: [',
-      [`stacks/${C}/compose.yaml`]: one('windlass-test/busybox:2'),
+      [`stacks/${C}/compose.yaml`]: singleService('windlass-test/busybox:2'),
     });
     await ready(C);
     await until(
@@ -243,16 +243,16 @@ describe('the controller', () => {
       (out) => /Ready +False +InvalidSpec/.test(out),
     );
     expect(running(`${A}-web-1`)).toBe(true);
-    fleet.push({ [`stacks/${A}/compose.yaml`]: one() });
+    fleet.push({ [`stacks/${A}/compose.yaml`]: singleService() });
     await ready(A);
   });
 
-  it('rolls back when the stack asks for it, and tries again only something new', async () => {
+  it('rolls back with `onFailure: rollback`, and deploys the next change', async () => {
     const manifest = 'apiVersion: windlass/v1\nkind: Stack\nonFailure: rollback\n';
     fleet.push({ [`stacks/${A}/stack.yaml`]: manifest });
     await ready(A);
     fleet.push({
-      [`stacks/${A}/compose.yaml`]: one('windlass-test/busybox:1', '    environment: {BAD: "1"}\n').replace(
+      [`stacks/${A}/compose.yaml`]: singleService('windlass-test/busybox:1', '    environment: {BAD: "1"}\n').replace(
         'sleep 2147483647',
         'sh -c "exit 3"',
       ),
@@ -262,11 +262,13 @@ describe('the controller', () => {
       (out) => /RolledBack/.test(out),
     );
     await until(() => running(`${A}-web-1`), Boolean);
-    fleet.push({ [`stacks/${A}/compose.yaml`]: one('windlass-test/busybox:1', '    environment: {GOOD: "1"}\n') });
+    fleet.push({
+      [`stacks/${A}/compose.yaml`]: singleService('windlass-test/busybox:1', '    environment: {GOOD: "1"}\n'),
+    });
     await ready(A);
   });
 
-  it('uninstalls a stack that left the fleet; its volume stays and is listed', async () => {
+  it('uninstalls a stack that was removed from git, and keeps and lists its volume', async () => {
     fleet.push({ [`stacks/${B}`]: null });
     await until(
       () => Object.keys(containersOf(B)).length,
@@ -276,8 +278,8 @@ describe('the controller', () => {
     expect((await fleet.windlass('prune')).out).toMatch(new RegExp(`${B}_data`));
   });
 
-  it('waits for a word when all stacks vanish at once', async () => {
-    const all = [A, C, D, ...BENT];
+  it('requires confirmation to prune all stacks at once', async () => {
+    const all = [A, C, D, ...DRIFTING];
     fleet.push(Object.fromEntries(all.map((stack) => [`stacks/${stack}`, null])));
     await until(
       async () => (await fleet.windlass('get')).out,
@@ -291,7 +293,7 @@ describe('the controller', () => {
     for (const stack of all) expect(containersOf(stack)).toEqual({});
   });
 
-  it('ends within seconds on SIGTERM, with exit code 0', async () => {
+  it('exits with code 0 within seconds of SIGTERM', async () => {
     const began = Date.now();
     await controller.kill('SIGTERM');
     expect(Date.now() - began).toBeLessThan(10_000);
@@ -299,13 +301,13 @@ describe('the controller', () => {
     const child = spawn(process.execPath, [PROGRAM, 'run', '--source', fleet.bare, '--state', fleet.state], {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
-    let words = '';
+    let stderr = '';
     child.stderr.on('data', (chunk) => {
-      words += chunk;
+      stderr += chunk;
     });
     await until(
-      () => words,
-      (said) => / ready$/m.test(said),
+      () => stderr,
+      (output) => / ready$/m.test(output),
     );
     child.kill('SIGTERM');
     expect(await once(child, 'close')).toEqual([0, null]);

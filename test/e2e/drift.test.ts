@@ -1,7 +1,8 @@
-// Every row of the drift matrix (ENGINE.md D 1.6) on the real engine: the right verdict, the right repair, nothing else touched.
+// Each kind of drift on the real engine is detected and repaired without touching anything else.
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { Change } from '../../src/core/diff/change.ts';
 import { containersOf, docker, Fleet, inspect } from './fleet.ts';
 import { repairs } from './repairs.ts';
 
@@ -34,7 +35,7 @@ volumes: { data: {} }
 describe('drift on the real engine', () => {
   let fleet: Fleet;
   beforeAll(async () => {
-    // A tag of its own: one of these tests moves it, and other suites run beside this one.
+    // Use a private tag, because one test moves it while other suites are running.
     docker('tag', 'windlass-test/busybox:1', 'windlass-test/drift:1');
     fleet = new Fleet();
     fleet.push({ [`stacks/${P}/compose.yaml`]: compose, [`stacks/${P}/site.conf`]: 'one\n' });
@@ -43,54 +44,79 @@ describe('drift on the real engine', () => {
   });
   afterAll(() => fleet.dispose());
 
-  async function bend(act: () => void, words: RegExp, recreated: readonly string[] = []): Promise<void> {
-    const once = () => inspect(`${P}-once-1`).State.StartedAt;
-    const ran = once();
-    await repairs(fleet, P, act, words, recreated);
-    // The one-shot never runs again by itself.
-    if (!recreated.includes(`${P}-once-1`)) expect(once()).toBe(ran);
+  async function expectHealed(
+    act: () => void,
+    change: Partial<Change>,
+    recreated: readonly string[] = [],
+  ): Promise<void> {
+    const readOneShotStart = () => inspect(`${P}-once-1`).State.StartedAt;
+    const ran = readOneShotStart();
+    await repairs(fleet, P, act, [change], recreated);
+    // A repair must not rerun the one-shot service.
+    if (!recreated.includes(`${P}-once-1`)) expect(readOneShotStart()).toBe(ran);
   }
 
-  it('a no-op makes no mutating call', async () => {
+  it('plans nothing without drift', async () => {
     const again = await fleet.windlass('plan', '--detailed-exitcode');
     expect(again.code, again.out + again.err).toBe(0);
   });
-  it('starts what was stopped', () => bend(() => docker('stop', '-t', '0', `${P}-db-1`), /start db .*stopped/));
-  it('starts what was killed', () => bend(() => docker('kill', `${P}-db-1`), /start db .*stopped/));
-  it('creates what was removed', () => bend(() => docker('rm', '-f', `${P}-db-1`), /create db .*gone/, [`${P}-db-1`]));
-  it('unpauses what was paused', () => bend(() => docker('pause', `${P}-db-1`), /unpause db/));
-  it('gives a renamed container its name back', () =>
-    bend(() => docker('rename', `${P}-db-1`, `${P}-mine`), /rename db/));
-  it('sets a changed limit back', () =>
-    bend(() => docker('update', '--memory', '128m', '--memory-swap', '256m', `${P}-web-1`), /update web .*limits/));
-  it('sets a changed restart policy back', () =>
-    bend(() => docker('update', '--restart', 'always', `${P}-db-1`), /update db/));
-  it('makes anew what got a limit that cannot be taken away', () =>
-    bend(() => docker('update', '--memory', '128m', '--memory-swap', '256m', `${P}-db-1`), /recreate db .*limits/, [
-      `${P}-db-1`,
-    ]));
-  it('leaves a network that is not its own', () =>
-    bend(() => docker('network', 'connect', 'bridge', `${P}-db-1`), /disconnect db/));
-  it('joins its network again', async () => {
-    await bend(() => docker('network', 'disconnect', `${P}_back`, `${P}-web-1`), /connect web .*not on its network/);
+  it('starts a stopped container', () =>
+    expectHealed(() => docker('stop', '-t', '0', `${P}-db-1`), { repair: 'start', service: 'db', cause: 'stopped' }));
+  it('starts a killed container', () =>
+    expectHealed(() => docker('kill', `${P}-db-1`), { repair: 'start', service: 'db', cause: 'stopped' }));
+  it('creates a removed container', () =>
+    expectHealed(
+      () => docker('rm', '-f', `${P}-db-1`),
+      { repair: 'create', service: 'db', cause: 'container-missing' },
+      [`${P}-db-1`],
+    ));
+  it('unpauses a paused container', () =>
+    expectHealed(() => docker('pause', `${P}-db-1`), { repair: 'unpause', service: 'db' }));
+  it('restores the name of a renamed container', () =>
+    expectHealed(() => docker('rename', `${P}-db-1`, `${P}-mine`), { repair: 'rename', service: 'db' }));
+  it('resets a changed limit', () =>
+    expectHealed(() => docker('update', '--memory', '128m', '--memory-swap', '256m', `${P}-web-1`), {
+      repair: 'update',
+      service: 'web',
+      cause: 'resources-changed',
+    }));
+  it('resets a changed restart policy', () =>
+    expectHealed(() => docker('update', '--restart', 'always', `${P}-db-1`), { repair: 'update', service: 'db' }));
+  it('recreates a container to remove an added limit', () =>
+    expectHealed(
+      () => docker('update', '--memory', '128m', '--memory-swap', '256m', `${P}-db-1`),
+      { repair: 'recreate', service: 'db', cause: 'resources-changed' },
+      [`${P}-db-1`],
+    ));
+  it('disconnects an undeclared network', () =>
+    expectHealed(() => docker('network', 'connect', 'bridge', `${P}-db-1`), { repair: 'disconnect', service: 'db' }));
+  it('reconnects a declared network', async () => {
+    await expectHealed(() => docker('network', 'disconnect', `${P}_back`, `${P}-web-1`), {
+      repair: 'connect',
+      service: 'web',
+      cause: 'disconnected',
+    });
   });
-  it('gives lost aliases back', async () => {
-    await bend(() => {
-      docker('network', 'disconnect', `${P}_default`, `${P}-web-1`);
-      docker('network', 'connect', `${P}_default`, `${P}-web-1`);
-    }, /connect web .*no longer resolves/);
+  it('restores lost aliases', async () => {
+    await expectHealed(
+      () => {
+        docker('network', 'disconnect', `${P}_default`, `${P}-web-1`);
+        docker('network', 'connect', `${P}_default`, `${P}-web-1`);
+      },
+      { repair: 'connect', service: 'web', cause: 'alias-lost' },
+    );
     expect(docker('exec', `${P}-db-1`, 'nslookup', 'www', '127.0.0.11')).toMatch(/Address/);
   });
-  it('makes a deleted network again, with the containers that need it', () =>
-    bend(
+  it('recreates a deleted network and the containers that need it', () =>
+    expectHealed(
       () => {
         docker('network', 'disconnect', '-f', `${P}_back`, `${P}-web-1`);
         docker('network', 'rm', `${P}_back`);
       },
-      /recreate web .*network is gone/,
+      { repair: 'recreate', service: 'web', cause: 'network-missing' },
       [`${P}-web-1`],
     ));
-  it('removes a container that bears its labels but was not made by Compose', async () => {
+  it('removes a container that has the project labels but was not created by Compose', async () => {
     docker(
       'run',
       '-d',
@@ -111,52 +137,59 @@ describe('drift on the real engine', () => {
     expect(Object.keys(containersOf(P))).not.toContain(`${P}-stranger`);
   });
   it('follows a tag that moved on the engine, and back', async () => {
-    const one = docker('image', 'inspect', '-f', '{{.Id}}', 'windlass-test/drift:1');
+    const originalImage = docker('image', 'inspect', '-f', '{{.Id}}', 'windlass-test/drift:1');
     try {
-      // The one-shot follows its tag too, and so runs again: that is a new image, not a rerun.
-      await bend(
+      // The one-shot service runs again here, because it has a new image.
+      await expectHealed(
         () => docker('tag', 'windlass-test/busybox:2', 'windlass-test/drift:1'),
-        /recreate db .*tag now names another image/,
+        { repair: 'recreate', service: 'db', cause: 'image-moved' },
         ['after', 'db', 'once', 'web'].map((name) => `${P}-${name}-1`),
       );
     } finally {
-      docker('tag', one, 'windlass-test/drift:1');
+      docker('tag', originalImage, 'windlass-test/drift:1');
       expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
     }
   });
-  it('writes a mounted file again that was edited by hand, and makes only its service anew', async () => {
+  it('restores a manually edited mounted file and recreates only its service', async () => {
     const file = join(fleet.state, 'stacks', P, 'tree', 'stacks', P, 'site.conf');
-    await bend(() => writeFileSync(file, 'hacked\n'), /recreate web .*edited by hand/, [`${P}-web-1`]);
+    await expectHealed(
+      () => writeFileSync(file, 'hacked\n'),
+      { repair: 'recreate', service: 'web', cause: 'file-edited' },
+      [`${P}-web-1`],
+    );
     expect(docker('exec', `${P}-web-1`, 'cat', '/etc/site.conf')).toBe('one');
   });
   it('notices a mounted file that was replaced by rename', async () => {
     const file = join(fleet.state, 'stacks', P, 'tree', 'stacks', P, 'site.conf');
-    await bend(
+    await expectHealed(
       () => {
         writeFileSync(`${file}.new`, 'hacked\n');
         renameSync(`${file}.new`, file);
       },
-      /recreate web .*edited by hand/,
+      { repair: 'recreate', service: 'web', cause: 'file-edited' },
       [`${P}-web-1`],
     );
   });
-  it('heals several drifts of one stack in one go', () =>
-    bend(() => {
-      docker('pause', `${P}-db-1`);
-      docker('kill', `${P}-web-1`);
-    }, /unpause db/));
-  it('removes only the container of a service that left the file', async () => {
+  it('heals several kinds of drift in one apply', () =>
+    expectHealed(
+      () => {
+        docker('pause', `${P}-db-1`);
+        docker('kill', `${P}-web-1`);
+      },
+      { repair: 'unpause', service: 'db' },
+    ));
+  it('removes only the container of a service that is no longer declared', async () => {
     const before = containersOf(P);
     fleet.push({
       [`stacks/${P}/compose.yaml`]: compose.replace(/ {2}after:[\s\S]*?networks: \{ back/, 'networks: { back'),
     });
     expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
-    const { [`${P}-after-1`]: gone, ...rest } = before;
-    expect(gone).toBeDefined();
+    const { [`${P}-after-1`]: removed, ...rest } = before;
+    expect(removed).toBeDefined();
     expect(containersOf(P)).toEqual(rest);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   });
-  it('makes a changed network anew without losing names', async () => {
+  it('recreates a changed network without losing its DNS names', async () => {
     fleet.push({
       [`stacks/${P}/compose.yaml`]: compose.replace(
         'networks: { back: {} }',
@@ -179,7 +212,7 @@ describe('drift on the real engine', () => {
     fleet.push({ [`stacks/${P}/compose.yaml`]: compose });
     expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
   });
-  it('refuses a network that was made by hand', async () => {
+  it('refuses a manually created network', async () => {
     const other = 'wlt-drift-net';
     fleet.push({ [`stacks/${other}/compose.yaml`]: compose.replace('"./site.conf:/etc/site.conf:ro"', '"data:/x"') });
     docker('network', 'create', `${other}_default`);

@@ -1,5 +1,5 @@
-// A throw-away fleet on the real engine: a bare repository, a clone to edit and push from, a state directory, and the CLI as a user types it.
-// Projects are named `wlt-…`; everything is removed by project label at the end, by id, never anything else.
+// A temporary fleet on the real engine: a bare repository, a clone to push from, a state directory and the CLI.
+// Projects are named `wlt-…`, and cleanup removes only the resources with their project labels.
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ export interface Ran {
 export interface Running {
   readonly pid: number;
   readonly lines: readonly string[];
-  /** Resolves with the first line that matches, seen already or to come. */
+  /** Resolves with the first past or future line that matches. */
   line(pattern: RegExp, timeoutMs?: number): Promise<string>;
   kill(signal: NodeJS.Signals): Promise<void>;
 }
@@ -104,7 +104,10 @@ export class Fleet {
     for (const project of projects) this.#projects.add(project);
   }
 
-  /** What a killed run of these tests left of the owned projects, known by the temporary folder that it was made in. */
+  /**
+   * Removes what a killed test run left of these projects. Its containers are recognized by their temporary working
+   * directory.
+   */
   removeLeftovers(): void {
     for (const project of this.#projects) {
       const label = `label=com.docker.compose.project=${project}`;
@@ -136,19 +139,20 @@ export class Fleet {
     });
   }
 
-  /** Killed without a chance to clean up as soon as `when` holds. Throws when it ends before that. */
+  /** Runs a command and sends SIGKILL as soon as `when` is true. Throws if the command exits first. */
   async killed(args: readonly string[], when: () => boolean): Promise<void> {
     const child = spawn(process.execPath, this.#args(args), { cwd: this.dir, stdio: 'ignore' });
     const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
     while (!when()) {
-      if (child.exitCode !== null) throw new Error(`it ended with ${child.exitCode} before it could be killed`);
+      if (child.exitCode !== null)
+        throw new Error(`the command exited with ${child.exitCode} before it could be killed`);
       await sleep(20);
     }
     child.kill('SIGKILL');
     await ended;
   }
 
-  /** `windlass run`, until it is killed. */
+  /** Starts `windlass run` in the background. */
   start(...args: string[]): Running {
     const child = spawn(process.execPath, this.#args(['run', ...args]), {
       cwd: this.dir,
@@ -157,33 +161,33 @@ export class Fleet {
     const lines: string[] = [];
     const waiting = new Set<() => void>();
     let rest = '';
-    const take = (chunk: Buffer): void => {
+    const onData = (chunk: Buffer): void => {
       const parts = (rest + chunk.toString()).split('\n');
       rest = parts.pop() ?? '';
       lines.push(...parts);
       for (const wake of waiting) wake();
     };
-    child.stdout.on('data', take);
-    child.stderr.on('data', take);
+    child.stdout.on('data', onData);
+    child.stderr.on('data', onData);
     const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
     const running: Running = {
       pid: child.pid ?? -1,
       lines,
       line: (pattern, timeoutMs = 60_000) =>
         new Promise((resolve, reject) => {
-          const look = (): void => {
+          const check = (): void => {
             const found = lines.find((line) => pattern.test(line));
             if (found === undefined) return;
             clearTimeout(timer);
-            waiting.delete(look);
+            waiting.delete(check);
             resolve(found);
           };
           const timer = setTimeout(() => {
-            waiting.delete(look);
+            waiting.delete(check);
             reject(new Error(`no line like ${pattern} in ${timeoutMs} ms:\n${lines.slice(-40).join('\n')}`));
           }, timeoutMs);
-          waiting.add(look);
-          look();
+          waiting.add(check);
+          check();
         }),
       kill: async (signal) => {
         if (child.exitCode === null && child.signalCode === null) child.kill(signal);
@@ -205,7 +209,7 @@ export class Fleet {
         if (ids.length > 0) docker(...command, ...ids);
       }
     };
-    // Kind by kind: a container of one project may be on the network of another.
+    // Remove all containers first, because one may be attached to another project's network.
     remove(['ps', '-aq'], 'rm', '-fv');
     remove(['network', 'ls', '-q'], 'network', 'rm');
     remove(['volume', 'ls', '-q'], 'volume', 'rm', '-f');
@@ -219,7 +223,10 @@ export interface EngineEvent {
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
 }
 
-/** What the engine reports from now on, but for checks of health. Read as it happens: the engine remembers no more than the last 256. */
+/**
+ * Collects the engine's events from now on, except health checks. They are streamed, because the engine keeps only the
+ * last 256.
+ */
 export async function watchEvents(): Promise<{ end(): Promise<readonly EngineEvent[]> }> {
   const child = spawn('docker', ['events', '--format', '{{json .}}'], { stdio: ['ignore', 'pipe', 'inherit'] });
   const seen: EngineEvent[] = [];
@@ -229,15 +236,15 @@ export async function watchEvents(): Promise<{ end(): Promise<readonly EngineEve
     rest = lines.pop() ?? '';
     for (const line of lines) seen.push(JSON.parse(line) as EngineEvent);
   });
-  /** Everything that happened before has been read once this is. */
+  /** Emits a marker event and waits for it. All earlier events have been read by then. */
   const mark = async (): Promise<number> => {
     for (let tries = 0; tries < 100; tries++) {
       const name = `wlt-mark-${process.pid}-${seen.length}-${tries}`;
       docker('volume', 'create', name);
       docker('volume', 'rm', name);
-      const at = () => seen.findIndex(({ Action, Actor }) => Action === 'destroy' && Actor.ID === name);
-      for (let waits = 0; waits < 20 && at() < 0; waits++) await sleep(50);
-      if (at() >= 0) return at();
+      const findMarker = () => seen.findIndex(({ Action, Actor }) => Action === 'destroy' && Actor.ID === name);
+      for (let waits = 0; waits < 20 && findMarker() < 0; waits++) await sleep(50);
+      if (findMarker() >= 0) return findMarker();
     }
     throw new Error('the engine reports no events');
   };
@@ -248,35 +255,37 @@ export async function watchEvents(): Promise<{ end(): Promise<readonly EngineEve
       child.kill();
       return seen
         .slice(begin + 1, end)
-        .filter(({ Action, Actor }) => !/^(?:exec_|health_status)/.test(Action) && !/^wlt-mark-/.test(nameIn(Actor)));
+        .filter(
+          ({ Action, Actor }) => !/^(?:exec_|health_status)/.test(Action) && !/^wlt-mark-/.test(getActorName(Actor)),
+        );
     },
   };
 }
 
-/** A volume has no other id than its name. */
-const nameIn = ({ ID, Attributes }: EngineEvent['Actor']): string => Attributes['name'] ?? ID;
+/** A volume's ID is its name. */
+const getActorName = ({ ID, Attributes }: EngineEvent['Actor']): string => Attributes['name'] ?? ID;
 
 /** Mutating calls that the engine reports while `work` runs, as `type action name`. */
 export async function mutationsDuring(work: () => Promise<unknown>): Promise<readonly string[]> {
   const watch = await watchEvents();
   await work();
-  return (await watch.end()).map(({ Type, Action, Actor }) => `${Type} ${Action} ${nameIn(Actor)}`);
+  return (await watch.end()).map(({ Type, Action, Actor }) => `${Type} ${Action} ${getActorName(Actor)}`);
 }
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 export async function until<T>(
-  look: () => T | Promise<T>,
-  good: (value: T) => boolean,
+  probe: () => T | Promise<T>,
+  isDone: (value: T) => boolean,
   timeoutMs = 60_000,
 ): Promise<T> {
   const end = Date.now() + timeoutMs;
   for (;;) {
     const sinceMs = Date.now();
-    const value = await look();
-    if (good(value)) return value;
+    const value = await probe();
+    if (isDone(value)) return value;
     if (Date.now() > end) throw new Error(`not reached in ${timeoutMs} ms: ${JSON.stringify(value)}`);
-    // A look that starts a program would else take a whole core from what it waits for.
+    // Wait longer after a slow probe, or spawning it would starve the process under test.
     await sleep(Math.min(1_500, 100 + 2 * (Date.now() - sinceMs)));
   }
 }

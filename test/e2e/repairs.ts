@@ -1,20 +1,38 @@
-// What a row of the drift matrix promises, from the plan to the repaired project.
+// Asserts that one kind of drift is detected and repaired.
 import { expect } from 'vitest';
+import type { Change } from '../../src/core/diff/change.ts';
 import { containersOf, type Fleet } from './fleet.ts';
 
-/** After `act` the plan says `words` (exit 2), apply repairs it, the next plan is empty; the containers are the same but for `recreated`. */
+/** Asserts that the plan exits with 2 and contains the expected changes in this order. */
+export async function expectPlanned(
+  fleet: Fleet,
+  project: string,
+  expected: readonly Partial<Change>[],
+): Promise<void> {
+  const plan = await fleet.windlass('plan', '--detailed-exitcode', '-o', 'json');
+  expect(plan.code, plan.out + plan.err).toBe(2);
+  const { stacks } = JSON.parse(plan.out) as { stacks: { stack: string; changes: Change[] }[] };
+  let remaining = stacks.find(({ stack }) => stack === project)?.changes ?? [];
+  for (const fields of expected) {
+    expect(remaining).toContainEqual(expect.objectContaining(fields));
+    const index = remaining.findIndex(({ repair, service }) => repair === fields.repair && service === fields.service);
+    remaining = remaining.slice(index + 1);
+  }
+}
+
+/**
+ * After `act`, the plan has the expected changes, one apply repairs them, and only the `recreated` containers are new.
+ */
 export async function repairs(
   fleet: Fleet,
   project: string,
   act: () => void,
-  words: RegExp,
+  expected: readonly Partial<Change>[],
   recreated: readonly string[] = [],
 ): Promise<void> {
   const before = containersOf(project);
   act();
-  const plan = await fleet.windlass('plan', '--detailed-exitcode');
-  expect(plan.out + plan.err).toMatch(words);
-  expect(plan.code).toBe(2);
+  await expectPlanned(fleet, project, expected);
   const applied = await fleet.windlass('apply', '--yes');
   expect(applied.code, applied.err).toBe(0);
   const again = await fleet.windlass('plan', '--detailed-exitcode');

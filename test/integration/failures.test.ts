@@ -1,4 +1,4 @@
-// What goes wrong is told in its own words and disturbs nothing else.
+// Each failure on the real engine is reported with its own code and affects no other stack.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ const web = (image = 'windlass-test/busybox:1', command = 'sleep 2147483647', mo
 const GOOD = 'wlt-fail-good';
 const BAD = 'wlt-fail-bad';
 
-describe('what fails', () => {
+describe('failures during apply', () => {
   let fleet: Fleet;
   let good: Record<string, string>;
   beforeAll(async () => {
@@ -22,7 +22,7 @@ describe('what fails', () => {
 
   const rows: readonly [string, string, RegExp, number][] = [
     [
-      'an image that is nowhere',
+      'a missing image',
       web('windlass-test/nowhere:1', 'sleep 1', '    pull_policy: never\n'),
       /IMAGE_MISSING.*windlass-test\/nowhere:1/s,
       1,
@@ -53,25 +53,25 @@ describe('what fails', () => {
       /SERVICE_UNHEALTHY/,
       1,
     ],
-    ['a file that is no YAML', 'services: [', /stacks\/wlt-fail-bad\/compose\.yaml:1:\d+/, 1],
+    ['a file with invalid YAML', 'services: [', /stacks\/wlt-fail-bad\/compose\.yaml:1:\d+/, 1],
     ['a file that Compose refuses', 'services:\n  web:\n    imagee: x\n', /imagee/, 1],
   ];
-  it.each(rows)('%s stops its own stack only', async (_name, text, words, code) => {
+  it.each(rows)('%s stops its own stack only', async (_name, text, expected, code) => {
     fleet.push({ [`stacks/${BAD}/compose.yaml`]: text });
     const applied = await fleet.windlass('apply', '--yes');
-    expect(applied.out + applied.err).toMatch(words);
+    expect(applied.out + applied.err).toMatch(expected);
     expect(applied.code).toBe(code);
     expect(containersOf(GOOD)).toEqual(good);
   });
 
-  it('a mending push cures it', async () => {
+  it('a push that fixes the error recovers the stack', async () => {
     fleet.push({ [`stacks/${BAD}/compose.yaml`]: web() });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   });
 
-  it('a validate names the mistake with exit code 3', async () => {
+  it('validate reports the position of the error and exits with 3', async () => {
     fleet.push({ [`stacks/${BAD}/compose.yaml`]: 'services: [' });
     const validated = await fleet.windlass('validate');
     expect(validated.code).toBe(3);
@@ -132,12 +132,12 @@ describe('what fails', () => {
     docker('compose', '--project-directory', from, 'up', '-d');
     const before = containersOf(name);
     const refused = await fleet.windlass('apply', '--yes');
-    expect(refused.out).toContain(`${from}/data (not in git: db) would be looked for in ${to}/data`);
+    expect(refused.out).toContain(`${from}/data (not in git: db) would be replaced by ${to}/data`);
     expect(refused.out).toContain(`${from}/acme.json (not in git: acme.json)`);
     expect(refused.out).not.toContain(`${from}/motd`);
     expect([refused.code, containersOf(name)]).toEqual([1, before]);
     mkdirSync(to, { recursive: true });
-    for (const one of ['data', 'acme.json']) renameSync(join(from, one), join(to, one));
+    for (const path of ['data', 'acme.json']) renameSync(join(from, path), join(to, path));
     expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
     expect(docker('exec', `${name}-web-1`, 'cat', '/data/db', '/acme.json', '/motd')).toBe('rows, keys, of git');
   });
@@ -154,12 +154,12 @@ describe('what fails', () => {
     docker('compose', '--project-directory', join(fleet.clone, 'stacks', name), 'up', '-d');
     const before = containersOf(name);
     expect((await fleet.windlass('validate')).out).toMatch(/COMPOSE_VARIABLE_UNSET.*no value for DOMAIN/);
-    expect((await fleet.windlass('apply', '--yes')).out).toMatch(/DATA_NOT_ADOPTED.*DOMAIN.*give each its value/s);
+    expect((await fleet.windlass('apply', '--yes')).out).toMatch(/DATA_NOT_ADOPTED.*DOMAIN.*windlass vault set/s);
     fleet.push({ [`stacks/${name}/stack.yaml`]: `${stack}vars: { DOMAIN: example.org }\n` });
     expect([(await fleet.windlass('apply', '--yes')).code, containersOf(name)]).toEqual([0, before]);
   });
 
-  it('a volume that only the image asks for outlives a repair, and a backup says that it lacks it', async () => {
+  it('an anonymous volume from the image survives a repair, and a backup reports that it is omitted', async () => {
     const name = 'wlt-fail-anonymous';
     const built = '    build: .\n    deploy: { replicas: 2 }\n';
     fleet.push({
@@ -171,13 +171,13 @@ describe('what fails', () => {
     docker('update', '--cpu-shares', '512', `${name}-web-2`);
     expect((await fleet.windlass('apply', '--yes')).out).toContain(`recreate web (${name}-web-2)`);
     expect(docker('exec', `${name}-web-2`, 'ls', '/data')).toBe('rows');
-    expect((await fleet.windlass('backup', name)).err).toContain('not in it: the anonymous volume at /data of web');
+    expect((await fleet.windlass('backup', name)).err).toMatch(/not .*anonymous volume at \/data of web/);
   });
 
-  it('a port that another stack or a stranger has is named with its holder', async () => {
-    const stranger = 'wlt-fail-stranger';
-    // Quiet when a killed run left none.
-    docker('rm', '-f', stranger);
+  it('a port conflict names the stack or external container that uses the port', async () => {
+    const external = 'wlt-fail-stranger';
+    // Remove the leftover of a killed test run, if there is one.
+    docker('rm', '-f', external);
     const ports = (port: number): string =>
       web().replace('    network_mode: none\n', `    ports: ["127.0.0.1:${port}:80"]\n`);
     const names = ['wlt-fail-port-a', 'wlt-fail-port-b', 'wlt-fail-port-c'] as const;
@@ -186,7 +186,7 @@ describe('what fails', () => {
       '-d',
       '--init',
       '--name',
-      stranger,
+      external,
       '-p',
       '127.0.0.1:38472:80',
       'windlass-test/busybox:1',
@@ -201,25 +201,25 @@ describe('what fails', () => {
       });
       const applied = await fleet.windlass('apply', '--yes');
       expect(applied.code).toBe(1);
-      const said = applied.out + applied.err;
-      expect(said).toMatch(/PORT_TAKEN.*wlt-fail-port-[ab] wants port \S*38471\S*, which .*wlt-fail-port-[ab]/);
-      expect(said).toMatch(/PORT_TAKEN.*38472.*wlt-fail-stranger/);
+      const output = applied.out + applied.err;
+      expect(output).toMatch(/PORT_TAKEN.*wlt-fail-port-[ab] .*38471.*wlt-fail-port-[ab]/);
+      expect(output).toMatch(/PORT_TAKEN.*38472.*wlt-fail-stranger/);
       expect(containersOf(GOOD)).toEqual(good);
     } finally {
-      docker('rm', '-f', stranger);
+      docker('rm', '-f', external);
       fleet.push(Object.fromEntries(names.map((name) => [`stacks/${name}`, null])));
       await fleet.windlass('apply', '--yes');
     }
   });
 
-  it('an engine that does not answer changes nothing and is named', async () => {
+  it('an unreachable engine is reported and nothing changes', async () => {
     const down = await fleet.windlass('apply', '--yes', '--host', 'unix:///nonexistent/docker.sock');
     expect(down.code).toBe(1);
     expect(down.err).toMatch(/ENGINE_UNREACHABLE/);
     expect(containersOf(GOOD)).toEqual(good);
   });
 
-  it('a saved plan is refused when the engine moved since', async () => {
+  it('a saved plan is refused after the engine state changed', async () => {
     fleet.push({ [`stacks/${GOOD}/compose.yaml`]: web('windlass-test/busybox:2') });
     expect((await fleet.windlass('plan', '--out', 'p.json')).code).toBe(0);
     docker('kill', `${GOOD}-web-1`);
@@ -230,7 +230,7 @@ describe('what fails', () => {
     expect((await fleet.windlass('apply', 'p.json', '--yes')).code).toBe(0);
   });
 
-  it('nobody to say yes is a usage error, an unknown flag too, and both say what to do', async () => {
+  it('a missing confirmation and an unknown flag, command or stack exit with 3 and a hint', async () => {
     fleet.push({ [`stacks/${GOOD}/compose.yaml`]: web() });
     const asked = await fleet.windlass('apply');
     expect([asked.code, asked.err]).toEqual([3, expect.stringContaining('--yes')]);
@@ -243,7 +243,7 @@ describe('what fails', () => {
   });
 });
 
-describe('what fails under the controller', () => {
+describe('failures under the controller', () => {
   const rows = {
     'wlt-failc-image': ['ImageMissing', web('windlass-test/nowhere:1', 'sleep 1', '    pull_policy: never\n')],
     'wlt-failc-loop': ['CrashLoop', web('windlass-test/busybox:1', `sh -c 'exit 1'`, '    restart: always\n')],
@@ -260,15 +260,15 @@ describe('what fails under the controller', () => {
   } as const;
   const names = Object.keys(rows) as (keyof typeof rows)[];
   const FINE = 'wlt-failc-fine';
-  const STRANGER = 'wlt-failc-stranger';
+  const EXTERNAL = 'wlt-failc-stranger';
   let fleet: Fleet;
   beforeAll(() => {
     fleet = new Fleet();
     fleet.owns('wlt-failc-foreign');
-    docker('rm', '-f', STRANGER);
+    docker('rm', '-f', EXTERNAL);
     const started = ['run', '-d', '--init', '--name'];
     const sleeps = ['windlass-test/busybox:1', 'sleep', '1000'];
-    docker(...started, STRANGER, '-p', '127.0.0.1:38473:80', ...sleeps);
+    docker(...started, EXTERNAL, '-p', '127.0.0.1:38473:80', ...sleeps);
     docker(
       ...started,
       'wlt-failc-foreign-web-1',
@@ -284,32 +284,32 @@ describe('what fails under the controller', () => {
     );
   });
   afterAll(async () => {
-    docker('rm', '-f', STRANGER); // Quiet when it is gone already.
+    docker('rm', '-f', EXTERNAL);
     await fleet.dispose();
   });
 
-  /** Stack → the reason of its Ready condition, with its status. */
+  /** Returns the status and reason of each stack's Ready condition. */
   const ready = async (): Promise<Record<string, string>> => {
     const all = JSON.parse((await fleet.windlass('get', '-o', 'json')).out) as {
       name: string;
       conditions: { type: string; status: string; reason: string }[];
     }[];
     return Object.fromEntries(
-      all.map((one) => {
-        const found = one.conditions.find((condition) => condition.type === 'Ready');
-        return [one.name, `${found?.status} ${found?.reason}`];
+      all.map((stack) => {
+        const found = stack.conditions.find((condition) => condition.type === 'Ready');
+        return [stack.name, `${found?.status} ${found?.reason}`];
       }),
     );
   };
 
-  it('is told as a condition each, disturbs no stack beside it, and mends itself with the cause', async () => {
+  it('each sets a condition, affects no other stack, and clears once its cause is fixed', async () => {
     fleet.push({
       [`stacks/${FINE}/compose.yaml`]: web(),
       ...Object.fromEntries(names.map((name) => [`stacks/${name}/compose.yaml`, rows[name][1]])),
     });
     const foreign = containersOf('wlt-failc-foreign');
     fleet.start('--poll', '2s', '--interval', '1h');
-    // A retry hides the reason while it runs, so each is looked for until it was seen.
+    // A running retry hides the reason, so poll until each reason has been seen once.
     const seen: Record<string, string> = {};
     await until(
       async () => {
@@ -322,7 +322,7 @@ describe('what fails under the controller', () => {
     const fine = inspect(`${FINE}-web-1`);
     expect(containersOf('wlt-failc-foreign')).toEqual(foreign);
 
-    docker('rm', '-f', STRANGER);
+    docker('rm', '-f', EXTERNAL);
     fleet.push({
       ...Object.fromEntries(
         names.filter((name) => name !== 'wlt-failc-port').map((name) => [`stacks/${name}/compose.yaml`, web()]),

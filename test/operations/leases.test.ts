@@ -1,24 +1,24 @@
-// Leases within one process: the store tells processes apart, and nothing finer.
+// Leases between operations of one process, which the store cannot tell apart.
 import { afterEach, describe, expect, it } from 'vitest';
 import { holdLeases, isShut, leaseName } from '../../src/operations/leases.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 
-const houses: SimHouse[] = [];
+const sims: SimHouse[] = [];
 afterEach(() => {
-  for (const sim of houses.splice(0)) sim.dispose();
+  for (const sim of sims.splice(0)) sim.dispose();
 });
 
-function desk() {
+function setUp() {
   const sim = new SimHouse();
-  houses.push(sim);
+  sims.push(sim);
   const hold = (alone = false) => holdLeases(sim.house, ['shop'], undefined, { alone });
-  const isHeld = (): boolean => sim.house.store.leases().some((one) => one.name === leaseName('shop'));
+  const isHeld = (): boolean => sim.house.store.leases().some((lease) => lease.name === leaseName('shop'));
   return { sim, hold, isHeld };
 }
 
 describe('a lease', () => {
-  it('is kept while an operation that runs inside of another ends', () => {
-    const { hold, isHeld } = desk();
+  it('is kept when a nested operation ends', () => {
+    const { hold, isHeld } = setUp();
     const outer = hold();
     hold().release();
     expect(isHeld()).toBe(true);
@@ -31,14 +31,14 @@ describe('a lease', () => {
     [true, false],
     [false, true],
     [true, true],
-  ])('of one that stands alone is shared with nobody, whoever came first (%s, %s)', (first, second) => {
-    const { sim, hold, isHeld } = desk();
+  ])('is not shared if either holder is exclusive (first: %s, second: %s)', (first, second) => {
+    const { sim, hold, isHeld } = setUp();
     const held = hold(first);
     expect(isShut(sim.house, 'shop')).toBe(first);
     expect(() => hold(second)).toThrow(expect.objectContaining({ code: 'LOCK_HELD' }));
-    // What was refused took nothing with it.
+    // A refused call must not keep any of its other leases.
     expect(() => holdLeases(sim.house, ['blog', 'shop'], undefined, { alone: true })).toThrow();
-    expect(sim.house.store.leases().map((one) => one.name)).toEqual([leaseName('shop')]);
+    expect(sim.house.store.leases().map((lease) => lease.name)).toEqual([leaseName('shop')]);
     held.release();
     expect([isHeld(), isShut(sim.house, 'shop')]).toEqual([false, false]);
     hold(second).release();

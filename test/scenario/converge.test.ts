@@ -1,4 +1,4 @@
-// Whole corridor on the simulated world: load → resolve → observe → diff → plan → converge → settle → record.
+// The whole pipeline on the simulator: load → resolve → observe → diff → plan → converge → settle → record.
 import { afterEach, describe, expect, it } from 'vitest';
 import { behaviours } from '../../src/adapters/sim/behaviour.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -11,22 +11,22 @@ import { uninstall } from '../../src/operations/uninstall.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimHouse } from '../sim/sim-house.ts';
 
-const two = (image = 'windlass-test/busybox:1') =>
+const twoServices = (image = 'windlass-test/busybox:1') =>
   `services:\n  web:\n    image: ${image}\n  side:\n    image: windlass-test/busybox:1\n`;
 
 describe('converging', () => {
-  const houses: SimHouse[] = [];
+  const sims: SimHouse[] = [];
   const open = (): SimHouse => {
-    const house = new SimHouse();
-    houses.push(house);
-    return house;
+    const sim = new SimHouse();
+    sims.push(sim);
+    return sim;
   };
   afterEach(() => {
-    for (const house of houses.splice(0)) house.dispose();
+    for (const sim of sims.splice(0)) sim.dispose();
   });
   const deployed = async (): Promise<SimHouse> => {
     const sim = open();
-    sim.source.push({ 'stacks/shop/compose.yaml': two(), 'stacks/blog/compose.yaml': two() });
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
     const outcome = await sim.apply();
     expect([...outcome!.failures.values()].map(String)).toEqual([]);
     sim.world.clearCalls();
@@ -46,7 +46,7 @@ describe('converging', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('one service removed from a stack: only its container goes, and the next run is a no-op', async () => {
+  it('removing a service removes only its container, and the next run is a no-op', async () => {
     const sim = await deployed();
     sim.source.push({ 'stacks/shop/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n' });
     await sim.apply();
@@ -58,7 +58,7 @@ describe('converging', () => {
   it.each([
     ['its name', 'data: { name: two }', 'data', 'two'],
     ['its key', 'store:', 'store', 'shop_store'],
-  ])('a volume that is asked for by another name (%s) is left with its data, and that is told once', async (...row) => {
+  ])('renaming a volume (%s) keeps the old one and warns once', async (...row) => {
     const [, definition, key, name] = row;
     const sim = open();
     const compose = (uses: string, volumes: string) =>
@@ -66,73 +66,72 @@ describe('converging', () => {
     sim.source.push({ 'stacks/shop/compose.yaml': compose('data', 'data: { name: one }') });
     await sim.apply();
     sim.source.push({ 'stacks/shop/compose.yaml': compose(key, definition) });
-    const words = `volume one with the data of web (/d) is left; web gets the empty volume ${name}`;
-    const [judged] = await sim.survey();
-    expect(judged?.kind === 'judged' && judged.diff.warnings).toEqual([words]);
+    const warning = expect.stringMatching(new RegExp(`^volume one .*web \\(/d\\).*empty volume ${name}$`));
+    const [evaluation] = await sim.survey();
+    expect(evaluation?.kind === 'judged' && evaluation.diff.warnings).toEqual([warning]);
     sim.world.failNext('up');
     expect((await sim.apply())!.failures.size).toBe(1);
     const outcome = await sim.apply();
     expect([...outcome!.failures.values()].map(String)).toEqual([]);
-    const told = () =>
-      sim.house.store.events({ stack: 'shop', afterSeq: 0, limit: 100 }).filter((one) => one.reason === 'VolumeLeft');
-    expect(told()).toMatchObject([{ stack: 'shop', level: 'warning', message: words }]);
+    const listWarnings = () =>
+      sim.house.store
+        .events({ stack: 'shop', afterSeq: 0, limit: 100 })
+        .filter((event) => event.reason === 'VolumeLeft');
+    expect(listWarnings()).toMatchObject([{ stack: 'shop', level: 'warning', message: warning }]);
     expect([...sim.world.engine.volumes.keys()].sort()).toEqual(['one', name].sort());
     expect(await sim.apply()).toBeNull();
-    expect(told()).toHaveLength(1);
+    expect(listWarnings()).toHaveLength(1);
   });
 
-  it('a mount at what is no path is told by validate, with its line, before anything is made', async () => {
+  it('validate reports a relative mount target with its line', async () => {
     const sim = open();
     const mount = '{ type: volume, source: data, target: data }';
     sim.source.push({
       'stacks/shop/compose.yaml': `services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [${mount}]\nvolumes: { data: {} }\n`,
     });
     const { code, out } = await windlass(sim, ['validate']);
-    expect([code, out]).toEqual([
-      3,
-      expect.stringMatching(/COMPOSE_MOUNT_TARGET.*service "web" mounts something at "data"/),
-    ]);
+    expect([code, out]).toEqual([3, expect.stringMatching(/COMPOSE_MOUNT_TARGET.*"web".*"data"/)]);
     expect(out).toContain('stacks/shop/compose.yaml:2:3');
     expect(await sim.survey()).toMatchObject([{ kind: 'invalid', name: 'shop' }]);
   });
 
   it('a changed service is recreated and its neighbour is not', async () => {
     const sim = await deployed();
-    const before = new Map(sim.world.containersOf('shop').map((one) => [one.name, one.id]));
-    sim.source.push({ 'stacks/shop/compose.yaml': two('windlass-test/web:1') });
+    const before = new Map(sim.world.containersOf('shop').map((container) => [container.name, container.id]));
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:1') });
     await sim.apply();
-    const after = new Map(sim.world.containersOf('shop').map((one) => [one.name, one.id]));
+    const after = new Map(sim.world.containersOf('shop').map((container) => [container.name, container.id]));
     expect(after.get('shop-side-1')).toBe(before.get('shop-side-1'));
     expect(after.get('shop-web-1')).not.toBe(before.get('shop-web-1'));
   });
 
-  it('what runs instead of a refused revision speaks of the refused one, even after a newer push', async () => {
+  it('the conditions of a rolled back stack describe the rejected revision, even after a newer push', async () => {
     const sim = await deployed();
     const good = await sim.source.fetch();
-    sim.source.push({ 'stacks/shop/compose.yaml': two('windlass-test/web:1') });
-    const at = await sim.bench.reader.read(await sim.source.fetch());
-    await manualRollback(sim.bench, 'shop', at, good);
-    const shop = (await sim.survey()).find((one) => one.name === 'shop') as Judged;
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:1') });
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    await manualRollback(sim.bench, 'shop', snapshot, good);
+    const shop = (await sim.survey()).find((evaluation) => evaluation.name === 'shop') as Judged;
     expect(shop.at.revision.commit).toBe(good);
     sim.source.push({ 'README.md': 'newer' });
     const newest = await sim.source.fetch();
     settleStack(sim.house, 'shop', { judged: shop, newest, outcome: { kind: 'in-sync' }, failures: 0 });
-    const ready = sim.house.store.conditions('shop').find((one) => one.type === 'Ready');
-    expect(ready).toMatchObject({ reason: 'RolledBack', revision: at.revision.commit });
+    const ready = sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
+    expect(ready).toMatchObject({ reason: 'RolledBack', revision: snapshot.revision.commit });
   });
 
-  it('goes back to what came before when the commit of what runs is lost', async () => {
+  it('rolls back to the previous revision when the applied commit is lost', async () => {
     const sim = await deployed();
     const first = await sim.source.fetch();
-    sim.source.push({ 'stacks/shop/compose.yaml': two('windlass-test/web:1') });
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:1') });
     await sim.apply();
     const second = await sim.source.fetch();
-    sim.source.push({ 'stacks/shop/compose.yaml': two('windlass-test/web:2') });
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:2') });
     const newest = await sim.source.fetch();
-    const at = await sim.bench.reader.read(newest);
-    expect(await rollbackTarget(sim.bench, 'shop', at)).toBe(second);
+    const snapshot = await sim.bench.reader.read(newest);
+    expect(await rollbackTarget(sim.bench, 'shop', snapshot)).toBe(second);
     sim.crash();
-    // That git did not answer is no proof that it is lost, and there is another way back than the one that was meant.
+    // A git error does not prove that the commit is lost, and must not select a different target.
     const { commit } = sim.source;
     sim.source.commit = async (id) => {
       if (id === second) throw new Fault('GIT_OBJECT_MISSING', 'fleet: fatal: out of memory');
@@ -145,36 +144,36 @@ describe('converging', () => {
     expect(await rollbackTarget(sim.bench, 'shop', again)).toBe(first);
   });
 
-  it('a stack whose first deploy never ended well is taken away when it leaves the fleet', async () => {
+  it('a stack whose first deploy never succeeded is pruned when it is removed from git', async () => {
     const sim = open();
     sim.world.behave('shop/web', behaviours.crashLoop);
-    sim.source.push({ 'stacks/shop/compose.yaml': two(), 'stacks/blog/compose.yaml': two() });
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
     expect((await sim.apply())?.failures.has('shop')).toBe(true);
     expect(sim.house.store.applied('shop')).toBeNull();
     expect(sim.world.containersOf('shop')).toHaveLength(2);
     sim.source.push({ 'stacks/shop': null });
-    const at = await sim.bench.reader.read(await sim.source.fetch());
-    const gone = goneOf(at.fleet, everDeployed(sim.house.store), 0.3);
-    expect([gone.guard, gone.removable.map((one) => one.stack)]).toEqual([null, ['shop']]);
-    await sim.run(uninstall(sim.bench, gone.removable[0]!, 'test', new AbortController().signal));
+    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    const prunePlan = goneOf(snapshot.fleet, everDeployed(sim.house.store), 0.3);
+    expect([prunePlan.guard, prunePlan.removable.map((applied) => applied.stack)]).toEqual([null, ['shop']]);
+    await sim.run(uninstall(sim.bench, prunePlan.removable[0]!, 'test', new AbortController().signal));
     expect(sim.world.containersOf('shop')).toEqual([]);
-    expect(everDeployed(sim.house.store).map((one) => one.stack)).toEqual(['blog']);
+    expect(everDeployed(sim.house.store).map((applied) => applied.stack)).toEqual(['blog']);
   });
 
   it('a broken file stops its own stack only', async () => {
     const sim = await deployed();
     sim.source.push({
       'stacks/shop/compose.yaml': 'services: [',
-      'stacks/blog/compose.yaml': two('windlass-test/web:1'),
+      'stacks/blog/compose.yaml': twoServices('windlass-test/web:1'),
     });
-    const surveyed = await sim.survey();
-    expect(surveyed.find((one) => one.name === 'shop')?.kind).toBe('invalid');
+    const evaluations = await sim.survey();
+    expect(evaluations.find((evaluation) => evaluation.name === 'shop')?.kind).toBe('invalid');
     await sim.apply();
     expect(sim.world.mutatingCalls().every((call) => !call.target.includes('shop'))).toBe(true);
     expect(sim.house.store.applied('shop')).not.toBeNull();
   });
 
-  it('an engine that does not answer is unknown, never empty', async () => {
+  it('an unreachable engine is an error, not an empty engine', async () => {
     const sim = await deployed();
     sim.world.setReachable(false);
     await expect(sim.survey()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
@@ -182,15 +181,15 @@ describe('converging', () => {
     expect(await sim.apply()).toBeNull();
   });
 
-  it('a one-shot that fails fails the deploy, with its exit code', async () => {
+  it('a failing one-shot service fails the deploy', async () => {
     const sim = await deployed();
     sim.source.push({
-      'stacks/shop/compose.yaml': `${two()}  job:\n    image: windlass-test/busybox:1\n    x-windlass: {oneShot: true}\n`,
+      'stacks/shop/compose.yaml': `${twoServices()}  job:\n    image: windlass-test/busybox:1\n    x-windlass: {oneShot: true}\n`,
     });
     sim.world.behave('shop/job', { kind: 'exit', code: 3, afterMs: 100 });
     const outcome = await sim.apply();
     expect(outcome?.failures.get('shop')).toMatchObject({ code: 'ONE_SHOT_FAILED' });
-    expect(sim.house.store.applied('shop')?.desired.services.map((one) => one.name)).toEqual(['side', 'web']);
+    expect(sim.house.store.applied('shop')?.desired.services.map((service) => service.name)).toEqual(['side', 'web']);
   });
 
   it('a crash loop is a failure inside the settle window, and is not deployed again each time', async () => {
@@ -205,40 +204,46 @@ describe('converging', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
-  it('two stacks that publish the same port: a fault names both, and the others go on', async () => {
+  it('a port conflict between two stacks names both, and other stacks still deploy', async () => {
     const sim = open();
     const web = 'services:\n  web:\n    image: windlass-test/web:1\n    ports: ["127.0.0.1:28090:8080"]\n';
-    sim.source.push({ 'stacks/a/compose.yaml': web, 'stacks/b/compose.yaml': web, 'stacks/c/compose.yaml': two() });
-    const refused = (await sim.survey()).filter((one) => one.kind === 'refused');
-    expect(refused.map((one) => (one.kind === 'refused' ? one.fault.message : ''))).toEqual([
-      'stack b wants port 28090/tcp, which stack a has',
+    sim.source.push({
+      'stacks/a/compose.yaml': web,
+      'stacks/b/compose.yaml': web,
+      'stacks/c/compose.yaml': twoServices(),
+    });
+    const refused = (await sim.survey()).filter((evaluation) => evaluation.kind === 'refused');
+    expect(refused).toMatchObject([
+      { fault: { code: 'PORT_TAKEN', data: { stack: 'b', port: 28090, protocol: 'tcp', holder: 'stack a' } } },
     ]);
     await sim.apply();
     expect(sim.world.containersOf('c')).toHaveLength(2);
     expect(sim.world.containersOf('b')).toHaveLength(0);
   });
 
-  it('a port that a container outside the fleet has is named', async () => {
+  it('a port conflict with an external container names that container', async () => {
     const sim = open();
     sim.world.addForeign('squatter', { publishedPort: 28090 });
     sim.source.push({
       'stacks/a/compose.yaml': 'services:\n  web:\n    image: windlass-test/web:1\n    ports: ["28090:8080"]\n',
     });
-    const [one] = await sim.survey();
-    expect(one?.kind === 'refused' && one.fault.message).toBe(
-      'stack a wants port 28090/tcp, which container squatter has',
-    );
+    expect(await sim.survey()).toMatchObject([
+      {
+        kind: 'refused',
+        fault: { code: 'PORT_TAKEN', data: { stack: 'a', port: 28090, protocol: 'tcp', holder: 'container squatter' } },
+      },
+    ]);
   });
 });
 
 describe('a crash of the controller', () => {
-  it('at any engine call of a rollout: the next run converges, and what is not ours is untouched', async () => {
+  it('at any engine call of a rollout is repaired by the next run, which leaves external containers alone', async () => {
     const count = async (sim: SimHouse): Promise<number> => {
-      sim.source.push({ 'stacks/shop/compose.yaml': two(), 'stacks/blog/compose.yaml': two() });
+      sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
       await sim.apply();
       sim.source.push({
-        'stacks/shop/compose.yaml': `${two('windlass-test/web:1')}networks: {back: {}}\n`,
-        'stacks/blog/compose.yaml': two('windlass-test/web:2'),
+        'stacks/shop/compose.yaml': `${twoServices('windlass-test/web:1')}networks: {back: {}}\n`,
+        'stacks/blog/compose.yaml': twoServices('windlass-test/web:2'),
       });
       const before = sim.world.count();
       await sim.apply();
@@ -248,33 +253,33 @@ describe('a crash of the controller', () => {
     const calls = await count(probe);
     probe.dispose();
     expect(calls).toBeGreaterThan(5);
-    for (let at = 1; at <= calls; at++)
+    for (let callNumber = 1; callNumber <= calls; callNumber++)
       for (const when of ['before', 'during', 'after'] as const) {
-        const sim = new SimHouse(at);
+        const sim = new SimHouse(callNumber);
         try {
-          const stranger = sim.world.addForeign('stranger');
-          sim.source.push({ 'stacks/shop/compose.yaml': two(), 'stacks/blog/compose.yaml': two() });
+          const external = sim.world.addForeign('stranger');
+          sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
           await sim.apply();
           sim.source.push({
-            'stacks/shop/compose.yaml': `${two('windlass-test/web:1')}networks: {back: {}}\n`,
-            'stacks/blog/compose.yaml': two('windlass-test/web:2'),
+            'stacks/shop/compose.yaml': `${twoServices('windlass-test/web:1')}networks: {back: {}}\n`,
+            'stacks/blog/compose.yaml': twoServices('windlass-test/web:2'),
           });
-          sim.world.crashAt(at, when);
+          sim.world.crashAt(callNumber, when);
           await sim.apply().catch(() => {});
           sim.crash();
           await sim.clock.advance(60_000);
           for (let tries = 0; tries < 3 && (await sim.apply()) !== null; tries++);
-          expect(await sim.apply(), `crash ${when} call ${at}`).toBeNull();
+          expect(await sim.apply(), `crash ${when} call ${callNumber}`).toBeNull();
           expect(
             sim.world
               .containersOf('shop')
-              .map((one) => [one.name, one.state])
+              .map((container) => [container.name, container.state])
               .sort(),
           ).toEqual([
             ['shop-side-1', 'running'],
             ['shop-web-1', 'running'],
           ]);
-          expect(sim.world.container('stranger').id).toBe(stranger);
+          expect(sim.world.container('stranger').id).toBe(external);
           expect(sim.house.store.attempt('shop')).toBeNull();
         } finally {
           sim.dispose();

@@ -1,4 +1,4 @@
-// The controller without its engine: what could not be looked at is unknown, for every stack and for the fleet, however it came about.
+// While the engine is unreachable, the controller reports every stack and the fleet as Unknown.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller, FLEET } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -7,7 +7,7 @@ import { SimHouse } from '../sim/sim-house.ts';
 const web = (image = 'busybox:1') => `services:\n  web:\n    image: windlass-test/${image}\n`;
 const STACKS = ['blog', 'shop', 'wiki'];
 
-describe('an engine that is away', () => {
+describe('an unreachable engine', () => {
   const open: { sim: SimHouse; controller: Controller }[] = [];
   afterEach(async () => {
     for (const { sim, controller } of open.splice(0)) {
@@ -19,65 +19,69 @@ describe('an engine that is away', () => {
   async function deployed(): Promise<SimHouse> {
     const sim = new SimHouse();
     sim.source.push(Object.fromEntries(STACKS.map((stack) => [`stacks/${stack}/compose.yaml`, web()])));
-    const { sim: one, controller } = await started(sim);
-    await until(one, () => STACKS.every((stack) => words(one, stack) === 'True Succeeded'));
-    await one.run(controller.stop());
+    const { controller } = await startController(sim);
+    await until(sim, () => STACKS.every((stack) => readCondition(sim, stack) === 'True Succeeded'));
+    await sim.run(controller.stop());
     open.pop();
-    return one;
+    return sim;
   }
-  async function started(sim: SimHouse) {
+  async function startController(sim: SimHouse) {
     const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     const both = { sim, controller };
     open.push(both);
     await sim.run(controller.start());
     return both;
   }
-  const until = async (sim: SimHouse, holds: () => boolean): Promise<void> => {
-    for (let tries = 0; tries < 200 && !holds(); tries++) await sim.run(sim.clock.sleep(500));
-    expect(holds()).toBe(true);
+  const until = async (sim: SimHouse, isDone: () => boolean): Promise<void> => {
+    for (let tries = 0; tries < 200 && !isDone(); tries++) await sim.run(sim.clock.sleep(500));
+    expect(isDone()).toBe(true);
   };
-  const words = (sim: SimHouse, stack: string, type = 'Ready'): string => {
-    const found = sim.house.store.conditions(stack).find((one) => one.type === type);
+  const readCondition = (sim: SimHouse, stack: string, type = 'Ready'): string => {
+    const found = sim.house.store.conditions(stack).find((condition) => condition.type === type);
     return `${found?.status} ${found?.reason}`;
   };
-  const all = (sim: SimHouse) => [...STACKS, FLEET].map((stack) => words(sim, stack));
+  const readAllReady = (sim: SimHouse) => [...STACKS, FLEET].map((stack) => readCondition(sim, stack));
 
-  it('is unknown for every stack and the fleet when the controller starts without it, and no old value stays', async () => {
+  it('at startup replaces the stored conditions of every stack and the fleet with Unknown', async () => {
     const sim = await deployed();
-    expect(words(sim, FLEET)).toBe('True Succeeded');
+    expect(readCondition(sim, FLEET)).toBe('True Succeeded');
     sim.world.setReachable(false);
-    await started(sim);
+    await startController(sim);
     await sim.run(sim.clock.sleep(3_000));
-    expect(all(sim)).toEqual(Array(4).fill('Unknown EngineUnreachable'));
-    expect(STACKS.map((stack) => words(sim, stack, 'Healthy'))).toEqual(Array(3).fill('Unknown EngineUnreachable'));
-    expect(STACKS.map((stack) => words(sim, stack, 'Drifted').split(' ')[0])).toEqual(Array(3).fill('Unknown'));
+    expect(readAllReady(sim)).toEqual(Array(4).fill('Unknown EngineUnreachable'));
+    expect(STACKS.map((stack) => readCondition(sim, stack, 'Healthy'))).toEqual(
+      Array(3).fill('Unknown EngineUnreachable'),
+    );
+    expect(STACKS.map((stack) => readCondition(sim, stack, 'Drifted').split(' ')[0])).toEqual(Array(3).fill('Unknown'));
     sim.world.setReachable(true);
-    await until(sim, () => all(sim).every((one) => one === 'True Succeeded'));
-    const told = sim.house.store.events({ stack: FLEET, limit: 10 }).map((one) => one.reason);
-    expect(told).toEqual(['EngineUnreachable', 'EngineRecovered']);
+    await until(sim, () => readAllReady(sim).every((state) => state === 'True Succeeded'));
+    const reasons = sim.house.store.events({ stack: FLEET, limit: 10 }).map((event) => event.reason);
+    expect(reasons).toEqual(['EngineUnreachable', 'EngineRecovered']);
   });
 
-  it('is unknown also for the fleet when it goes under a running controller, and for what is pushed meanwhile', async () => {
+  it('under a running controller makes the fleet Unknown, including stacks pushed during the outage', async () => {
     const sim = await deployed();
-    await started(sim);
+    await startController(sim);
     sim.world.setReachable(false);
-    await until(sim, () => all(sim).every((one) => one === 'Unknown EngineUnreachable'));
+    await until(sim, () => readAllReady(sim).every((state) => state === 'Unknown EngineUnreachable'));
     sim.source.push({ 'stacks/late/compose.yaml': web() });
-    await until(sim, () => words(sim, 'late') === 'Unknown EngineUnreachable');
+    await until(sim, () => readCondition(sim, 'late') === 'Unknown EngineUnreachable');
     sim.world.setReachable(true);
-    await until(sim, () => [...all(sim), words(sim, 'late')].every((one) => one === 'True Succeeded'));
+    await until(sim, () =>
+      [...readAllReady(sim), readCondition(sim, 'late')].every((state) => state === 'True Succeeded'),
+    );
   });
 
-  it('is unknown, never false, for a stack that was being deployed', async () => {
+  it('during a deploy makes the stack Unknown, never False', async () => {
     const sim = await deployed();
-    await started(sim);
+    await startController(sim);
     sim.source.push({ 'stacks/shop/compose.yaml': web('web:1') });
     const seen = new Set<string>();
     sim.world.failNext('up', new Fault('ENGINE_UNREACHABLE', 'gone'), 1);
     await until(sim, () => {
-      seen.add(words(sim, 'shop'));
-      return seen.has('Unknown EngineUnreachable') && words(sim, 'shop') === 'True Succeeded';
+      seen.add(readCondition(sim, 'shop'));
+      return seen.has('Unknown EngineUnreachable') && readCondition(sim, 'shop') === 'True Succeeded';
     });
-    expect([...seen].filter((one) => one.startsWith('False'))).toEqual([]);
+    expect([...seen].filter((state) => state.startsWith('False'))).toEqual([]);
   });
 });

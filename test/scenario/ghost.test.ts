@@ -1,4 +1,4 @@
-// A stack that could never be deployed and left git again: nothing is said of it any more. One of which something may be there stays known.
+// The status of a removed stack is deleted if it was never deployed, and kept while it may have resources.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller, FLEET } from '../../src/controller/controller.ts';
 import { windlass } from '../cli/fake-terminal.ts';
@@ -7,28 +7,28 @@ import { SimHouse } from '../sim/sim-house.ts';
 const web = 'services:\n  web:\n    image: windlass-test/busybox:1\n';
 const TABS = 'services:\n\tweb:\n\t\timage: x\n';
 
-describe('a broken stack that was taken out of git', () => {
-  const houses: SimHouse[] = [];
+describe('a stack that was removed from git', () => {
+  const sims: SimHouse[] = [];
   afterEach(() => {
-    for (const house of houses.splice(0)) house.dispose();
+    for (const sim of sims.splice(0)) sim.dispose();
   });
   const open = (): SimHouse => {
     const sim = new SimHouse();
-    houses.push(sim);
+    sims.push(sim);
     return sim;
   };
-  const known = (sim: SimHouse) => [...sim.house.store.allConditions().keys()].sort();
+  const listStatusNames = (sim: SimHouse) => [...sim.house.store.allConditions().keys()].sort();
 
-  it('vanishes under a controller', async () => {
+  it('is dropped from the status by the controller if it was never deployed', async () => {
     const sim = open();
     sim.source.push({ 'stacks/shop/compose.yaml': web, 'stacks/ghost/compose.yaml': TABS });
     const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     try {
       const until = async (names: readonly string[]): Promise<void> => {
-        for (let tries = 0; tries < 100 && String(known(sim)) !== String(names); tries++)
+        for (let tries = 0; tries < 100 && String(listStatusNames(sim)) !== String(names); tries++)
           await sim.run(sim.clock.sleep(500));
-        expect(known(sim)).toEqual(names);
+        expect(listStatusNames(sim)).toEqual(names);
       };
       await until([FLEET, 'ghost', 'shop']);
       sim.source.push({ 'stacks/ghost': null });
@@ -38,7 +38,7 @@ describe('a broken stack that was taken out of git', () => {
     }
   });
 
-  it('says of no stack that its uninstall failed while somebody else takes it away, and does it when that one gives up', async () => {
+  it('is uninstalled after another process releases its lease, without reporting a failure', async () => {
     const sim = open();
     sim.source.push({ 'stacks/shop/compose.yaml': web, 'stacks/away/compose.yaml': web });
     expect((await windlass(sim, ['apply', '--yes'])).code).toBe(0);
@@ -48,35 +48,36 @@ describe('a broken stack that was taken out of git', () => {
     await sim.run(controller.start());
     try {
       await sim.run(sim.clock.sleep(10_000));
-      expect(known(sim)).toContain('away');
-      for (let tries = 0; tries < 60 && known(sim).includes('away'); tries++) await sim.run(sim.clock.sleep(1_000));
-      const told = sim.house.store.events({ stack: 'away', limit: 9 }).map((one) => one.reason);
-      expect(told).toContain('Uninstalled');
-      expect(told).not.toContain('UninstallFailed');
+      expect(listStatusNames(sim)).toContain('away');
+      for (let tries = 0; tries < 60 && listStatusNames(sim).includes('away'); tries++)
+        await sim.run(sim.clock.sleep(1_000));
+      const reasons = sim.house.store.events({ stack: 'away', limit: 9 }).map((event) => event.reason);
+      expect(reasons).toContain('Uninstalled');
+      expect(reasons).not.toContain('UninstallFailed');
     } finally {
       await sim.run(controller.stop());
     }
   });
 
-  it('vanishes with the next apply, but not while the fleet cannot be read as a whole, nor while a person holds it', async () => {
+  it('is dropped by the next apply, unless the fleet is invalid or the stack is suspended', async () => {
     const sim = open();
     const apply = () => windlass(sim, ['apply', '--yes']);
     sim.source.push({ 'stacks/shop/compose.yaml': web, 'stacks/ghost/compose.yaml': TABS });
     expect((await apply()).code).toBe(1);
     sim.source.push({ 'stacks/ghost': null, 'fleet.yaml': 'nonsense: true\n' });
     await apply();
-    expect(known(sim)).toContain('ghost');
+    expect(listStatusNames(sim)).toContain('ghost');
     sim.source.push({ 'fleet.yaml': null });
     const hold = { kind: 'suspended', reason: 'soon', sinceMs: 0, untilMs: 0, service: '' } as const;
     sim.house.store.putHold('ghost', hold);
     await apply();
-    expect(known(sim)).toContain('ghost');
+    expect(listStatusNames(sim)).toContain('ghost');
     sim.house.store.deleteHold('ghost', 'suspended', '');
     expect((await apply()).code).toBe(0);
-    expect(known(sim)).toEqual(['shop']);
+    expect(listStatusNames(sim)).toEqual(['shop']);
   });
 
-  it('stays known when it was deployed before it broke, and is uninstalled', async () => {
+  it('keeps its status until it is uninstalled, if it was deployed before it became invalid', async () => {
     const sim = open();
     const apply = () => windlass(sim, ['apply', '--yes', '--no-prune']);
     sim.source.push({ 'stacks/shop/compose.yaml': web, 'stacks/ghost/compose.yaml': web });
@@ -85,9 +86,9 @@ describe('a broken stack that was taken out of git', () => {
     await apply();
     sim.source.push({ 'stacks/ghost': null });
     await apply();
-    expect(known(sim)).toContain('ghost');
+    expect(listStatusNames(sim)).toContain('ghost');
     const { code, err } = await windlass(sim, ['apply', '--yes']);
     expect([code, err]).toEqual([0, expect.stringContaining('uninstalled ghost')]);
-    expect(known(sim)).toEqual(['shop']);
+    expect(listStatusNames(sim)).toEqual(['shop']);
   });
 });

@@ -1,11 +1,11 @@
-// The files of an app with a secret, a volume and something that others can plug in: of the groups that recovers and drills are about.
+// Builds an app with a secret, a volume and an interface for plugs, for tests that need a group of integrated stacks.
 
 export interface PluggedApp {
-  /** Further lines of its app.yaml. */
+  /** Extra lines for app.yaml. */
   readonly more?: string;
-  /** Further variables of its one service, each with a comma before it. */
+  /** Extra variables for the service, each preceded by a comma. */
   readonly environment?: string;
-  /** Further lines of its one service. */
+  /** Extra lines for the service definition. */
   readonly service?: string;
 }
 
@@ -28,6 +28,6 @@ volumes: { data: {} }
 `,
 });
 
-/** What of its provider a service sees. */
+/** Returns the variables through which a service uses a plug's provider. */
 export const uses = (plug: string): string =>
   `, HOST: "{{ plugs.${plug}.host }}", PASSWORD: "{{ plugs.${plug}.password }}"`;

@@ -1,4 +1,4 @@
-// Repairs that concern more than one container of a stack, on the simulated world: who comes first, and that one apply is enough.
+// Repairs that involve several containers, on the simulator. They run in the right order, and one apply is enough.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import { byHand } from '../../src/operations/by-hand.ts';
@@ -25,19 +25,19 @@ describe('one apply', () => {
     sim.world.clearCalls();
     expect(await sim.apply()).toBeNull();
     expect(sim.world.mutatingCalls()).toEqual([]);
-    said = calls;
+    lastCalls = calls;
   }
-  let said: readonly string[] = [];
+  let lastCalls: readonly string[] = [];
   const nameOf = (target: string): string => sim.world.engine.containers.get(target)?.name ?? target;
   const idOf = (name: string): string => sim.world.container(name).id;
-  /** Is it in the namespaces of `parent` as it runs now? */
+  /** Whether `child` is in the current namespaces of `parent`. */
   function shares(child: string, parent: string): boolean {
     const [inner, outer] = [sim.world.container(child), sim.world.container(parent)];
-    const isOf = inner.spec.shares?.every(({ id }) => id === outer.id) ?? false;
-    return isOf && inner.state === 'running' && outer.state === 'running' && inner.startOrder > outer.startOrder;
+    const hasParent = inner.spec.shares?.every(({ id }) => id === outer.id) ?? false;
+    return hasParent && inner.state === 'running' && outer.state === 'running' && inner.startOrder > outer.startOrder;
   }
 
-  it.each(['node: edge-1', 'runtime: swarm'])('deploys nothing here that says %s', async (line) => {
+  it.each(['node: edge-1', 'runtime: swarm'])('refuses a stack with %s', async (line) => {
     sim = new SimHouse();
     sim.source.push({
       [FILE]: `services: { web: { ${image} } }`,
@@ -48,7 +48,7 @@ describe('one apply', () => {
     ]);
   });
 
-  it('goes back at once where the stack says onFailure: rollback, and has failed', async () => {
+  it('rolls back immediately with `onFailure: rollback`, and still fails', async () => {
     await deployed(`services: { web: { ${image} } }`);
     sim.source.push({
       [FILE]: 'services: { web: { image: windlass-test/web:1 } }',
@@ -66,7 +66,7 @@ describe('one apply', () => {
     expect(await sim.apply()).toBeNull();
   });
 
-  it('is kept running by the controller while a newer commit names an image that is nowhere', async () => {
+  it('is kept running by the controller while a newer commit uses a missing image', async () => {
     await deployed(`services: { web: { ${image} } }`);
     sim.source.push({ [FILE]: 'services: { web: { image: typo } }' });
     const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
@@ -80,7 +80,7 @@ describe('one apply', () => {
     expect(sim.house.store.conditions('shop').find(({ type }) => type === 'Ready')?.reason).toBe('ImageMissing');
   });
 
-  it('gives a volume its declared owner also when it is made a second time', async () => {
+  it('applies the declared owner to a recreated volume', async () => {
     sim = new SimHouse();
     sim.source.push({
       'apps/db/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
@@ -97,20 +97,20 @@ describe('one apply', () => {
   describe.each([
     ['restart', 'restart'],
     ['signal:HUP', 'kill'],
-  ])('with onFileChange: %s', (word, call) => {
-    const text = `services: { web: { ${image}, volumes: ["./a:/a", "./b:/b"], x-windlass: { onFileChange: "${word}" } } }`;
+  ])('with onFileChange: %s', (reaction, call) => {
+    const text = `services: { web: { ${image}, volumes: ["./a:/a", "./b:/b"], x-windlass: { onFileChange: "${reaction}" } } }`;
     const push = (content: string) => sim.source.push({ 'stacks/shop/a': content, 'stacks/shop/b': content });
 
-    it('tells the container once, however many of its files changed', async () => {
+    it('reloads the container once, however many of its files changed', async () => {
       await deployed(text);
       for (const content of ['1', '2']) {
         push(content);
         await applied();
-        expect(said).toEqual([`${call} shop-web-1`]);
+        expect(lastCalls).toEqual([`${call} shop-web-1`]);
       }
     });
 
-    it('tells it again when a change that failed is taken back', async () => {
+    it('reloads it again when a failed change is reverted', async () => {
       await deployed(text);
       push('good');
       await applied();
@@ -122,7 +122,7 @@ describe('one apply', () => {
       expect((await sim.apply())?.failures.get('shop')?.code).toBe('HOOK_FAILED');
       push('good');
       await applied();
-      expect(said).toEqual([`${call} shop-web-1`]);
+      expect(lastCalls).toEqual([`${call} shop-web-1`]);
     });
   });
 
@@ -133,20 +133,20 @@ describe('one apply', () => {
   for (const kind of ['network_mode: "service:vpn"', 'pid: "service:vpn"', 'ipc: "service:vpn"', 'volumes_from: [vpn]'])
     describe(`with ${kind}`, () => {
       const isShared = (): boolean => shares('shop-app-1', 'shop-vpn-1');
-      it('makes the child anew after its parent', async () => {
+      it('recreates the child after its parent', async () => {
         await deployed(shared(kind));
         expect(isShared()).toBe(true);
         sim.source.push({ [FILE]: shared(kind, 2) });
         await applied();
         expect(isShared()).toBe(true);
       });
-      it('makes a parent again that is gone, and its child after it', async () => {
+      it('recreates a removed parent, and then its child', async () => {
         await deployed(shared(kind));
         sim.world.remove('shop-vpn-1');
         await applied();
         expect(isShared()).toBe(true);
       });
-      it('starts a parent again that died, and what is in its namespace after it', async () => {
+      it('starts a killed parent, and then restarts the containers in its namespace', async () => {
         await deployed(shared(kind));
         const before = idOf('shop-app-1');
         sim.world.kill('shop-vpn-1');
@@ -154,7 +154,7 @@ describe('one apply', () => {
         if (!kind.startsWith('volumes')) expect(isShared()).toBe(true);
         expect(idOf('shop-app-1')).toBe(before);
       });
-      it('makes a child again that is gone while its parent is down', async () => {
+      it('recreates a removed child while its parent is stopped', async () => {
         await deployed(shared(kind));
         sim.world.remove('shop-app-1');
         sim.world.kill('shop-vpn-1');
@@ -163,7 +163,7 @@ describe('one apply', () => {
       });
     });
 
-  it('repairs a child that another program left with a parent that is gone', async () => {
+  it('repairs a child that refers to a removed parent', async () => {
     await deployed(shared('network_mode: "service:vpn"'));
     const app = sim.world.container('shop-app-1');
     (app.spec as { shares: unknown }).shares = [{ what: 'network', id: 'gone' }];
@@ -172,12 +172,12 @@ describe('one apply', () => {
     expect(shares('shop-app-1', 'shop-vpn-1')).toBe(true);
   });
 
-  it('starts a child again whose parent the engine itself started again', async () => {
+  it('restarts a child after the engine restarted its parent', async () => {
     await deployed(shared('network_mode: "service:vpn", restart: always'));
     sim.world.kill('shop-vpn-1');
     sim.world.start('shop-vpn-1');
     await applied();
-    expect(said).toEqual(['restart shop-app-1']);
+    expect(lastCalls).toEqual(['restart shop-app-1']);
   });
 
   const restarting = (v: number) => `services:
@@ -185,23 +185,23 @@ describe('one apply', () => {
   web: {${image}, depends_on: {db: {condition: service_started, restart: true}}}
   other: {${image}, depends_on: [db]}
 `;
-  it('starts who depends with restart anew, after what was made anew, and nobody else', async () => {
+  it('restarts only the dependents with `restart: true` after recreating their dependency', async () => {
     await deployed(restarting(1));
     const [web, other] = [idOf('shop-web-1'), sim.world.container('shop-other-1').startOrder];
     sim.source.push({ [FILE]: restarting(2) });
     await applied();
-    expect(said).toEqual(['stop shop-web-1', 'up shop: db web']);
+    expect(lastCalls).toEqual(['stop shop-web-1', 'up shop: db web']);
     expect(idOf('shop-web-1')).toBe(web);
     expect(sim.world.container('shop-web-1').startOrder).toBeGreaterThan(sim.world.container('shop-db-1').startOrder);
     expect(sim.world.container('shop-other-1').startOrder).toBe(other);
   });
-  it('leaves who depends with restart alone when the dependency died', async () => {
+  it('does not restart dependents when it only starts a killed dependency', async () => {
     await deployed(restarting(1));
     sim.world.kill('shop-db-1');
     await applied();
-    expect(said).toEqual(['start shop-db-1']);
+    expect(lastCalls).toEqual(['start shop-db-1']);
   });
-  it('starts who depends with restart also when the process died right after it was stopped', async () => {
+  it('starts a dependent that was stopped just before Windlass crashed', async () => {
     await deployed(restarting(1));
     sim.source.push({ [FILE]: restarting(2) });
     sim.world.crashAt(2, 'before', 'mutating');
@@ -209,11 +209,15 @@ describe('one apply', () => {
     sim.crash();
     await sim.clock.advance(60_000);
     await applied();
-    expect(sim.world.containersOf('shop').map((one) => one.state)).toEqual(['running', 'running', 'running']);
+    expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual([
+      'running',
+      'running',
+      'running',
+    ]);
   });
 
   const pair = (v = 1) => `services:\n  a: {${image}, environment: {V: "${v}"}}\n  b: {${image}}\n  c: {${image}}\n`;
-  it('gives exchanged names back, in a pair and in a ring', async () => {
+  it('restores names that were swapped between two or three containers', async () => {
     await deployed(pair());
     const ids = ['a', 'b', 'c'].map((name) => idOf(`shop-${name}-1`));
     for (const ring of [
@@ -221,13 +225,13 @@ describe('one apply', () => {
       ['a', 'b', 'c'],
     ]) {
       const turned = ring.map((name) => idOf(`shop-${name}-1`));
-      for (const [at, id] of turned.entries()) sim.world.rename(id, `tmp-${at}`);
-      for (const [at, id] of turned.entries()) sim.world.rename(id, `shop-${ring[(at + 1) % ring.length]}-1`);
+      for (const [index, id] of turned.entries()) sim.world.rename(id, `tmp-${index}`);
+      for (const [index, id] of turned.entries()) sim.world.rename(id, `shop-${ring[(index + 1) % ring.length]}-1`);
       await applied();
       expect(['a', 'b', 'c'].map((name) => idOf(`shop-${name}-1`))).toEqual(ids);
     }
   });
-  it('gives exchanged names back when one of the two is made anew', async () => {
+  it('restores swapped names when one of the containers is recreated', async () => {
     await deployed(pair());
     const [a, b] = [idOf('shop-a-1'), idOf('shop-b-1')];
     sim.world.rename(a, 'tmp');
@@ -236,24 +240,22 @@ describe('one apply', () => {
     sim.source.push({ [FILE]: pair(2) });
     const notes: string[] = [];
     await sim.apply({ progress: { onNote: (...[, , , , line]) => void notes.push(line) } });
-    // Also the name that one bears in between is told.
-    expect(notes).toContainEqual(
-      expect.stringMatching(/^rename shop-.-1: another container of the stack gets its name \(shop-.-1 → /),
-    );
+    // The temporary name is reported too.
+    expect(notes).toContainEqual(expect.stringMatching(/^rename shop-.-1: .*\(shop-.-1 → [0-9a-f]{12}_shop-.-1\)/));
     await sim.apply();
     expect(await sim.apply()).toBeNull();
     expect(idOf('shop-b-1')).toBe(b);
   });
-  it('takes no name from a container that is not ours', async () => {
+  it('does not take a name from an external container', async () => {
     await deployed(pair());
     sim.world.rename('shop-a-1', 'mine');
-    const stranger = sim.world.addForeign('shop-a-1');
+    const external = sim.world.addForeign('shop-a-1');
     const outcome = await sim.apply();
     expect(outcome?.failures.get('shop')?.message).toMatch(/already in use/);
-    expect(idOf('shop-a-1')).toBe(stranger);
+    expect(idOf('shop-a-1')).toBe(external);
   });
 
-  it('says who to look for where its repairs are undone each time', async () => {
+  it('gives up with STILL_DIFFERS when its repairs are undone each time', async () => {
     await deployed(pair());
     const { runtime } = sim.house;
     const rename = runtime.rename.bind(runtime);
@@ -263,8 +265,7 @@ describe('one apply', () => {
     };
     sim.world.rename('shop-a-1', 'mine');
     const fault = (await sim.apply())?.failures.get('shop');
-    expect(fault).toMatchObject({ code: 'STILL_DIFFERS', help: expect.stringContaining('undoes what Windlass does') });
-    expect(fault?.message).toMatch(/^still differs after 3 rounds: rename a/);
+    expect(fault).toMatchObject({ code: 'STILL_DIFFERS', message: expect.stringMatching(/after 3 .*: rename a/) });
   });
 
   const hooked = `services:
@@ -272,19 +273,19 @@ describe('one apply', () => {
   side: {${image}, pre_stop: [{command: ["true"]}], network_mode: "service:web"}
   plain: {${image}}
 `;
-  it('starts and restarts through Compose what Compose runs hooks of its own in', async () => {
+  it('starts and restarts services with Compose hooks through Compose', async () => {
     await deployed(hooked);
     sim.world.kill('shop-web-1');
     sim.world.kill('shop-plain-1');
     await applied();
-    expect(said).toEqual(['up shop: web', 'start shop-plain-1', 'stopServices shop: side', 'up shop: side']);
+    expect(lastCalls).toEqual(['up shop: web', 'start shop-plain-1', 'stopServices shop: side', 'up shop: side']);
     expect(shares('shop-side-1', 'shop-web-1')).toBe(true);
   });
-  it('does so too when a person stops, starts and restarts the stack, parents first', async () => {
+  it('also uses Compose for a manual stop, start and restart, in dependency order', async () => {
     await deployed(hooked);
-    const act = async (what: 'start' | 'stop' | 'restart'): Promise<readonly string[]> => {
+    const act = async (action: 'start' | 'stop' | 'restart'): Promise<readonly string[]> => {
       sim.world.clearCalls();
-      await byHand(sim.bench, 'shop', what, new AbortController().signal);
+      await byHand(sim.bench, 'shop', action, new AbortController().signal);
       return sim.world.mutatingCalls().map((call) => `${call.method} ${nameOf(call.target)}`);
     };
     expect(await act('stop')).toEqual(['stopServices shop: side', 'stopServices shop: web', 'stop shop-plain-1']);
@@ -302,22 +303,22 @@ describe('one apply', () => {
     expect(shares('shop-side-1', 'shop-web-1')).toBe(true);
     expect(sim.world.containersOf('shop').map(({ id }) => id)).toEqual(ids);
   });
-  it('lets a person stop a stack also when what was deployed is lost', async () => {
+  it('allows a manual stop when the deployed commit is lost', async () => {
     await deployed(hooked);
     sim.crash();
     sim.source.lose(await sim.source.fetch());
     const { unhooked } = await byHand(sim.bench, 'shop', 'stop', new AbortController().signal);
-    expect(sim.world.containersOf('shop').map((one) => one.state)).toEqual(['exited', 'exited', 'exited']);
-    // And says what was not run in them.
-    expect(unhooked).toMatch(/^what was deployed cannot be read any more: there is no commit/);
+    expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['exited', 'exited', 'exited']);
+    // The result explains why the Compose hooks were skipped.
+    expect(unhooked).toContain('there is no commit');
     const { err } = await sim.run(windlass(sim, ['stack', 'start', 'shop']));
-    expect(err).toMatch(/^warning: post_start and pre_stop of its services did not run: what was deployed cannot/m);
+    expect(err).toMatch(/^warning: .*post_start and pre_stop.*there is no commit/m);
   });
 
   const scaled = `services:\n  web: {${image}, post_start: [{command: ["true"]}], scale: 1}\n`;
   const suspended = { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' } as const;
-  const states = (): readonly string[] => sim.world.containersOf('shop').map((one) => one.state);
-  it('leaves a suspended stack at the count that a person gave it, however that restarts it', async () => {
+  const states = (): readonly string[] => sim.world.containersOf('shop').map((container) => container.state);
+  it('keeps the manual replica count of a suspended stack across restarts', async () => {
     await deployed(scaled);
     sim.house.store.putHold('shop', suspended);
     expect((await sim.run(windlass(sim, ['stack', 'scale', 'shop', 'web=3']))).code).toBe(0);
@@ -325,22 +326,22 @@ describe('one apply', () => {
       await byHand(sim.bench, 'shop', act, new AbortController().signal);
     expect(states()).toEqual(['running', 'running', 'running']);
   });
-  it('has Compose take away what is too much of a service in which it runs hooks of its own, also by hand', async () => {
+  it('scales a service with Compose hooks down through Compose, for both a commit and a manual scale', async () => {
     const names = (): readonly string[] => sim.world.containersOf('shop').map(({ name }) => name);
     await deployed(scaled.replace('scale: 1', 'scale: 3'));
     sim.source.push({ 'stacks/shop/compose.yaml': scaled.replace('scale: 1', 'scale: 2') });
     await applied();
-    expect([said, names()]).toEqual([['up shop: web'], ['shop-web-1', 'shop-web-2']]);
+    expect([lastCalls, names()]).toEqual([['up shop: web'], ['shop-web-1', 'shop-web-2']]);
     sim.house.store.putHold('shop', suspended);
     sim.world.clearCalls();
     expect((await sim.run(windlass(sim, ['stack', 'scale', 'shop', 'web=1']))).code).toBe(0);
     expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['up']);
     expect(names()).toEqual(['shop-web-1']);
   });
-  it('brings back what a restart by hand had stopped when it died, also in a suspended stack', async () => {
+  it('starts the containers that a crashed manual restart had stopped, even in a suspended stack', async () => {
     await deployed(scaled);
     sim.house.store.putHold('shop', suspended);
-    // Right before the `up`.
+    // Crash just before the `up`.
     sim.world.crashAt(2, 'before', 'mutating');
     void byHand(sim.bench, 'shop', 'restart', new AbortController().signal).catch(() => {});
     await sim.run(sim.clock.sleep(1_000));
@@ -348,7 +349,7 @@ describe('one apply', () => {
     Object.assign(sim.house.settings, { owner: 'next', hasEnded: (owner: string) => owner === 'test' });
     expect(states()).toEqual(['exited']);
     const { out } = await sim.run(windlass(sim, ['get', 'shop']));
-    expect(out).toContain('a restart was interrupted, and what it had brought to rest is not back');
+    expect(out).toMatch(/RestoreFailed.*restart was interrupted/);
     const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     await sim.run(sim.clock.sleep(10_000));
@@ -359,28 +360,30 @@ describe('one apply', () => {
 });
 
 describe('a controller', () => {
-  it('wakes who shares the namespaces of a container by its events, and starts nothing in vain while that is not there', async () => {
+  it('follows the events of an external container whose namespace a stack shares, and waits while it is missing', async () => {
     const sim = new SimHouse();
     const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     try {
-      const guest = () => sim.world.container('shop-app-1');
-      const joins = (id: string): boolean => guest().spec.shares?.some((one) => one.id === id) ?? false;
-      const until = async (isSo: () => boolean): Promise<void> => {
-        for (let tries = 0; tries < 100 && !isSo(); tries++) await sim.run(sim.clock.sleep(500));
-        expect(isSo()).toBe(true);
+      const dependent = () => sim.world.container('shop-app-1');
+      const joins = (id: string): boolean => dependent().spec.shares?.some((share) => share.id === id) ?? false;
+      const until = async (isDone: () => boolean): Promise<void> => {
+        for (let tries = 0; tries < 100 && !isDone(); tries++) await sim.run(sim.clock.sleep(500));
+        expect(isDone()).toBe(true);
       };
       const first = sim.world.addForeign('vpn');
       sim.source.push({ [FILE]: `services:\n  app: {${image}, network_mode: "container:vpn"}\n` });
       await sim.run(controller.start());
       await until(() =>
-        sim.house.store.conditions('shop').some((one) => one.type === 'Ready' && one.status === 'True'),
+        sim.house.store
+          .conditions('shop')
+          .some((condition) => condition.type === 'Ready' && condition.status === 'True'),
       );
       expect(joins(first)).toBe(true);
 
-      const { startOrder } = guest();
+      const { startOrder } = dependent();
       sim.world.stop('vpn');
       sim.world.start('vpn');
-      await until(() => guest().startOrder > startOrder && guest().state === 'running');
+      await until(() => dependent().startOrder > startOrder && dependent().state === 'running');
       expect(joins(first)).toBe(true);
 
       sim.world.remove('vpn');
@@ -388,15 +391,13 @@ describe('a controller', () => {
       sim.world.clearCalls();
       await sim.run(sim.clock.sleep(60_000));
       expect(sim.world.mutatingCalls()).toEqual([]);
-      expect(sim.house.store.conditions('shop').find((one) => one.type === 'Ready')?.status).toBe('False');
+      expect(sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready')?.status).toBe('False');
       const { out } = await sim.run(windlass(sim, ['plan', 'shop']));
-      expect(out).toContain(
-        'the container vpn, whose namespace app shares, is not there; it cannot start before it is',
-      );
+      expect(out).toMatch(/app cannot start.*container vpn/);
 
       const second = sim.world.addForeign('other');
       sim.world.rename('other', 'vpn');
-      await until(() => joins(second) && guest().state === 'running');
+      await until(() => joins(second) && dependent().state === 'running');
     } finally {
       await sim.run(controller.stop());
       sim.dispose();

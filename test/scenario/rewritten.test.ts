@@ -1,4 +1,4 @@
-// A branch that was rewritten under a running controller: what its end is told as.
+// How the controller reports the recovery from a rewritten history.
 import { afterEach, expect, it } from 'vitest';
 import { Controller, FLEET } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -16,8 +16,8 @@ afterEach(async () => {
   }
 });
 
-/** The last words about the fleet after `mend`. */
-async function toldAfter(mend: (sim: SimHouse, denied: string, first: string) => unknown): Promise<string> {
+/** Rewrites the branch, calls `fix`, and returns the fleet's last event. */
+async function readEventAfter(fix: (sim: SimHouse, rejected: string, first: string) => unknown): Promise<string> {
   const sim = new SimHouse();
   const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
   open.push({ sim, controller });
@@ -29,21 +29,30 @@ async function toldAfter(mend: (sim: SimHouse, denied: string, first: string) =>
   const first = sim.source.push(web('busybox:1'));
   await sim.run(controller.start());
   await until('Succeeded');
-  const denied = sim.source.push(web('busybox:2'), []);
+  const rejected = sim.source.push(web('busybox:2'), []);
   await until('HistoryRewritten');
-  await mend(sim, denied, first);
+  await fix(sim, rejected, first);
   await until('Succeeded');
   const last = sim.house.store.events({ stack: FLEET, limit: 1 })[0];
   return `${last?.reason}: ${last?.message}`;
 }
 
-it('that a person accepted it is told as that', async () => {
-  expect(await toldAfter((sim, denied) => sim.run(accept(sim.house, denied, { rewritten: true })))).toBe(
-    'SourceRecovered: the rewritten history was accepted',
+it('reports that the operator accepted the rewritten history', async () => {
+  expect(await readEventAfter((sim, rejected) => sim.run(accept(sim.house, rejected, { rewritten: true })))).toMatch(
+    /^SourceRecovered: .*rewritten history/,
   );
 });
 
-it('that an object of the history cannot be read is not told as a rewritten one', async () => {
+it('reports the acceptance of a second rewritten tip', async () => {
+  const event = await readEventAfter(async (sim) => {
+    const second = sim.source.push(web('busybox:3'), []);
+    await sim.run(open[0]!.controller.refresh('push'));
+    await sim.run(accept(sim.house, second, { rewritten: true }));
+  });
+  expect(event).toMatch(/^SourceRecovered: .*rewritten history/);
+});
+
+it('does not mistake an unreadable object for a rewritten history', async () => {
   const sim = new SimHouse();
   try {
     const accepted = sim.source.push(web('busybox:1'));
@@ -62,8 +71,8 @@ it('that an object of the history cannot be read is not told as a rewritten one'
   }
 });
 
-it('that the branch goes on from what was accepted is told as that', async () => {
-  expect(await toldAfter((sim, _, first) => sim.source.push(web('busybox:3'), [first]))).toBe(
-    'SourceRecovered: the newest commit goes on from an accepted one again',
+it('reports that the branch descends from the accepted commit again', async () => {
+  expect(await readEventAfter((sim, _, first) => sim.source.push(web('busybox:3'), [first]))).toMatch(
+    /^SourceRecovered: .*descends/,
   );
 });

@@ -1,4 +1,4 @@
-// Maintenance windows under the controller, on simulated time.
+// Deploy windows under the controller, with a simulated clock.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Window } from '../../src/core/status/window.ts';
@@ -8,12 +8,12 @@ const HOUR = 3_600_000;
 const web = (image: string) => `services:\n  web:\n    image: windlass-test/${image}\n`;
 const NIGHT: Window = { allow: '0 22 * * *', durationMs: 4 * HOUR, timezone: 'UTC' };
 
-describe('a maintenance window', () => {
+describe('a deploy window', () => {
   let sim: SimHouse;
   let controller: Controller;
   beforeEach(async () => {
     sim = new SimHouse();
-    // Two minutes before ten in the evening, whatever the clock began with.
+    // Advance to 21:58 UTC.
     const day = 24 * HOUR;
     const nowMs = sim.clock.nowMs();
     await sim.clock.advance(Math.ceil(nowMs / day) * day + 22 * HOUR - 120_000 - nowMs);
@@ -23,14 +23,14 @@ describe('a maintenance window', () => {
     sim.dispose();
   });
 
-  const condition = (type: string) => sim.house.store.conditions('shop').find((one) => one.type === type);
-  const until = async (holds: () => boolean, step = 500): Promise<void> => {
-    for (let tries = 0; tries < 600 && !holds(); tries++) await sim.run(sim.clock.sleep(step));
-    expect(holds()).toBe(true);
+  const condition = (type: string) => sim.house.store.conditions('shop').find((entry) => entry.type === type);
+  const until = async (isDone: () => boolean, step = 500): Promise<void> => {
+    for (let tries = 0; tries < 600 && !isDone(); tries++) await sim.run(sim.clock.sleep(step));
+    expect(isDone()).toBe(true);
   };
-  const imageOf = () => sim.world.containersOf('shop').map((one) => one.spec.image)[0];
+  const readImage = () => sim.world.containersOf('shop').map((container) => container.spec.image)[0];
 
-  /** Installed with everything open, then a push under the windows of `files` or of the controller. */
+  /** Installs the stack without windows, then pushes a change under the controller's `windows` or those in `files`. */
   async function pushUnder(windows: readonly Window[], files: Record<string, string>): Promise<void> {
     sim.source.push({ 'stacks/shop/compose.yaml': web('busybox:1') });
     await sim.apply();
@@ -57,29 +57,29 @@ describe('a maintenance window', () => {
     expect(condition('Ready')?.message).toMatch(/T22:00:00/);
     const [running] = sim.world.containersOf('shop');
     sim.world.kill(running!.id);
-    await until(() => sim.world.containersOf('shop').every((one) => one.state === 'running'));
-    expect(imageOf()).toBe('windlass-test/busybox:1');
+    await until(() => sim.world.containersOf('shop').every((container) => container.state === 'running'));
+    expect(readImage()).toBe('windlass-test/busybox:1');
     expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(21);
-    await until(() => imageOf() === 'windlass-test/web:1');
+    await until(() => readImage() === 'windlass-test/web:1');
     expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(22);
   });
 
-  it('is not needed to heal what runs while a newer file of it cannot be read', async () => {
+  it('is not needed to heal the applied revision while the newest one is invalid', async () => {
     await pushUnder([], { 'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnonsense: true\n' });
     await until(() => condition('Ready')?.reason === 'InvalidSpec' || condition('Stalled')?.reason === 'InvalidSpec');
     const [running] = sim.world.containersOf('shop');
     sim.world.kill(running!.id);
-    await until(() => sim.world.containersOf('shop').every((one) => one.state === 'running'));
-    expect(imageOf()).toBe('windlass-test/busybox:1');
+    await until(() => sim.world.containersOf('shop').every((container) => container.state === 'running'));
+    expect(readImage()).toBe('windlass-test/busybox:1');
     await until(() => condition('Stalled')?.reason === 'InvalidSpec');
   });
 
-  it('of a stack counts instead of the one of the controller', async () => {
+  it("of a stack overrides the controller's", async () => {
     await pushUnder([NIGHT], {
       'stacks/shop/stack.yaml':
         'apiVersion: windlass/v1\nkind: Stack\nwindows: [{ allow: "0 20 * * *", duration: 4h, timezone: UTC }]\n',
     });
-    await until(() => imageOf() === 'windlass-test/web:1');
+    await until(() => readImage() === 'windlass-test/web:1');
     expect(new Date(sim.clock.nowMs()).getUTCHours()).toBe(21);
   });
 });

@@ -1,10 +1,10 @@
-// Where the suites put what they throw away: in memory where there is some. They sync some ten thousand times, and end processes; none of them
-// takes the power away, so a disk would only cost time.
+// Chooses tmpfs for temporary test files when it has enough space.
+// The suites call fsync thousands of times but never simulate a power loss, so a disk would only slow them down.
 import { readFileSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 
 const MEMORY = '/dev/shm';
-const ROOM_BYTES = 2 * 2 ** 30;
+const MIN_FREE_BYTES = 2 * 2 ** 30;
 
 export function memoryFolder(): string {
   if (process.env['TMPDIR'] !== undefined) return tmpdir();
@@ -15,9 +15,9 @@ export function memoryFolder(): string {
     const [, , type, options] = mount?.split(' ') ?? [];
     const { bavail, bsize } = statfsSync(MEMORY);
     const free = Math.min(bavail * bsize, process.availableMemory());
-    if (type === 'tmpfs' && !options?.split(',').includes('noexec') && free >= ROOM_BYTES) return MEMORY;
+    if (type === 'tmpfs' && !options?.split(',').includes('noexec') && free >= MIN_FREE_BYTES) return MEMORY;
   } catch {
-    // Another system than Linux has neither; its disk does.
+    // Only Linux has /proc/mounts and /dev/shm. Other systems use the disk.
   }
   return tmpdir();
 }

@@ -6,7 +6,7 @@ import type { CommitFacts, SignedObject, Source, SourceSpec } from '../../src/po
 
 type Tree = Readonly<Record<string, string>>;
 
-const oidOf = (kind: string, bytes: Buffer): string =>
+const hashObject = (kind: string, bytes: Buffer): string =>
   createHash('sha1').update(`${kind} ${bytes.length}\0`).update(bytes).digest('hex');
 
 export class MemorySource implements Source {
@@ -18,7 +18,7 @@ export class MemorySource implements Source {
   reachable = true;
   #files: Tree = {};
 
-  /** Files of the new tip; null removes. Returns the commit. */
+  /** Commits the files and returns the new tip. A null value deletes a file or folder. */
   push(files: Readonly<Record<string, string | null>>, parents = this.head === null ? [] : [this.head]): string {
     const next: Record<string, string> = { ...this.#files };
     for (const [path, text] of Object.entries(files)) {
@@ -29,7 +29,7 @@ export class MemorySource implements Source {
     this.#files = next;
     const entries: TreeEntry[] = Object.entries(next).map(([path, text]) => {
       const bytes = Buffer.from(text);
-      const oid = oidOf('blob', bytes);
+      const oid = hashObject('blob', bytes);
       this.#blobs.set(oid, bytes);
       return { path, mode: '100644', oid };
     });
@@ -42,9 +42,12 @@ export class MemorySource implements Source {
     const trees = new Map<string, string>();
     for (const folder of folders) {
       const below = entries.filter((entry) => folder === '' || entry.path.startsWith(`${folder}/`));
-      trees.set(folder, oidOf('tree', Buffer.from(below.map((entry) => `${entry.path}\0${entry.oid}`).join('\n'))));
+      trees.set(
+        folder,
+        hashObject('tree', Buffer.from(below.map((entry) => `${entry.path}\0${entry.oid}`).join('\n'))),
+      );
     }
-    const id = oidOf('commit', Buffer.from(JSON.stringify([trees.get(''), parents, this.#commits.size])));
+    const id = hashObject('commit', Buffer.from(JSON.stringify([trees.get(''), parents, this.#commits.size])));
     const facts = {
       id,
       tree: trees.get('')!,
@@ -95,7 +98,7 @@ export class MemorySource implements Source {
     return bytes;
   }
 
-  /** Nothing here is signed. */
+  /** Returns an unsigned commit object. */
   async object(oid: string): Promise<SignedObject> {
     const { facts } = this.#get(oid);
     const parents = facts.parents.map((parent) => `parent ${parent}\n`).join('');
@@ -113,11 +116,11 @@ export class MemorySource implements Source {
     return [];
   }
 
-  async pin(keep: string, commit: string): Promise<void> {
-    this.pins.set(keep, commit);
+  async pin(name: string, commit: string): Promise<void> {
+    this.pins.set(name, commit);
   }
 
-  /** As when a branch was rewritten and its old commits were collected. */
+  /** Deletes a commit, as garbage collection does after a force push. */
   lose(commit: string): void {
     this.#commits.delete(commit);
   }

@@ -1,5 +1,4 @@
-// Archives for a simulated house: volumes that are maps of path → text, read as one stream each, and a real archive store in its folder.
-// After `crash()` of the house it is given out again, over the same volumes and the same disk.
+// Adds archives to a simulated environment. Volumes are maps from path to text, and the archive store is real.
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,16 +18,16 @@ const sha256 = (text: string | Uint8Array): string => createHash('sha256').updat
 const nameOf = (source: PayloadSource): string => (source.kind === 'volume' ? source.name : source.path);
 
 export class SimArchives {
-  /** By the engine's name of the volume, or the folder's path. */
+  /** The contents of each volume by name, or of each folder by path. */
   readonly volumes = new Map<string, Record<string, string>>();
-  /** What a reading of this volume fails with, in its middle. */
+  /** The error that reading a volume throws halfway through. */
   readonly broken = new Map<string, Fault>();
-  /** Called in the middle of each reading. */
+  /** Called halfway through each read. */
   during: (name: string) => void | Promise<void> = () => {};
   readonly read: string[] = [];
-  /** What was asked to be left out of what. */
+  /** The exclude patterns of the last read of each volume. */
   readonly excluded = new Map<string, readonly string[]>();
-  /** Below the house's state directory. */
+  /** The archive store's folder in the state directory. */
   readonly directory: string;
   readonly #sim: SimHouse;
 
@@ -38,13 +37,13 @@ export class SimArchives {
     this.open();
   }
 
-  /** Into the house, with `more` of it; again after each crash. */
-  open(more: Partial<House> = {}): void {
-    this.#sim.house = { ...this.#sim.house, payloads: this.payloads(), archives: this.#archives(), ...more };
+  /** Installs the archives and any overrides in the environment's dependencies. Call it again after each `crash()`. */
+  open(overrides: Partial<House> = {}): void {
+    this.#sim.house = { ...this.#sim.house, payloads: this.payloads(), archives: this.#archives(), ...overrides };
     this.#sim.bench = new Workbench(this.#sim.house);
   }
 
-  /** Relative paths of all that lies in the store, with their bytes. */
+  /** Returns the content of every file in the store, by relative path. */
   files(folder = this.directory): ReadonlyMap<string, Buffer> {
     const found = new Map<string, Buffer>();
     if (!existsSync(folder)) return found;
@@ -78,8 +77,8 @@ export class SimArchives {
             const text = JSON.stringify(files);
             yield Buffer.from(text.slice(0, text.length >> 1));
             await self.during(name);
-            const wrong = self.broken.get(name);
-            if (wrong) throw wrong;
+            const fault = self.broken.get(name);
+            if (fault) throw fault;
             yield Buffer.from(text.slice(text.length >> 1));
             resolve({
               plainDigest: sha256(text),
@@ -113,10 +112,10 @@ export class SimArchives {
   #archives(): ArchiveHouse {
     const store = new DirStore({ directory: this.directory, nowMs: () => this.#sim.clock.nowMs() });
     const key = openSigningKey(this.#sim.dir);
-    const check = (bytes: Uint8Array, signature: string, also: readonly string[] = []): string =>
+    const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
       checkSignature(bytes, signature, [
         key.publicKey,
-        ...also,
+        ...extraKeys,
         ...((this.#sim.house.store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? []),
       ]);
     return {
@@ -124,10 +123,10 @@ export class SimArchives {
       sign: (bytes) => key.sign(bytes),
       check,
       exportTo: (id, path, signal) => writeWhole(path, exportArchive(store, id, signal), signal),
-      importFrom: (path, signal, also) =>
+      importFrom: (path, signal, extraKeys) =>
         importArchive(store, readThrough(path), {
           signal,
-          check: (bytes, signature) => void check(bytes, signature, also),
+          check: (bytes, signature) => void check(bytes, signature, extraKeys),
         }),
       recipients: [],
     };

@@ -1,5 +1,5 @@
-// A house whose world is simulated: engine, source and clock in memory; the state store and the project folders are real files.
-// `crash()` throws everything in memory away and opens the house again over the same disk, as after kill -9.
+// A test environment with a simulated engine, source and clock. The state store and project folders are real files.
+// `crash()` discards the process's memory and reopens the same files, as after kill -9.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SimulatedClock } from '../../src/adapters/clock/simulated-clock.ts';
@@ -64,7 +64,7 @@ export class SimHouse {
         owner: 'test',
         hasEnded: () => false,
       },
-      redact: (text) => this.hidden.reduce((out, one) => out.replaceAll(one, '[redacted]'), text),
+      redact: (text) => this.hidden.reduce((out, secret) => out.replaceAll(secret, '[redacted]'), text),
       hide: (value) => void this.hidden.push(value),
     };
   }
@@ -82,24 +82,28 @@ export class SimHouse {
   }
 
   async survey(): Promise<readonly Surveyed[]> {
-    const at = await this.bench.reader.read(await this.source.fetch());
+    const snapshot = await this.bench.reader.read(await this.source.fetch());
     return this.bench.survey(
-      [...at.fleet.stacks.keys(), ...at.fleet.broken.keys()],
-      at,
+      [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()],
+      snapshot,
       await this.bench.look.fresh('all'),
     );
   }
 
-  /** One apply of everything that can be judged, with simulated time running along. */
-  async apply(more: Pick<DeployOptions, 'superseded' | 'progress'> = {}): Promise<DeployOutcome | null> {
-    const judged = (await this.survey()).filter((one): one is Judged => one.kind === 'judged').filter(needsWork);
+  /** Deploys every deployable stack that needs work, while advancing the simulated clock. */
+  async apply(options: Pick<DeployOptions, 'superseded' | 'progress'> = {}): Promise<DeployOutcome | null> {
+    const judged = (await this.survey())
+      .filter((evaluation): evaluation is Judged => evaluation.kind === 'judged')
+      .filter(needsWork);
     const [first] = judged;
     if (!first) return null;
-    return this.run(deploy({ ...more, bench: this.bench, judged, layers: first.at.fleet.layers, trigger: 'test' }));
+    return this.run(deploy({ ...options, bench: this.bench, judged, layers: first.at.fleet.layers, trigger: 'test' }));
   }
 
-  /** Lets simulated time pass until `work` ends: it stands still while a real file is read or a key is made, so that no
-   * deadline passes meanwhile. */
+  /**
+   * Advances the simulated clock until `work` ends. The clock pauses during real I/O and key generation, so that no
+   * deadline expires because of them.
+   */
   async run<T>(work: Promise<T>): Promise<T> {
     let ended = false;
     const end = (): void => {

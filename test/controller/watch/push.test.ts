@@ -1,4 +1,4 @@
-// A push to a local repository is noticed by its files, without waiting for the poll.
+// The file watch detects a push to a local repository without waiting for the poll.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,9 +23,9 @@ const git = (cwd: string, ...args: string[]): string =>
 it.each([
   ['a commit', ['commit', '-q', '--allow-empty', '-m', 'two'], ['push', '-q', 'origin', 'HEAD:main']],
   ['a tag', ['tag', '-a', '-m', 'approve', 'windlass/approve/one'], ['push', '-q', 'origin', '--tags']],
-  ['a tag that is deleted', ['tag', '-d', 'old'], ['push', '-q', 'origin', ':refs/tags/old']],
+  ['a tag deletion', ['tag', '-d', 'old'], ['push', '-q', 'origin', ':refs/tags/old']],
 ])(
-  'is noticed: %s',
+  'detects the push of %s',
   async (_, make, push) => {
     const dir = mkdtempSync(join(tmpdir(), 'wlt-push-'));
     cleanUp.push(() => rmSync(dir, { recursive: true, force: true }));

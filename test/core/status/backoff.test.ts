@@ -8,20 +8,20 @@ describe('backoff', () => {
     expect(delays).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 300]);
   });
 
-  it('is spread by a fifth to both sides', () => {
+  it('adds up to 20% jitter in both directions', () => {
     expect(backoffMs(1, 0)).toBe(800);
     expect(backoffMs(1, 0.999_999)).toBe(1_200);
     expect(backoffMs(50, 0)).toBe(240_000);
   });
 
-  it.each([0, -3, 0.5])('takes an attempt of %s for the first one', (attempt) => {
+  it.each([0, -3, 0.5])('treats attempt %s as the first', (attempt) => {
     expect(backoffMs(attempt, 0.5)).toBe(1_000);
   });
 });
 
 describe('healing', () => {
   const HOUR = 3_600_000;
-  it('is at once at first, and waits longer with each heal of the last hour', () => {
+  it('is immediate at first, and backs off with each heal in the last hour', () => {
     expect(nextHealMs([], 0)).toBe(0);
     expect(nextHealMs([5_000], 5_001)).toBe(6_000);
     expect(nextHealMs([1_000, 5_000], 5_001)).toBe(7_000);
@@ -29,7 +29,7 @@ describe('healing', () => {
     expect(nextHealMs([1_000], 1_000 + HOUR)).toBe(0);
   });
 
-  it('keeps what counts and no more', () => {
+  it('keeps at most 100 heals from the last hour', () => {
     expect(recentHeals([0, 10, HOUR], HOUR + 5)).toEqual([10, HOUR]);
     expect(recentHeals(Array(500).fill(1), 2)).toHaveLength(100);
   });

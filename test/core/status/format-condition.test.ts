@@ -10,7 +10,7 @@ import type { Outcome } from '../../../src/core/status/outcome.ts';
 import { settle } from '../../../src/core/status/settle.ts';
 
 const commit = '4be1c2d'.padEnd(40, '0');
-const conditionsOf = (
+const buildConditions = (
   outcome: Outcome,
   health: 'healthy' | 'failed' | null = 'healthy',
   previous: readonly Condition[] = [],
@@ -28,48 +28,48 @@ const conditionsOf = (
   }).conditions;
 const failed: Outcome = { kind: 'failed', fault: { code: 'IMAGE_MISSING', message: 'no image web:2\nsecond line' } };
 
-it('a table for people', () => {
-  expect(formatConditions(conditionsOf(failed), 190_000)).toBe(
+it('formats conditions as a table', () => {
+  expect(formatConditions(buildConditions(failed), 190_000)).toBe(
     [
       'CONDITION    STATUS   REASON          AGE  REVISION  MESSAGE',
       'Ready        False    ImageMissing    3m   4be1c2d   no image web:2 …',
-      'Reconciling  True     Retrying        3m   4be1c2d   failed 2 times, is tried again by itself',
+      'Reconciling  True     Retrying        3m   4be1c2d   retrying automatically; failed attempts: 2',
       'Stalled      False    Idle            3m   4be1c2d',
       'Healthy      True     Settled         3m   4be1c2d',
-      'Drifted      Unknown  Unknown         3m   4be1c2d   it was not looked at',
+      'Drifted      Unknown  Unknown         3m   4be1c2d   drift was not checked',
       'Verified     Unknown  VerifyDisabled  3m   4be1c2d   deploys need no signature (trust.deploy: none)',
     ].join('\n'),
   );
 });
 
-it('a line for people', () => {
-  const [ready] = conditionsOf(failed);
+it('formats a condition as one line', () => {
+  const [ready] = buildConditions(failed);
   expect(formatCondition(ready!, 42_000)).toBe('Ready=False ImageMissing for 42s (4be1c2d): no image web:2 …');
   expect(formatCondition({ ...ready!, message: '', revision: '' }, 0)).toBe('Ready=False ImageMissing for 0s');
 });
 
-it('words of others cannot steer a terminal', () => {
-  const [ready] = conditionsOf({ kind: 'failed', fault: { code: 'USAGE', message: 'a\u001b[2Jb\u0007' } });
+it('strips control characters from messages', () => {
+  const [ready] = buildConditions({ kind: 'failed', fault: { code: 'USAGE', message: 'a\u001b[2Jb\u0007' } });
   expect(formatCondition(ready!, 0)).toMatch(/: a \[2Jb $/);
 });
 
-describe('a word for a column', () => {
+describe('the short state', () => {
   it.each<[string, readonly Condition[]]>([
     ['New', []],
-    ['Ready', conditionsOf({ kind: 'in-sync' })],
-    ['Ready: DriftDetected', conditionsOf({ kind: 'drift-found', policy: 'warn', changes: 1 })],
-    ['NotReady: Unhealthy', conditionsOf({ kind: 'in-sync' }, 'failed')],
-    ['Unknown', conditionsOf({ kind: 'in-sync' }, null)],
-    ['Progressing', conditionsOf({ kind: 'progressing' })],
-    ['Retrying: ImageMissing', conditionsOf(failed)],
-    ['Retrying: ImageMissing', conditionsOf({ kind: 'progressing' }, 'healthy', conditionsOf(failed))],
-    ['Stalled: VolumeChanged', conditionsOf({ kind: 'failed', fault: { code: 'VOLUME_CHANGED', message: '' } })],
-    ['Stalled: InvalidSpec', conditionsOf({ kind: 'invalid', diagnostics: [] })],
-    ['Suspended', conditionsOf({ kind: 'suspended', reason: '' })],
-    ['NotReady: Stopped', conditionsOf({ kind: 'stopped', reason: '' })],
-    ['DependencyNotReady', conditionsOf({ kind: 'waiting', provider: 'db' })],
-    ['OutsideWindow', conditionsOf({ kind: 'outside-window', nextOpenMs: 1 })],
-    ['EngineUnreachable', conditionsOf({ kind: 'unknown', fault: { code: 'ENGINE_UNREACHABLE', message: '' } })],
+    ['Ready', buildConditions({ kind: 'in-sync' })],
+    ['Ready: DriftDetected', buildConditions({ kind: 'drift-found', policy: 'warn', changes: 1 })],
+    ['NotReady: Unhealthy', buildConditions({ kind: 'in-sync' }, 'failed')],
+    ['Unknown', buildConditions({ kind: 'in-sync' }, null)],
+    ['Progressing', buildConditions({ kind: 'progressing' })],
+    ['Retrying: ImageMissing', buildConditions(failed)],
+    ['Retrying: ImageMissing', buildConditions({ kind: 'progressing' }, 'healthy', buildConditions(failed))],
+    ['Stalled: VolumeChanged', buildConditions({ kind: 'failed', fault: { code: 'VOLUME_CHANGED', message: '' } })],
+    ['Stalled: InvalidSpec', buildConditions({ kind: 'invalid', diagnostics: [] })],
+    ['Suspended', buildConditions({ kind: 'suspended', reason: '' })],
+    ['NotReady: Stopped', buildConditions({ kind: 'stopped', reason: '' })],
+    ['DependencyNotReady', buildConditions({ kind: 'waiting', provider: 'db' })],
+    ['OutsideWindow', buildConditions({ kind: 'outside-window', nextOpenMs: 1 })],
+    ['EngineUnreachable', buildConditions({ kind: 'unknown', fault: { code: 'ENGINE_UNREACHABLE', message: '' } })],
   ])('%s', (expected, conditions) => {
     expect(formatState(conditions)).toBe(expected);
   });
@@ -84,6 +84,6 @@ it.each([
   [86_400_000, '1d'],
   [792_000_000, '9d4h'],
   [8_643_600_000 * 2, '200d'],
-])('an age of %i ms reads %s', (ms, words) => {
-  expect(formatAge(ms)).toBe(words);
+])('an age of %i ms reads %s', (ms, expected) => {
+  expect(formatAge(ms)).toBe(expected);
 });

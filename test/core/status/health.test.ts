@@ -1,35 +1,35 @@
-// What "running well" means: what counts, and what does not.
+// Which containers affect the health of a service.
 import { describe, expect, it } from 'vitest';
 import { healthOf } from '../../../src/core/status/health.ts';
 import { container, desired, service } from '../diff/world.ts';
 
-const one = (number: number, over: Parameters<typeof container>[0] = {}) =>
-  container({ id: `c${number}`, name: `shop-web-${number}`, number, ...over });
-const ended = { state: 'exited', exitCode: 143 } as const;
-const stateOf = (containers: readonly ReturnType<typeof container>[], replicas = 1) =>
+const replica = (number: number, overrides: Parameters<typeof container>[0] = {}) =>
+  container({ id: `c${number}`, name: `shop-web-${number}`, number, ...overrides });
+const exited = { state: 'exited', exitCode: 143 } as const;
+const assessState = (containers: readonly ReturnType<typeof container>[], replicas = 1) =>
   healthOf(desired([service({ replicas })]), containers, null).state;
 
 describe('the health of a service', () => {
-  it('is that of as many containers as there are to be: what ended of more says nothing', () => {
-    expect(stateOf([one(3, ended), one(1), one(2, ended)])).toBe('healthy');
+  it('ignores exited surplus replicas', () => {
+    expect(assessState([replica(3, exited), replica(1), replica(2, exited)])).toBe('healthy');
   });
 
-  it('says nothing of one that ended beside another one of its number', () => {
-    expect(stateOf([one(1, { ...ended, id: 'old' }), one(1), one(2)], 2)).toBe('healthy');
-    expect(stateOf([one(1, { ...ended, id: 'old' }), one(1, ended)])).toBe('failed');
+  it('ignores an exited container that shares its number with a running one', () => {
+    expect(assessState([replica(1, { ...exited, id: 'old' }), replica(1), replica(2)], 2)).toBe('healthy');
+    expect(assessState([replica(1, { ...exited, id: 'old' }), replica(1, exited)])).toBe('failed');
   });
 
-  it('fails when one of those that count has ended, whatever else runs', () => {
-    expect(stateOf([one(1, ended), one(2)])).toBe('failed');
-    expect(stateOf([one(1), one(2, ended)], 2)).toBe('failed');
+  it('fails when a required replica has exited, even if others are running', () => {
+    expect(assessState([replica(1, exited), replica(2)])).toBe('failed');
+    expect(assessState([replica(1), replica(2, exited)], 2)).toBe('failed');
   });
 
-  it('is not known of a one-shot before it has ended', () => {
+  it('waits for a one-shot service to complete', () => {
     const migration = desired([service({ oneShot: true })]);
-    expect(healthOf(migration, [one(1)], null).state).toBe('waiting');
+    expect(healthOf(migration, [replica(1)], null).state).toBe('waiting');
   });
 
-  it('fails with one that runs and is not well, also where it is one too many', () => {
-    expect(stateOf([one(1), one(2, { state: 'restarting' })])).toBe('failed');
+  it('fails for a restarting container, even a surplus one', () => {
+    expect(assessState([replica(1), replica(2, { state: 'restarting' })])).toBe('failed');
   });
 });

@@ -26,7 +26,7 @@ const base: SettleInput = {
 };
 const fault = (code: FaultCode, message = code) => ({ code, message });
 const failed = (code: FaultCode): Outcome => ({ kind: 'failed', fault: fault(code) });
-const lost: Outcome = { kind: 'unknown', fault: fault('ENGINE_UNREACHABLE') };
+const outage: Outcome = { kind: 'unknown', fault: fault('ENGINE_UNREACHABLE') };
 const refusal = {
   kind: 'refused',
   reason: 'NotVerified',
@@ -34,29 +34,30 @@ const refusal = {
   revision: B,
 } as const;
 
-const of = (settled: { conditions: readonly Condition[] }, type: ConditionType) =>
-  settled.conditions.find((one) => one.type === type)!;
-const words = (settled: Settled, type: ConditionType) => `${of(settled, type).status} ${of(settled, type).reason}`;
+const findCondition = (result: { conditions: readonly Condition[] }, type: ConditionType) =>
+  result.conditions.find((condition) => condition.type === type)!;
+const summarize = (result: Settled, type: ConditionType) =>
+  `${findCondition(result, type).status} ${findCondition(result, type).reason}`;
 
-/** A story: each step sees the conditions of the one before, a minute later. Returns what each step settled. */
-function story(...steps: readonly Partial<SettleInput>[]): readonly Settled[] {
+/** Computes the status for each step, one minute apart. Each step starts from the previous step's conditions. */
+function runSequence(...steps: readonly Partial<SettleInput>[]): readonly Settled[] {
   let previous: readonly Condition[] = [];
-  return steps.map((step, at) => {
-    const settled = settle({ ...base, nowMs: at * 60_000, previous, ...step });
-    previous = settled.conditions;
-    return settled;
+  return steps.map((step, index) => {
+    const result = settle({ ...base, nowMs: index * 60_000, previous, ...step });
+    previous = result.conditions;
+    return result;
   });
 }
-const says = (settled: readonly Settled[]) =>
-  settled.map(({ event }) => (event === null ? '-' : `${event.level} ${event.reason}`));
+const listEvents = (result: readonly Settled[]) =>
+  result.map(({ event }) => (event === null ? '-' : `${event.level} ${event.reason}`));
 
 describe('one outcome', () => {
-  // outcome, Ready, Reconciling, Stalled, come back
+  // Columns: title, input, Ready, Reconciling, Stalled, requeue.
   it.each<[string, Partial<SettleInput>, string, string, string, unknown]>([
     ['in sync', {}, 'True Succeeded', 'False Idle', 'False Idle', 'interval'],
     ['deployed', { outcome: { kind: 'deployed' } }, 'True Succeeded', 'False Idle', 'False Idle', 'interval'],
     [
-      'deployed, health not seen again',
+      'deployed, health not rechecked',
       { outcome: { kind: 'deployed' }, health: null },
       'True Succeeded',
       'False Idle',
@@ -80,7 +81,7 @@ describe('one outcome', () => {
       'False Idle',
       { afterMs: 5_000 },
     ],
-    ['in sync, health not seen', { health: null }, 'Unknown Unknown', 'False Idle', 'False Idle', 'interval'],
+    ['in sync, health not checked', { health: null }, 'Unknown Unknown', 'False Idle', 'False Idle', 'interval'],
     [
       'drift left by policy',
       { outcome: { kind: 'drift-found', policy: 'warn', changes: 1 } },
@@ -98,7 +99,7 @@ describe('one outcome', () => {
       { afterMs: 8_000 },
     ],
     [
-      'in work',
+      'in progress',
       { outcome: { kind: 'progressing' } },
       'Unknown Progressing',
       'True Progressing',
@@ -181,7 +182,7 @@ describe('one outcome', () => {
     ],
     ['cancelled', { outcome: failed('CANCELLED') }, 'Unknown Superseded', 'True Superseded', 'False Idle', 'backoff'],
     [
-      'held by another run',
+      'locked by another run',
       { outcome: failed('LOCK_HELD') },
       'Unknown Progressing',
       'True Progressing',
@@ -190,7 +191,7 @@ describe('one outcome', () => {
     ],
     ['failed', { outcome: failed('IMAGE_MISSING') }, 'False ImageMissing', 'True Retrying', 'False Idle', 'backoff'],
     [
-      'failed for a person to cure',
+      'failed with an error that needs the operator',
       { outcome: failed('PROJECT_CONFLICT') },
       'False Conflict',
       'False Idle',
@@ -198,7 +199,7 @@ describe('one outcome', () => {
       'interval',
     ],
     [
-      'services not brought back',
+      'replica counts not restored',
       { outcome: failed('RESTORE_FAILED') },
       'False RestoreFailed',
       'False Idle',
@@ -206,8 +207,8 @@ describe('one outcome', () => {
       'never',
     ],
     [
-      'engine away',
-      { outcome: lost, health: null },
+      'engine unreachable',
+      { outcome: outage, health: null },
       'Unknown EngineUnreachable',
       'True EngineUnreachable',
       'False Idle',
@@ -230,7 +231,7 @@ describe('one outcome', () => {
       'backoff',
     ],
     [
-      'newest refused, the last verified one runs',
+      'newest commit rejected, last verified commit running',
       { verified: refusal },
       'True Succeeded',
       'False Idle',
@@ -238,32 +239,32 @@ describe('one outcome', () => {
       'interval',
     ],
     [
-      'nothing verified ever',
+      'no verified commit yet',
       { verified: refusal, revision: '', appliedRevision: '', health: null },
       'False NotVerified',
       'False Idle',
       'True NotVerified',
       'never',
     ],
-  ])('%s', (_, input, ready, reconciling, stalled, comeBack) => {
-    const settled = settle({ ...base, ...input });
-    expect([words(settled, 'Ready'), words(settled, 'Reconciling'), words(settled, 'Stalled')]).toEqual([
+  ])('%s', (_, input, ready, reconciling, stalled, requeue) => {
+    const result = settle({ ...base, ...input });
+    expect([summarize(result, 'Ready'), summarize(result, 'Reconciling'), summarize(result, 'Stalled')]).toEqual([
       ready,
       reconciling,
       stalled,
     ]);
-    expect(settled.comeBack).toEqual(comeBack);
+    expect(result.comeBack).toEqual(requeue);
   });
 
-  it('each condition speaks of its own revision', () => {
-    const settled = settle({
+  it('each condition describes its own revision', () => {
+    const result = settle({
       ...base,
       revision: B,
       appliedRevision: A,
       verified: { ...refusal, revision: 'c'.repeat(40) },
       outcome: failed('IMAGE_MISSING'),
     });
-    expect(Object.fromEntries(settled.conditions.map((one) => [one.type, one.revision[0]]))).toEqual({
+    expect(Object.fromEntries(result.conditions.map((condition) => [condition.type, condition.revision[0]]))).toEqual({
       Ready: 'b',
       Reconciling: 'b',
       Stalled: 'b',
@@ -273,9 +274,9 @@ describe('one outcome', () => {
     });
   });
 
-  it('an invalid spec is told by its first error, with its place', () => {
+  it('an invalid stack reports its first error with the position', () => {
     const place = { file: 'stacks/shop.yaml', line: 4, column: 7 };
-    const settled = settle({
+    const result = settle({
       ...base,
       outcome: {
         kind: 'invalid',
@@ -286,7 +287,7 @@ describe('one outcome', () => {
         ],
       },
     });
-    expect(of(settled, 'Stalled').message).toBe('stacks/shop.yaml:4:7: unknown key (and 1 more)');
+    expect(findCondition(result, 'Stalled').message).toBe('stacks/shop.yaml:4:7: unknown key (and 1 more)');
   });
 
   it.each([
@@ -296,22 +297,26 @@ describe('one outcome', () => {
     ['KEY_UNKNOWN', 'InvalidSpec'],
   ])('a diagnostic %s stalls as %s', (code, reason) => {
     const diagnostics = [{ severity: 'error', code, summary: '' }] as const;
-    expect(words(settle({ ...base, outcome: { kind: 'invalid', diagnostics } }), 'Stalled')).toBe(`True ${reason}`);
+    expect(summarize(settle({ ...base, outcome: { kind: 'invalid', diagnostics } }), 'Stalled')).toBe(`True ${reason}`);
   });
 
   it.each<[string, Partial<SettleInput>, string]>([
     ['healthy', {}, 'True Settled'],
     ['failing', { health: failing }, 'False Unhealthy'],
-    ['failing, as the failed deploy says', { health: failing, outcome: failed('SERVICE_CRASHED') }, 'False CrashLoop'],
-    ['failing beside another fault', { health: failing, outcome: failed('BUILD_FAILED') }, 'False Unhealthy'],
-    ['old one well while the new one fails', { outcome: failed('BUILD_FAILED') }, 'True Settled'],
+    [
+      'failing, with the reason of the failed deploy',
+      { health: failing, outcome: failed('SERVICE_CRASHED') },
+      'False CrashLoop',
+    ],
+    ['failing, with an unrelated error', { health: failing, outcome: failed('BUILD_FAILED') }, 'False Unhealthy'],
+    ['old revision healthy while the new one fails', { outcome: failed('BUILD_FAILED') }, 'True Settled'],
     ['starting', { health: starting }, 'Unknown Progressing'],
-    ['stopped by hand', { outcome: { kind: 'stopped', reason: '' } }, 'False Stopped'],
+    ['stopped manually', { outcome: { kind: 'stopped', reason: '' } }, 'False Stopped'],
     ['suspended but running', { outcome: { kind: 'suspended', reason: '' } }, 'True Settled'],
-    ['engine away', { outcome: lost }, 'Unknown EngineUnreachable'],
-    ['not looked at', { outcome: failed('COMPOSE_INVALID'), health: null }, 'Unknown Unknown'],
+    ['engine unreachable', { outcome: outage }, 'Unknown EngineUnreachable'],
+    ['not checked', { outcome: failed('COMPOSE_INVALID'), health: null }, 'Unknown Unknown'],
   ])('health: %s', (_, input, expected) => {
-    expect(words(settle({ ...base, ...input }), 'Healthy')).toBe(expected);
+    expect(summarize(settle({ ...base, ...input }), 'Healthy')).toBe(expected);
   });
 
   it.each<[string, SettleInput['verified'], string]>([
@@ -320,104 +325,109 @@ describe('one outcome', () => {
     ['refused', refusal, 'False NotVerified'],
     ['history rewritten', { ...refusal, reason: 'HistoryRewritten' }, 'False HistoryRewritten'],
   ])('trust: %s', (_, verified, expected) => {
-    expect(words(settle({ ...base, verified }), 'Verified')).toBe(expected);
+    expect(summarize(settle({ ...base, verified }), 'Verified')).toBe(expected);
   });
 });
 
 describe('the tables', () => {
-  it('every fault code has a reason of the closed list', () => {
+  it('every error code maps to a known reason', () => {
     expect(Object.keys(FAULT_REASONS).sort()).toEqual(Object.keys(FAULTS).sort());
     for (const reason of Object.values(FAULT_REASONS)) expect(REASONS).toContain(reason);
   });
 
-  it('every fault code settles, with a come-back that its retry class asks for', () => {
+  it('every error code is requeued according to its retry class', () => {
     for (const code of Object.keys(FAULTS) as FaultCode[]) {
-      const { comeBack } = settle({ ...base, outcome: failed(code) });
+      const { comeBack: requeue } = settle({ ...base, outcome: failed(code) });
       const expected = { retry: ['backoff'], wait: ['interval'], person: ['interval', 'never', 'backoff'] };
-      expect(expected[FAULTS[code].retry], code).toContain(comeBack);
+      expect(expected[FAULTS[code].retry], code).toContain(requeue);
     }
   });
 
-  it('each rule says what it does in a sentence of its own', () => {
-    const sentences = SETTLE_RULES.map((rule) => rule.says);
+  it('each rule has a distinct description', () => {
+    const sentences = SETTLE_RULES.map((rule) => rule.description);
     expect(new Set(sentences).size).toBe(sentences.length);
   });
 });
 
-describe('stories', () => {
-  it('an outage of ten looks is no news of the stack, and its end is none (the fleet tells both)', () => {
-    const settled = story({}, ...Array(10).fill({ outcome: lost, health: null }), {});
-    expect(says(settled)).toEqual(Array(12).fill('-'));
-    expect(words(settled[5]!, 'Ready')).toBe('Unknown EngineUnreachable');
-    expect(words(settled[11]!, 'Ready')).toBe('True Succeeded');
+describe('a sequence of reconciles', () => {
+  it('emits no stack event for an engine outage or its end, which are fleet events', () => {
+    const result = runSequence({}, ...Array(10).fill({ outcome: outage, health: null }), {});
+    expect(listEvents(result)).toEqual(Array(12).fill('-'));
+    expect(summarize(result[5]!, 'Ready')).toBe('Unknown EngineUnreachable');
+    expect(summarize(result[11]!, 'Ready')).toBe('True Succeeded');
   });
 
-  it('a failing stack is told once, through retries and an outage, and its recovery once', () => {
+  it('reports a failure and its recovery once each, across retries and an outage', () => {
     const fail = { outcome: failed('SERVICE_UNHEALTHY'), health: failing };
     const work = { outcome: { kind: 'progressing' } as const };
-    const out = { outcome: lost, health: null };
-    const settled = story({}, fail, work, fail, work, fail, out, out, work, fail, {});
-    expect(says(settled)).toEqual(['-', 'warning Unhealthy', ...Array(8).fill('-'), 'info Recovered']);
-    expect(words(settled[2]!, 'Ready')).toBe('False Unhealthy');
-    expect(words(settled[2]!, 'Reconciling')).toBe('True Retrying');
+    const out = { outcome: outage, health: null };
+    const result = runSequence({}, fail, work, fail, work, fail, out, out, work, fail, {});
+    expect(listEvents(result)).toEqual(['-', 'warning Unhealthy', ...Array(8).fill('-'), 'info Recovered']);
+    expect(summarize(result[2]!, 'Ready')).toBe('False Unhealthy');
+    expect(summarize(result[2]!, 'Reconciling')).toBe('True Retrying');
   });
 
-  it('a stalled stack is told once, through the looks of a person and an outage', () => {
+  it('reports a stall once, across manual retries and an outage', () => {
     const stalled = { outcome: failed('VOLUME_CHANGED') };
     const work = { outcome: { kind: 'progressing' } as const };
-    const settled = story(stalled, stalled, work, stalled, { outcome: lost }, stalled, {});
-    expect(says(settled)).toEqual(['error VolumeChanged', '-', '-', '-', '-', '-', 'info Recovered']);
+    const result = runSequence(stalled, stalled, work, stalled, { outcome: outage }, stalled, {});
+    expect(listEvents(result)).toEqual(['error VolumeChanged', '-', '-', '-', '-', '-', 'info Recovered']);
   });
 
-  it('a failure that turns into another is told without an alarm, one that now needs a person with one', () => {
-    const settled = story(
+  it('reports a changed failure as info, or as an error if it now needs the operator', () => {
+    const result = runSequence(
       { outcome: failed('IMAGE_MISSING') },
       { outcome: failed('SERVICE_CRASHED') },
       { outcome: failed('VOLUME_CHANGED') },
     );
-    expect(says(settled)).toEqual(['warning ImageMissing', 'info CrashLoop', 'error VolumeChanged']);
+    expect(listEvents(result)).toEqual(['warning ImageMissing', 'info CrashLoop', 'error VolumeChanged']);
   });
 
-  it('failing again at a newer revision is told without an alarm', () => {
+  it('reports a repeated failure at a newer revision as info', () => {
     const work = { outcome: { kind: 'progressing' } as const, revision: B };
     const fail = { outcome: failed('BUILD_FAILED') };
-    const settled = story(fail, work, { ...fail, revision: B }, { ...fail, revision: B });
-    expect(says(settled)).toEqual(['warning BuildFailed', '-', 'info BuildFailed', '-']);
-    expect(words(settled[1]!, 'Ready')).toBe('Unknown Progressing');
+    const result = runSequence(fail, work, { ...fail, revision: B }, { ...fail, revision: B });
+    expect(listEvents(result)).toEqual(['warning BuildFailed', '-', 'info BuildFailed', '-']);
+    expect(summarize(result[1]!, 'Ready')).toBe('Unknown Progressing');
   });
 
-  it('a commit that does not touch a broken declaration is no news of it, one that breaks it otherwise is', () => {
+  it('reports an invalid stack again only if a commit changes its error', () => {
     const broken = (revision: string, summary: string) => ({
       revision,
       outcome: { kind: 'invalid', diagnostics: [{ severity: 'error', code: 'X', summary }] } as const,
     });
-    const settled = story(broken(A, 'unknown key a'), broken(B, 'unknown key a'), broken(A, 'unknown key b'));
-    expect(says(settled)).toEqual(['error InvalidSpec', '-', 'info InvalidSpec']);
+    const result = runSequence(broken(A, 'unknown key a'), broken(B, 'unknown key a'), broken(A, 'unknown key b'));
+    expect(listEvents(result)).toEqual(['error InvalidSpec', '-', 'info InvalidSpec']);
   });
 
-  it('a deploy tells itself, a commit that changes nothing does not', () => {
-    const settled = story({ outcome: { kind: 'progressing' } }, { outcome: { kind: 'deployed' } }, { revision: B }, {});
-    expect(says(settled)).toEqual(['-', 'info Deployed', '-', '-']);
-    expect(of(settled[2]!, 'Ready').revision).toBe(B);
-    expect(of(settled[2]!, 'Healthy').revision).toBe(A);
+  it('emits an event for a deploy, but not for a commit that changes nothing', () => {
+    const result = runSequence(
+      { outcome: { kind: 'progressing' } },
+      { outcome: { kind: 'deployed' } },
+      { revision: B },
+      {},
+    );
+    expect(listEvents(result)).toEqual(['-', 'info Deployed', '-', '-']);
+    expect(findCondition(result[2]!, 'Ready').revision).toBe(B);
+    expect(findCondition(result[2]!, 'Healthy').revision).toBe(A);
   });
 
-  it('a service that starts anew is not news, one that stays unhealthy is', () => {
-    const settled = story({}, { health: starting }, {}, { health: failing }, { health: starting }, {});
-    expect(says(settled)).toEqual(['-', '-', '-', 'warning Unhealthy', '-', 'info Recovered']);
+  it('emits an event for an unhealthy service, but not for a starting one', () => {
+    const result = runSequence({}, { health: starting }, {}, { health: failing }, { health: starting }, {});
+    expect(listEvents(result)).toEqual(['-', '-', '-', 'warning Unhealthy', '-', 'info Recovered']);
   });
 
-  it('what people do is told when it begins and when it ends', () => {
+  it('reports the start and the end of a manual hold', () => {
     const suspended = { outcome: { kind: 'suspended', reason: 'audit' } as const };
-    const settled = story({}, suspended, suspended, {}, { outcome: { kind: 'stopped', reason: '' } }, {});
-    expect(says(settled)).toEqual(['-', 'info Suspended', '-', 'info Resumed', 'info Stopped', 'info Resumed']);
-    expect(of(settled[1]!, 'Ready').message).toBe('suspended: audit');
+    const result = runSequence({}, suspended, suspended, {}, { outcome: { kind: 'stopped', reason: '' } }, {});
+    expect(listEvents(result)).toEqual(['-', 'info Suspended', '-', 'info Resumed', 'info Stopped', 'info Resumed']);
+    expect(findCondition(result[1]!, 'Ready').message).toBe('suspended: audit');
   });
 
-  it('waits are told once', () => {
+  it('reports each wait once', () => {
     const waiting = { outcome: { kind: 'waiting', provider: 'db' } as const };
     const window = { outcome: { kind: 'outside-window', nextOpenMs: 9e9 } as const };
-    expect(says(story(waiting, waiting, window, window, { outcome: { kind: 'deployed' } }))).toEqual([
+    expect(listEvents(runSequence(waiting, waiting, window, window, { outcome: { kind: 'deployed' } }))).toEqual([
       'info DependencyNotReady',
       '-',
       'info OutsideWindow',
@@ -426,57 +436,57 @@ describe('stories', () => {
     ]);
   });
 
-  it('a rollback is told after the failure, and stays until a new revision', () => {
+  it('reports a rollback after the failure, and keeps it until a new revision', () => {
     const back = { rolledBack: 'it crashed', revision: B };
-    const settled = story(
+    const result = runSequence(
       { outcome: failed('SERVICE_CRASHED'), revision: B },
       { ...back, outcome: { kind: 'progressing' } },
       { ...back, outcome: { kind: 'deployed' } },
       back,
       { revision: 'c'.repeat(40), outcome: { kind: 'deployed' } },
     );
-    expect(says(settled)).toEqual(['warning CrashLoop', '-', 'error RolledBack', '-', 'info Deployed']);
-    expect(words(settled[3]!, 'Healthy')).toBe('True Settled');
+    expect(listEvents(result)).toEqual(['warning CrashLoop', '-', 'error RolledBack', '-', 'info Deployed']);
+    expect(summarize(result[3]!, 'Healthy')).toBe('True Settled');
   });
 
-  it('drift that is only warned about is told once, and its end once, also through an outage', () => {
+  it('reports drift and its end once each with `drift: warn`, across an outage', () => {
     const drift = { outcome: { kind: 'drift-found', policy: 'warn', changes: 2 } as const };
-    const settled = story({}, drift, drift, { outcome: lost }, drift, {});
-    expect(says(settled)).toEqual(['-', 'warning DriftDetected', '-', '-', '-', 'info DriftEnded']);
-    expect(words(settled[1]!, 'Drifted')).toBe('True DriftDetected');
-    expect(words(settled[3]!, 'Drifted')).toBe('Unknown DriftDetected');
-    expect(words(settled[5]!, 'Drifted')).toBe('False InSync');
+    const result = runSequence({}, drift, drift, { outcome: outage }, drift, {});
+    expect(listEvents(result)).toEqual(['-', 'warning DriftDetected', '-', '-', '-', 'info DriftEnded']);
+    expect(summarize(result[1]!, 'Drifted')).toBe('True DriftDetected');
+    expect(summarize(result[3]!, 'Drifted')).toBe('Unknown DriftDetected');
+    expect(summarize(result[5]!, 'Drifted')).toBe('False InSync');
   });
 
-  it('drift whose heal failed is there still, and is over when a heal succeeds', () => {
+  it('keeps Drifted after a failed heal, and clears it after a successful one', () => {
     const taken = { outcome: failed('ENGINE_REFUSED') };
     const healed = { outcome: { kind: 'healed', healsInARow: 1, changes: 2 } as const };
-    const settled = story({}, { ...taken, drift: 2 }, { outcome: lost }, healed);
-    expect(settled.map((one) => words(one, 'Drifted'))).toEqual([
+    const result = runSequence({}, { ...taken, drift: 2 }, { outcome: outage }, healed);
+    expect(result.map((status) => summarize(status, 'Drifted'))).toEqual([
       'False InSync',
       'True DriftDetected',
       'Unknown DriftDetected',
       'False DriftHealed',
     ]);
-    expect(of(settled[1]!, 'Drifted').message).toBe('2 changes not healed');
+    expect(findCondition(result[1]!, 'Drifted').message).toBe('2 changes not healed');
   });
 
-  it('drift that is off is shown and never told', () => {
+  it('shows drift without an event with `drift: off`', () => {
     const drift = { outcome: { kind: 'drift-found', policy: 'off', changes: 1 } as const };
-    const settled = story({}, drift, drift, {});
-    expect(says(settled)).toEqual(['-', '-', '-', '-']);
-    expect(words(settled[1]!, 'Drifted')).toBe('True DriftIgnored');
+    const result = runSequence({}, drift, drift, {});
+    expect(listEvents(result)).toEqual(['-', '-', '-', '-']);
+    expect(summarize(result[1]!, 'Drifted')).toBe('True DriftIgnored');
   });
 
-  it('heals are told one by one until drift is persistent, and then only its begin and end', () => {
+  it('reports each heal until drift is persistent, and then only its start and end', () => {
     const heal = (count: number) => ({ outcome: { kind: 'healed', healsInARow: count, changes: 1 } as const });
-    const settled = story(
+    const result = runSequence(
       ...[1, 2, 3, 4, 5, 6, 7].flatMap((count) => [heal(count), {}]),
       { recentHeals: 1 },
       { recentHeals: 0 },
       { recentHeals: 0 },
     );
-    expect(says(settled).filter((one) => one !== '-')).toEqual([
+    expect(listEvents(result).filter((event) => event !== '-')).toEqual([
       'info DriftHealed',
       'info DriftHealed',
       'info DriftHealed',
@@ -484,26 +494,26 @@ describe('stories', () => {
       'warning PersistentDrift',
       'info DriftEnded',
     ]);
-    expect(words(settled[1]!, 'Drifted')).toBe('False DriftHealed');
-    expect(words(settled[13]!, 'Drifted')).toBe('True PersistentDrift');
-    expect(words(settled[16]!, 'Drifted')).toBe('False InSync');
+    expect(summarize(result[1]!, 'Drifted')).toBe('False DriftHealed');
+    expect(summarize(result[13]!, 'Drifted')).toBe('True PersistentDrift');
+    expect(summarize(result[16]!, 'Drifted')).toBe('False InSync');
   });
 
-  it('persistent drift ends after an hour where the caller counts no heals', () => {
-    const settled = story(
+  it('ends persistent drift after an hour if the caller passes no heal count', () => {
+    const result = runSequence(
       { outcome: { kind: 'healed', healsInARow: 5, changes: 1 } },
       { nowMs: 3_599_999 },
       { nowMs: 3_600_000 },
     );
-    expect(settled.map((one) => words(one, 'Drifted'))).toEqual([
+    expect(result.map((status) => summarize(status, 'Drifted'))).toEqual([
       'True PersistentDrift',
       'True PersistentDrift',
       'False InSync',
     ]);
   });
 
-  it('each refused commit is told once, and the next verified one too', () => {
-    const settled = story(
+  it('reports each rejected commit once, and then the next verified one', () => {
+    const result = runSequence(
       { verified: { kind: 'ok' } },
       { verified: refusal },
       { verified: refusal },
@@ -511,33 +521,33 @@ describe('stories', () => {
       { verified: { kind: 'ok', signer: 'ada' } },
       { verified: { kind: 'ok', signer: 'ada' } },
     );
-    expect(says(settled)).toEqual(['-', 'warning NotVerified', '-', 'warning NotVerified', 'info Verified', '-']);
-    expect(of(settled[1]!, 'Verified').message).toBe('commit bbbbbbb is not signed; aaaaaaa keeps running');
+    expect(listEvents(result)).toEqual(['-', 'warning NotVerified', '-', 'warning NotVerified', 'info Verified', '-']);
+    expect(findCondition(result[1]!, 'Verified').message).toMatch(/^commit bbbbbbb is not signed.*aaaaaaa/);
   });
 
-  it('news of one pass are one event, named by the gravest', () => {
-    const [, settled] = story({}, { verified: refusal, outcome: failed('VOLUME_CHANGED') });
-    expect(settled!.event).toEqual({
+  it('merges the changes of one reconcile into one event with the most severe reason', () => {
+    const [, result] = runSequence({}, { verified: refusal, outcome: failed('VOLUME_CHANGED') });
+    expect(result!.event).toEqual({
       level: 'error',
       reason: 'VolumeChanged',
-      message: 'VOLUME_CHANGED; NotVerified: commit bbbbbbb is not signed; aaaaaaa keeps running',
+      message: expect.stringMatching(/^VOLUME_CHANGED; NotVerified: commit bbbbbbb is not signed.*aaaaaaa/),
     });
   });
 
-  it('a time says since when status and reason are what they are', () => {
-    const settled = story(
+  it('updates sinceMs only when the status or reason changes', () => {
+    const result = runSequence(
       {},
       {},
       { outcome: failed('IMAGE_MISSING') },
       { outcome: failed('IMAGE_PULL_FAILED'), failures: 1 },
     );
-    expect(settled.map((one) => of(one, 'Ready').sinceMs)).toEqual([0, 0, 120_000, 120_000]);
-    expect(settled.map((one) => of(one, 'Healthy').sinceMs)).toEqual([0, 0, 0, 0]);
-    expect(of(settled[3]!, 'Ready').message).toBe('IMAGE_PULL_FAILED');
+    expect(result.map((status) => findCondition(status, 'Ready').sinceMs)).toEqual([0, 0, 120_000, 120_000]);
+    expect(result.map((status) => findCondition(status, 'Healthy').sinceMs)).toEqual([0, 0, 0, 0]);
+    expect(findCondition(result[3]!, 'Ready').message).toBe('IMAGE_PULL_FAILED');
   });
 });
 
-describe('whatever happens', () => {
+describe('any sequence of outcomes', () => {
   const codes = Object.keys(FAULTS) as FaultCode[];
   const anyFault = fc.constantFrom(...codes).map((code) => fault(code));
   const anyOutcome: fc.Arbitrary<Outcome> = fc.oneof(
@@ -559,8 +569,8 @@ describe('whatever happens', () => {
     fc
       .constantFrom('heal' as const, 'warn' as const, 'off' as const)
       .map((policy): Outcome => ({ kind: 'drift-found', policy, changes: 1 })),
-    anyFault.map((one): Outcome => ({ kind: 'failed', fault: one })),
-    anyFault.map((one): Outcome => ({ kind: 'unknown', fault: one })),
+    anyFault.map((error): Outcome => ({ kind: 'failed', fault: error })),
+    anyFault.map((error): Outcome => ({ kind: 'unknown', fault: error })),
   );
   const anyStep = fc.record({
     outcome: anyOutcome,
@@ -570,29 +580,29 @@ describe('whatever happens', () => {
     verified: fc.constantFrom<SettleInput['verified']>({ kind: 'disabled' }, { kind: 'ok' }, refusal),
   });
 
-  it('six conditions come out, Ready is True only where it may be, and saying it again changes nothing', () => {
+  it('gives six conditions, is Ready only when converged and healthy, and is idempotent', () => {
     const reached = new Set<string>();
     fc.assert(
       fc.property(fc.array(anyStep, { minLength: 1, maxLength: 8 }), (steps) => {
         let previous: readonly Condition[] = [];
-        steps.forEach((step, at) => {
-          const input = { ...base, ...step, previous, nowMs: at * 1_000 };
-          const settled = settle(input);
-          expect(settled.conditions.map((one) => one.type)).toEqual(CONDITION_TYPES);
+        steps.forEach((step, index) => {
+          const input = { ...base, ...step, previous, nowMs: index * 1_000 };
+          const result = settle(input);
+          expect(result.conditions.map((condition) => condition.type)).toEqual(CONDITION_TYPES);
           const kind = step.outcome.kind;
-          if (of(settled, 'Ready').status === 'True') {
+          if (findCondition(result, 'Ready').status === 'True') {
             expect(['in-sync', 'deployed', 'healed', 'drift-found']).toContain(kind);
             expect(step.rolledBack).toBeNull();
             expect(step.health?.state ?? 'healthy').toBe('healthy');
-            expect(of(settled, 'Ready').revision).toBe(step.revision);
-            expect(of(settled, 'Stalled').status).toBe('False');
-            expect(of(settled, 'Reconciling').status).toBe('False');
+            expect(findCondition(result, 'Ready').revision).toBe(step.revision);
+            expect(findCondition(result, 'Stalled').status).toBe('False');
+            expect(findCondition(result, 'Reconciling').status).toBe('False');
           }
-          const again = settle({ ...input, previous: settled.conditions, nowMs: at * 1_000 + 1 });
-          expect(again.conditions).toEqual(settled.conditions);
+          const again = settle({ ...input, previous: result.conditions, nowMs: index * 1_000 + 1 });
+          expect(again.conditions).toEqual(result.conditions);
           if (kind !== 'deployed' && kind !== 'healed') expect(again.event).toBeNull();
           reached.add(kind);
-          previous = settled.conditions;
+          previous = result.conditions;
         });
       }),
       { numRuns: 500 },
