@@ -229,7 +229,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     net: { http: httpCall, lookup },
     payloads,
     archives,
-    trust: options.trust ? createTrustContext(options.trust, ledger) : null,
+    trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
     plaintextFiles: localPlaintextFiles,
     files: new ProjectFolders(stateDir),
@@ -340,7 +340,7 @@ function openArchiveBackend(
 
 const MAX_TRUST_FILE_BYTES = 16 * 1024 * 1024;
 
-function createTrustContext(options: TrustOptions, ledger: TrustHouse['ledger']): TrustHouse {
+function createTrustConfig(options: TrustOptions, ledger: TrustHouse['ledger']): TrustHouse {
   const { deploy, anchor, allowedSignersFile, keyringFile, revokedFile } = options;
   // An unreadable file becomes null, which fails all verification. It must never count as empty.
   const read = (file: string): Uint8Array | null => {
