@@ -372,6 +372,16 @@ describe('a partly failed recovery', () => {
     expect(world.sim.world.mutatingCalls()).toEqual([]);
   });
 
+  it('keeps a stack held while its rollback is incomplete', async () => {
+    const { world, archive } = await deployShop(APPS, ['pg']);
+    const plan = await planned(world, { archive, stacks: ['pg'] });
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    world.sim.house.payloads!.removeVolume = () => Promise.reject(new Fault('ENGINE_REFUSED', 'volume is in use'));
+    expect((await faultOf(run(world, plan))).code).toBe('RESTORE_FAILED');
+    expect(unfinishedRestores(world.sim.house)).toMatchObject([{ id: 'q1-pg', phase: 'back' }]);
+    expect(listHoldReasons(world, 'pg')).toEqual([expect.stringContaining('q1-pg')]);
+  });
+
   it('runs hooks around each restore and skips a stack whose pre hook fails', async () => {
     const hooks = 'hooks: { pre_recover: [{ job: say }], post_recover: [{ job: say }] }\n';
     const files = {

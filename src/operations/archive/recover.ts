@@ -6,7 +6,7 @@ import type { Workbench } from '../workbench.ts';
 import { around } from './around.ts';
 import { type RecoverPlan, stepsOf } from './plan-recover.ts';
 import type { RestoreOptions } from './restore.ts';
-import { restoreRecord } from './restore-record.ts';
+import { restoreRecord, unfinishedRestores } from './restore-record.ts';
 import { isPassing, restoreToEnd } from './restore-to-end.ts';
 
 export interface RecoverOutcome {
@@ -132,15 +132,13 @@ function beginRecovery(deps: House, id: string, plan: RecoverPlan): RecoverRecor
 const getCurrentHold = ({ store }: House, target: string): Hold | null =>
   store.holds(target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
 
-const formatHoldReason = (id: string): string => `the recover ${id} is under way`;
-
 /** Keeps other deploys away from a waiting target. Once its restore has started, the restore manages the hold. */
 function holdTarget(deps: House, id: string, target: string): void {
   if (restoreRecord(deps, toRestoreId(id, target)) !== null) return;
   const { store, clock } = deps;
   store.putHold(target, {
     kind: 'held',
-    reason: formatHoldReason(id),
+    reason: `recovery ${id} is in progress`,
     sinceMs: clock.nowMs(),
     untilMs: 0,
     service: '',
@@ -149,7 +147,13 @@ function holdTarget(deps: House, id: string, target: string): void {
 
 /** Reinstates the previous hold, unless a restore has replaced the recovery's hold. */
 function releaseTarget(deps: House, { id, holdsBefore }: RecoverRecord, target: string): void {
-  if (getCurrentHold(deps, target)?.reason !== formatHoldReason(id)) return;
+  const hold = getCurrentHold(deps, target);
+  // A successful restore either removes the hold or sets one with a cause.
+  if (hold === null || hold.because !== undefined) return;
+  const isRollingBack = unfinishedRestores(deps).some(
+    (restore) => restore.plan.target === target && restore.id.startsWith(toRestoreId(id, target)),
+  );
+  if (isRollingBack) return;
   const previous = holdsBefore[target];
   if (previous) deps.store.putHold(target, previous);
   else deps.store.deleteHold(target, 'held', '');
