@@ -143,8 +143,8 @@ describe('a backup of PostgreSQL', () => {
   });
 
   it('fails verification after a bit flip and names the damaged blob', async () => {
-    expect(await runOk('backups', 'verify', id.slice(0, 12))).toMatch(/: right, \d+ blobs/);
-    expect(await runOk('get', PG)).toMatch(/^backup .* read again \d+s ago, never verified$/m);
+    expect(await runOk('backups', 'verify', id.slice(0, 12))).toMatch(/: ok, \d+ blobs/);
+    expect(await runOk('get', PG)).toMatch(/^backup .* integrity checked \d+s ago, never verified$/m);
     const { digest } = (await show(id)).manifest.payloads[0]!.blob;
     const file = blobFile(digest);
     const bytes = readFileSync(file);
@@ -183,7 +183,7 @@ describe('a backup of PostgreSQL', () => {
     expect([imported.code, imported.out.trim()]).toEqual([0, id]);
     expect(await otherHost.windlass('backups', 'verify', id)).toMatchObject({
       code: 0,
-      out: expect.stringMatching(/right/),
+      out: expect.stringMatching(/: ok,/),
     });
   });
 });

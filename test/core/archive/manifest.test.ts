@@ -121,9 +121,9 @@ describe('a payload in a restic repository', () => {
     ['whose blob digest differs from its tar', { plainDigest: id('d') }, 'ARCHIVE_HOSTILE'],
     ['whose blob size differs from its tar', { plainBytes: 7 }, 'ARCHIVE_HOSTILE'],
     ['that is compressed', { format: 'tar+zstd' }, 'ARCHIVE_HOSTILE'],
-    ['with the short id of a snapshot', { restic: { ...restic, snapshot: 'bbbbbbbb' } }, 'ARCHIVE_INVALID'],
+    ['with a short snapshot ID', { restic: { ...restic, snapshot: 'bbbbbbbb' } }, 'ARCHIVE_INVALID'],
     ['with `latest`', { restic: { ...restic, snapshot: 'latest' } }, 'ARCHIVE_INVALID'],
-    ['without the id of its tree', { restic: { repository: id('a'), snapshot: id('b') } }, 'ARCHIVE_INVALID'],
+    ['without a tree ID', { restic: { repository: id('a'), snapshot: id('b') } }, 'ARCHIVE_INVALID'],
   ])('%s is refused', (_, change, code) => {
     expect(readValue(sample(change))).toMatch(new RegExp(`^${code} `));
   });
