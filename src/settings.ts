@@ -126,7 +126,7 @@ function parseStore(store: SaidStore, field: string): StorePlace {
     paths.flatMap((key) => (store[key] === undefined ? [] : [[key, resolve(store[key])]])),
   );
   const place = storePlaceOf({ ...store, ...absolute }, field);
-  if ('wrong' in place) throw new UsageError(`windlass.yaml: ${place.wrong}`);
+  if ('error' in place) throw new UsageError(`windlass.yaml: ${place.error}`);
   if (field !== 'archives' && place.kind === 'dir' && place.directory === null)
     throw new UsageError(`windlass.yaml: ${field}.directory is missing: set it to the replica's folder`);
   return place;

@@ -61,31 +61,31 @@ const KEYS_BY_KIND = {
 const ALL_KEYS = [...new Set(Object.values(KEYS_BY_KIND).flat())];
 
 /** `field` is the settings path used in error messages. Errors never include a URL, which may contain a password. */
-export function storePlaceOf(config: SaidStore, field: string): StorePlace | { readonly wrong: string } {
+export function storePlaceOf(config: SaidStore, field: string): StorePlace | { readonly error: string } {
   const kind = config.kind ?? 'dir';
   const known: readonly string[] = KEYS_BY_KIND[kind];
   const unsupported = ALL_KEYS.find((key) => config[key] !== undefined && !known.includes(key));
-  if (unsupported !== undefined) return { wrong: `${field}.${unsupported} does not apply to a store of kind ${kind}` };
+  if (unsupported !== undefined) return { error: `${field}.${unsupported} does not apply to a store of kind ${kind}` };
   if (kind === 'dir') return { kind, directory: config.directory ?? null };
   return kind === 's3' ? parseS3Config(config, field) : parseSftpConfig(config, field);
 }
 
-function parseS3Config(config: SaidStore, field: string): S3Store | { readonly wrong: string } {
+function parseS3Config(config: SaidStore, field: string): S3Store | { readonly error: string } {
   const { url, bucket, region, prefix = '', credentialsFile, accessKey, secretKey } = config;
   if (prefix.split('/').some((part) => part === '.' || part === '..'))
-    return { wrong: `${field}.prefix must not contain "." or ".." segments` };
-  if (bucket === undefined) return { wrong: `${field}.bucket is required` };
+    return { error: `${field}.prefix must not contain "." or ".." segments` };
+  if (bucket === undefined) return { error: `${field}.bucket is required` };
   if (url === undefined && region === undefined)
-    return { wrong: `${field} needs either url (for an S3-compatible server) or region (for AWS)` };
+    return { error: `${field} needs either url (for an S3-compatible server) or region (for AWS)` };
   if (url !== undefined) {
     const parsed = parseUrl(url, ['http:', 'https:']);
     if (parsed === null)
-      return { wrong: `${field}.url must be an http or https URL without credentials, query or fragment` };
+      return { error: `${field}.url must be an http or https URL without credentials, query or fragment` };
   }
   if ((accessKey === undefined) !== (secretKey === undefined))
-    return { wrong: `${field}.accessKey and ${field}.secretKey must be set together` };
+    return { error: `${field}.accessKey and ${field}.secretKey must be set together` };
   if (accessKey !== undefined && credentialsFile !== undefined)
-    return { wrong: `${field} sets both credentialsFile and accessKey: remove one` };
+    return { error: `${field} sets both credentialsFile and accessKey: remove one` };
   return {
     kind: 's3',
     endpoint: url ?? null,
@@ -103,21 +103,21 @@ function parseS3Config(config: SaidStore, field: string): S3Store | { readonly w
   };
 }
 
-function parseSftpConfig(config: SaidStore, field: string): SftpStore | { readonly wrong: string } {
+function parseSftpConfig(config: SaidStore, field: string): SftpStore | { readonly error: string } {
   const parsed = config.url === undefined ? null : parseUrl(config.url, ['sftp:'], true);
   if (parsed === null || parsed.hostname === '' || parsed.username === '')
-    return { wrong: `${field}.url must have the form sftp://USER@HOST[:PORT]/PATH, without a password` };
+    return { error: `${field}.url must have the form sftp://USER@HOST[:PORT]/PATH, without a password` };
   // A leading `/~/` makes the path relative to the user's home directory.
   const path = decodeURIComponent(parsed.pathname)
     .replace(/^\/~\//, '')
     .replace(/(?<=.)\/+$/, '');
   if (path === '' || path === '/' || path === '/~' || /[\u0000-\u001f]/.test(path) || path.split('/').includes('..'))
-    return { wrong: `${field}.url must name a directory below / or /~, without ".." or control characters` };
+    return { error: `${field}.url must name a directory below / or /~, without ".." or control characters` };
   const { hostKey, knownHostsFile, sshKeyFile, passphrase, password } = config;
   if (hostKey === undefined && knownHostsFile === undefined)
-    return { wrong: `${field} has no host key for the server: set hostKey (SHA256:…) or knownHostsFile` };
+    return { error: `${field} has no host key for the server: set hostKey (SHA256:…) or knownHostsFile` };
   if (sshKeyFile === undefined && password === undefined)
-    return { wrong: `${field} has no credentials: set sshKeyFile or password` };
+    return { error: `${field} has no credentials: set sshKeyFile or password` };
   return {
     kind: 'sftp',
     host: parsed.hostname.replace(/^\[|\]$/g, ''),

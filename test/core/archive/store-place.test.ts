@@ -67,7 +67,7 @@ describe('archive store settings', () => {
     ['a bucket on an SFTP store', { ...SFTP, bucket: 'b' }, /archives\.bucket .*kind sftp/],
   ])('rejects %s', (_, config, pattern) => {
     const place = storePlaceOf(config, 'archives');
-    expect('wrong' in place ? place.wrong : '').toMatch(pattern);
+    expect('error' in place ? place.error : '').toMatch(pattern);
     expect(JSON.stringify(place)).not.toContain('hush');
   });
 });
