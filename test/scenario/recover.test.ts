@@ -185,10 +185,12 @@ describe('a recovery', () => {
       world.sim.run(planWork(world.bench, { ...request, ports }, never));
     expect(await tryPlan({ pg: { pg: ['8081'] } })).toEqual({
       kind: 'wait',
+      code: 'PORT_TAKEN',
       why: expect.stringMatching(/site2 .*8090\/tcp.*container site-site-1.*--port site\.site=PORT/),
     });
     expect(await tryPlan({ pg: { pg: ['8081'] }, site: { site: ['8081'] } })).toEqual({
       kind: 'wait',
+      code: 'PORT_TAKEN',
       why: expect.stringMatching(/site2 .*8081\/tcp.*stack pg2.*--port site\.site=PORT/),
     });
     // A quiesced stack releases its port only until its backup ends.
@@ -197,6 +199,7 @@ describe('a recovery', () => {
     world.sim.world.stop('site-site-1');
     expect(await tryPlan({ pg: { pg: ['8081'] } })).toEqual({
       kind: 'wait',
+      code: 'PORT_TAKEN',
       why: expect.stringMatching(/site2 .*8090\/tcp.*stack site\b.*backup.*--port/),
     });
     deps.store.deleteValue('quiesced/site');
@@ -310,6 +313,7 @@ describe('a recover request', () => {
     const waits = await bare.sim.run(planWork(bare.bench, request, never));
     expect(waits).toEqual({
       kind: 'wait',
+      code: 'VAULT_KEY_WRONG',
       why: expect.stringMatching(/age1\w+.*WINDLASS_AGE_KEY.*age1\w+/),
     });
     const vault = withKey(first);
