@@ -29,12 +29,27 @@ const VERSION_CACHE_MS = 5_000;
 const MAX_WRITE_ATTEMPTS = 3;
 const CONCURRENCY = 8;
 
-// biome-ignore lint/suspicious/noExplicitAny: an answer from outside, read defensively
-type Loose = any;
+interface VersionMetadata {
+  readonly created_time?: unknown;
+  readonly deletion_time?: unknown;
+  readonly destroyed?: unknown;
+}
+
+/** The response fields that this client reads. Any of them may be missing or have the wrong type. */
+interface ResponseData {
+  readonly data?: unknown;
+  readonly metadata?: { readonly version?: unknown };
+  readonly current_version?: unknown;
+  readonly versions?: Readonly<Record<string, VersionMetadata>>;
+  readonly updated_time?: unknown;
+  readonly keys?: unknown;
+  readonly type?: unknown;
+  readonly options?: { readonly version?: unknown };
+}
 
 interface VaultResponse {
   readonly status: number;
-  readonly body: Loose;
+  readonly body: { readonly data?: ResponseData } | null;
 }
 
 interface SecretVersion {
@@ -82,7 +97,7 @@ export function openKv2(input: Kv2Input): Vault {
       throw unreachable(name === 'TimeoutError' ? 'did not respond in time' : 'cannot be reached', error);
     }
     const { status } = response;
-    let parsed: Loose = null;
+    let parsed: VaultResponse['body'] = null;
     try {
       parsed = text === '' ? {} : JSON.parse(text);
     } catch {
@@ -128,7 +143,7 @@ export function openKv2(input: Kv2Input): Vault {
    */
   const checkVersioned = async (): Promise<void> => {
     if (isVersioned === true) return;
-    let mount: Loose = null;
+    let mount: ResponseData | undefined;
     try {
       mount = (await request('GET', 'the mount', `sys/internal/ui/mounts/${input.mount}`)).body?.data;
     } catch (error) {
@@ -154,7 +169,7 @@ export function openKv2(input: Kv2Input): Vault {
     const { status, body } = await requestKv('GET', 'data', path);
     const version = Number(body?.data?.metadata?.version ?? 0) || 0;
     if (status === 404) return { value: null, version };
-    const fields = body.data?.data;
+    const fields = body?.data?.data;
     if (!isObject(fields))
       throw new Fault('VAULT_UNREACHABLE', `the vault at ${base.origin} did not return a KV v2 secret for ${path}`);
     const value = fields['value'];
@@ -184,12 +199,14 @@ export function openKv2(input: Kv2Input): Vault {
     new Fault('VAULT_UNREACHABLE', `cannot write secret ${path}: another client keeps changing it`, { data: { path } });
 
   /** `newest` is 0 if the secret never existed. */
-  const readLatestVersion = async (path: string): Promise<{ readonly newest: number; readonly version: Loose }> => {
+  const readLatestVersion = async (
+    path: string,
+  ): Promise<{ readonly newest: number; readonly version: VersionMetadata | undefined }> => {
     const { status, body } = await requestKv('GET', 'metadata', path);
-    const newest = status === 404 ? 0 : body.data?.current_version;
+    const newest = status === 404 ? 0 : body?.data?.current_version;
     if (typeof newest !== 'number')
       throw new Fault('VAULT_UNREACHABLE', `the vault at ${base.origin} did not return KV v2 metadata for ${path}`);
-    return { newest, version: newest === 0 ? undefined : body.data.versions?.[String(newest)] };
+    return { newest, version: newest === 0 ? undefined : body?.data?.versions?.[String(newest)] };
   };
 
   const readVersionTag = async (path: string): Promise<string | null> => {
@@ -205,7 +222,7 @@ export function openKv2(input: Kv2Input): Vault {
   const collectPaths = async (folder: string, paths: string[]): Promise<void> => {
     const { status, body } = await requestKv('LIST', 'metadata', folder);
     if (status === 404) return;
-    const names: unknown = body.data?.keys;
+    const names: unknown = body?.data?.keys;
     if (!Array.isArray(names))
       throw new Fault(
         'VAULT_UNREACHABLE',
