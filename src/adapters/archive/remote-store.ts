@@ -1,8 +1,5 @@
-// Stores archives on an S3 or SFTP server, in the same layout as the directory store. These servers offer no locks, so
-// writers and garbage collectors coordinate through marker objects. Each writes its own marker before it lists the
-// others, so of two concurrent processes at least one sees the other.
-import { createHash, randomBytes } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
+// Stores archives on an S3 or SFTP server, in the same layout as the directory store.
+import { createHash } from 'node:crypto';
 import {
   archiveIdOf,
   type BlobRef,
@@ -16,7 +13,9 @@ import type { InRepository } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { ArchiveStore, Collected, Listed, StoredManifest, Verification } from '../../ports/archive.ts';
 import { asArchiveFault, throwIfCancelled } from './archive-fault.ts';
-import { eachOf, PATIENCE, Passing, type Patience, pause, unreachable } from './remote-attempt.ts';
+import { forEachConcurrently } from './concurrency.ts';
+import { PATIENCE, Passing, type Patience, pause, unreachable } from './remote-attempt.ts';
+import { COLLECTORS, RemoteMarkers, WRITER_TTL_MS, WRITERS } from './remote-markers.ts';
 import { type ObjectFacts, type RemoteObjects, SMALL_PARTS } from './remote-objects.ts';
 import {
   checked,
@@ -35,38 +34,10 @@ import { untilAborted } from './until-aborted.ts';
 const BLOBS = 'blobs/sha256/';
 const MANIFESTS = 'manifests/';
 const INCOMING = 'incoming/';
-/**
- * Holds a marker for each writer with blobs that no manifest references yet. The marker lists the members of any group
- * archive being stored.
- */
-const WRITERS = 'notes/writers/';
-/** Holds a marker for each running garbage collection or removal. */
-const COLLECTORS = 'notes/collectors/';
-
-/** How often a writer renews its marker while it retains blobs. */
-const HEARTBEAT_MS = 5 * 60_000;
-/** How long a writer's marker is valid, according to the server's clock. */
-const WRITER_TTL_MS = 60 * 60_000;
-/**
- * A collector's marker stays valid well after the collector stops deleting, because its last deletion may be delayed.
- */
-const COLLECTOR_TTL_MS = 10 * 60_000;
-const DELETE_WINDOW_MS = 2 * 60_000;
-const COLLECTOR_WAIT_MS = 20 * 60_000;
-const POLL_MS = 250;
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 const CONCURRENCY = 8;
-const MAX_MARKER_BYTES = 1024 * 1024;
 /** A download must deliver this much per deadline. A slower server would never time out, yet never finish. */
 const MIN_PROGRESS_BYTES = 16 * 1024;
-
-interface WriterMarker {
-  readonly key: string;
-  /** The time of the write according to the local monotonic clock. */
-  readonly writtenMs: number;
-  /** The time of the write according to the server's clock. */
-  readonly serverMs: number;
-}
 
 export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
@@ -79,23 +50,17 @@ export class RemoteStore implements ArchiveStore {
   readonly #objects: RemoteObjects;
   readonly #retry: Patience;
   readonly #isInRepository: (place: InRepository) => Promise<boolean>;
-  readonly #writerId = randomBytes(12).toString('hex');
+  readonly #markers: RemoteMarkers;
   readonly #retainedBlobs = new Set<string>();
-  readonly #summaries = new Map<string, { readonly mark: string; readonly listed: Listed }>();
+  readonly #summaries = new Map<string, { readonly version: string; readonly listed: Listed }>();
   #activeWrites = 0;
   #uploadCount = 0;
-  #markerCount = 0;
-  /** The keys of this writer's markers that may still exist on the server. */
-  readonly #markerKeys = new Set<string>();
-  #marker: Promise<WriterMarker> | null = null;
-  /** The members of group archives that are being stored. They must not be removed meanwhile. */
-  readonly #pendingMembers = new Set<string>();
   /** This instance's running garbage collection. It ignores the instance's own marker, so local writes wait for it. */
   #collecting: Promise<void> | null = null;
-  #heartbeat: NodeJS.Timeout | null = null;
 
   constructor({ objects, patience = PATIENCE, holdsElsewhere }: RemoteStoreOptions) {
     this.#objects = objects;
+    this.#markers = new RemoteMarkers(objects);
     this.#retry = patience;
     this.#isInRepository = holdsElsewhere ?? (async () => false);
   }
@@ -107,7 +72,7 @@ export class RemoteStore implements ArchiveStore {
     if (expected !== undefined) checked(expected.digest);
     return await this.#asWriter('cannot store a blob', async () => {
       const target = expected === undefined ? null : { key: blobKey(expected.digest), expected };
-      const tempKey = `${INCOMING}${this.#writerId}-${this.#uploadCount++}.part`;
+      const tempKey = `${INCOMING}${this.#markers.writerId}-${this.#uploadCount++}.part`;
       const upload = this.#objects.upload(tempKey, target, signal);
       try {
         const hash = createHash('sha256');
@@ -205,7 +170,7 @@ export class RemoteStore implements ArchiveStore {
           holdsElsewhere: this.#isInRepository,
           member: (id) => this.#readManifest(id),
         });
-        const { writtenMs } = await this.#registerWriter();
+        const { writtenMs } = await this.#markers.registerWriter();
         if (performance.now() - writtenMs > WRITER_TTL_MS / 2)
           throw new Fault(
             'ARCHIVE_FAILED',
@@ -240,8 +205,8 @@ export class RemoteStore implements ArchiveStore {
   async list(): Promise<readonly Listed[]> {
     return await this.#mapErrors('cannot list archives', async () => {
       const archives: Listed[] = [];
-      await eachOf(await this.#listManifests(), CONCURRENCY, async ({ id, mark }) => {
-        const listed = await this.#readSummary(id, mark);
+      await forEachConcurrently(await this.#listManifests(), CONCURRENCY, async ({ id, version }) => {
+        const listed = await this.#readSummary(id, version);
         if (listed !== null) archives.push(listed);
       });
       return newestFirst(archives);
@@ -252,19 +217,13 @@ export class RemoteStore implements ArchiveStore {
     const key = manifestKey(id);
     return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
       if ((await this.#objects.sizeOf(key)) === null) return false;
-      return await this.#asCollector(async ({ otherWriters }) => {
-        const inUse = new Fault(
-          'ARCHIVE_IN_USE',
-          `cannot remove archive ${id}: a group archive that includes it is being stored`,
-          {
-            data: { archive: id },
-          },
-        );
-        if (this.#pendingMembers.has(id)) throw inUse;
-        for (const writer of otherWriters) {
-          const memberIds = await this.#objects.read(writer.key, MAX_MARKER_BYTES);
-          if (memberIds !== null && Buffer.from(memberIds).toString('latin1').includes(id)) throw inUse;
-        }
+      return await this.#markers.asCollector(async ({ otherWriters }) => {
+        if (await this.#markers.isPendingMember(id, otherWriters))
+          throw new Fault(
+            'ARCHIVE_IN_USE',
+            `cannot remove archive ${id}: a group archive that includes it is being stored`,
+            { data: { archive: id } },
+          );
         refuseNamed(id, await this.list());
         const existed = await this.#objects.remove(key);
         await this.#objects.remove(signatureKey(id));
@@ -306,17 +265,17 @@ export class RemoteStore implements ArchiveStore {
   async #collectRound(pinned: ReadonlySet<string>): Promise<Collected & { readonly isDone: boolean }> {
     // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
     // lists.
-    return await this.#asCollector(async ({ otherWriters, mayDelete }) => {
+    return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
       const manifests = await this.#listManifests();
       const needed = new Set([...pinned, ...this.#retainedBlobs]);
       // Read the manifests even if nothing will be removed, so that a damaged one is reported.
-      await eachOf(manifests, CONCURRENCY, async ({ id }) => {
+      await forEachConcurrently(manifests, CONCURRENCY, async ({ id }) => {
         for (const blob of blobsOf(await this.#readManifest(id))) needed.add(blob.digest);
       });
       if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
       let blobs = 0;
       let sizeBytes = 0;
-      await eachOf(await this.#objects.list(BLOBS), CONCURRENCY, async ({ key, sizeBytes: size }) => {
+      await forEachConcurrently(await this.#objects.list(BLOBS), CONCURRENCY, async ({ key, sizeBytes: size }) => {
         const digest = key.slice(-64);
         if (key !== uncheckedBlobKey(digest) || needed.has(digest)) return;
         if (!mayDelete() || !(await this.#objects.remove(key))) return;
@@ -350,132 +309,29 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  // --- markers
+  // --- internals
 
   /** Runs `work` under a writer marker. The archives in `memberIds` cannot be removed meanwhile. */
   async #asWriter<T>(summary: string, work: () => Promise<T>, memberIds: readonly string[] = []): Promise<T> {
     while (this.#collecting !== null) await this.#collecting;
     this.#activeWrites += 1;
-    for (const memberId of memberIds) this.#pendingMembers.add(memberId);
+    for (const memberId of memberIds) this.#markers.pendingMembers.add(memberId);
     try {
       return await this.#mapErrors(summary, async () => {
-        await this.#registerWriter(memberIds.length > 0);
+        await this.#markers.registerWriter(memberIds.length > 0);
         return await work();
       });
     } finally {
-      for (const memberId of memberIds) this.#pendingMembers.delete(memberId);
+      for (const memberId of memberIds) this.#markers.pendingMembers.delete(memberId);
       this.#activeWrites -= 1;
       await this.#unregisterIfIdle();
     }
   }
 
-  /**
-   * Ensures that this writer has a current marker, and that no collector that could have missed it is still running.
-   */
-  async #registerWriter(forceNewMarker = false): Promise<WriterMarker> {
-    const current = forceNewMarker ? null : await this.#marker?.catch(() => null);
-    if (current && performance.now() - current.writtenMs < 2 * HEARTBEAT_MS) return current;
-    const previous = this.#marker ?? Promise.resolve(null);
-    const acquiring = previous.catch(() => null).then(() => this.#acquireMarker());
-    this.#marker = acquiring;
-    this.#heartbeat ??= setInterval(() => this.#renewMarker(), HEARTBEAT_MS).unref();
-    return await acquiring;
-  }
-
-  /** Writes a marker and waits for the running collectors. Calls must not overlap. */
-  async #acquireMarker(): Promise<WriterMarker> {
-    const marker = await this.#writeMarker();
-    const endMs = performance.now() + COLLECTOR_WAIT_MS;
-    // Wait only for the collectors that are running now. Later ones see the marker.
-    for (let pending = await this.#listCollectors(marker); pending.length > 0; ) {
-      if (performance.now() > endMs)
-        throw new Fault(
-          'LOCK_HELD',
-          `timed out waiting for garbage collection of the archive store ${this.#objects.place}`,
-        );
-      await sleep(POLL_MS * (0.5 + Math.random()));
-      const running = new Set(await this.#listCollectors(marker));
-      pending = pending.filter((key) => running.has(key));
-    }
-    await this.#removeMarkers(marker.key);
-    return marker;
-  }
-
-  /** Uses a new key each time, so that the previous marker stays in place until the new one exists. */
-  async #writeMarker(): Promise<WriterMarker> {
-    const key = `${WRITERS}${this.#writerId}-${this.#markerCount++}`;
-    this.#markerKeys.add(key);
-    const writtenMs = performance.now();
-    const serverMs = await this.#objects.write(key, Buffer.from(JSON.stringify([...this.#pendingMembers])));
-    return { key, writtenMs, serverMs };
-  }
-
-  async #removeMarkers(exceptKey: string | null): Promise<void> {
-    for (const key of [...this.#markerKeys])
-      if (key !== exceptKey) {
-        this.#markerKeys.delete(key);
-        // A leftover marker only delays garbage collection until it expires.
-        await this.#objects.remove(key).catch(() => {});
-      }
-  }
-
-  /**
-   * Renews the marker, unless it may have expired already. In that case the next write registers again and waits for
-   * collectors.
-   */
-  #renewMarker(): void {
-    if (this.#marker === null) return;
-    this.#marker = this.#marker.then(async (current) => {
-      if (performance.now() - current.writtenMs > WRITER_TTL_MS / 2) return current;
-      const written = await this.#writeMarker().catch(() => null);
-      if (written === null) return current;
-      // The writer may have unregistered during the renewal.
-      if (!this.#markerKeys.has(current.key)) await this.#removeMarkers(null);
-      else await this.#removeMarkers(written.key);
-      return written;
-    });
-    this.#marker.catch(() => {});
-  }
-
-  /** Returns the marker keys of the running collectors. */
-  async #listCollectors(marker: WriterMarker): Promise<readonly string[]> {
-    const nowMs = marker.serverMs + (performance.now() - marker.writtenMs);
-    const markers = await this.#objects.list(COLLECTORS);
-    return markers
-      .filter((collector) => nowMs - collector.changedAtMs < COLLECTOR_TTL_MS)
-      .map((collector) => collector.key);
-  }
-
   /** Removes the marker once no blob is retained and no write is running. */
   async #unregisterIfIdle(): Promise<void> {
-    if (this.#marker === null || this.#retainedBlobs.size > 0 || this.#activeWrites > 0) return;
-    this.#marker = null;
-    if (this.#heartbeat !== null) clearInterval(this.#heartbeat);
-    this.#heartbeat = null;
-    await this.#removeMarkers(null);
+    if (this.#retainedBlobs.size === 0 && this.#activeWrites === 0) await this.#markers.unregisterWriter();
   }
-
-  async #asCollector<T>(
-    work: (collector: {
-      readonly otherWriters: readonly ObjectFacts[];
-      readonly mayDelete: () => boolean;
-    }) => Promise<T>,
-  ): Promise<T> {
-    const key = `${COLLECTORS}${randomBytes(12).toString('hex')}`;
-    const startedMs = performance.now();
-    const nowMs = await this.#objects.write(key, Buffer.from('{}'));
-    try {
-      const markers = await this.#objects.list(WRITERS);
-      const otherWriters = markers.filter(
-        (marker) => !marker.key.startsWith(`${WRITERS}${this.#writerId}`) && nowMs - marker.changedAtMs < WRITER_TTL_MS,
-      );
-      return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
-    } finally {
-      await this.#objects.remove(key).catch(() => {});
-    }
-  }
-
-  // --- internals
 
   async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
     try {
@@ -501,16 +357,16 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  async #listManifests(): Promise<readonly { readonly id: string; readonly mark: string | null }[]> {
+  async #listManifests(): Promise<readonly { readonly id: string; readonly version: string | null }[]> {
     return (await this.#objects.list(MANIFESTS)).flatMap(({ key, mark }) => {
       const id = /^manifests\/([0-9a-f]{64})\.json$/.exec(key)?.[1];
-      return id === undefined ? [] : [{ id, mark }];
+      return id === undefined ? [] : [{ id, version: mark }];
     });
   }
 
   async #readSummary(id: string, version: string | null): Promise<Listed | null> {
     const cached = this.#summaries.get(id);
-    if (version !== null && cached?.mark === version) return cached.listed;
+    if (version !== null && cached?.version === version) return cached.listed;
     let listed: Listed;
     try {
       listed = summaryOf(await this.#readManifest(id));
@@ -520,7 +376,7 @@ export class RemoteStore implements ArchiveStore {
       if (!isContentFault(fault)) throw fault;
       return { kind: 'damaged', id, code: fault.code, why: fault.message };
     }
-    if (version !== null) this.#summaries.set(id, { mark: version, listed });
+    if (version !== null) this.#summaries.set(id, { version, listed });
     return listed;
   }
 

@@ -289,3 +289,9 @@ function asConnectFault(error: Error, address: string, unknownFingerprint: strin
     ? new Passing(error.message, { cause: error })
     : asFault(error, 'ARCHIVE_FAILED');
 }
+
+export const PACKET_BYTES = 32 * 1024;
+export const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
+
+export const hasSftpStatus = (error: unknown, status: number): boolean =>
+  error instanceof SftpRefusal && error.status === status;

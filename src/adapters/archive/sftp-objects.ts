@@ -6,12 +6,21 @@ import { posix } from 'node:path';
 import type { FileEntryWithStats, Stats } from 'ssh2';
 import { Fault } from '../../core/fault.ts';
 import { throwIfCancelled } from './archive-fault.ts';
-import { attempt, eachOf, PATIENCE, Passing, type Patience } from './remote-attempt.ts';
+import { forEachConcurrently } from './concurrency.ts';
+import { attempt, PATIENCE, Passing, type Patience } from './remote-attempt.ts';
 import { MOST_KEYS, type ObjectFacts, type RemoteObjects, SMALL_PARTS, type Upload } from './remote-objects.ts';
-import { SFTP_STATUS, type SftpHandle, SftpLink, type SftpPlace, SftpRefusal } from './sftp-link.ts';
+import {
+  hasSftpStatus,
+  MAX_IN_FLIGHT_BYTES,
+  PACKET_BYTES,
+  SFTP_STATUS,
+  type SftpHandle,
+  SftpLink,
+  type SftpPlace,
+  SftpRefusal,
+} from './sftp-link.ts';
+import { type SftpFileWriter, SftpUpload } from './sftp-upload.ts';
 
-const PACKET_BYTES = 32 * 1024;
-const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 const CHUNK_BYTES = 128 * 1024;
 const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
@@ -30,7 +39,7 @@ export interface SftpObjectsOptions {
   readonly maxKeys?: number;
 }
 
-export class SftpObjects implements RemoteObjects {
+export class SftpObjects implements RemoteObjects, SftpFileWriter {
   readonly place: string;
   readonly #root: string;
   readonly #connection: SftpLink;
@@ -90,7 +99,7 @@ export class SftpObjects implements RemoteObjects {
   }
 
   upload(tempKey: string, _target: unknown, signal: AbortSignal | undefined): Upload {
-    return new SftpUpload({ objects: this, name: tempKey, signal });
+    return new SftpUpload({ writer: this, tempKey, signal });
   }
 
   async remove(key: string): Promise<boolean> {
@@ -115,7 +124,7 @@ export class SftpObjects implements RemoteObjects {
             );
             return Number(stats.f_bavail) * Number(stats.f_frsize || stats.f_bsize);
           } catch (error) {
-            if (!isStatus(error, SFTP_STATUS.noSuchFile) || path === posix.dirname(path)) throw error;
+            if (!hasSftpStatus(error, SFTP_STATUS.noSuchFile) || path === posix.dirname(path)) throw error;
           }
       } catch (error) {
         if (error instanceof SftpRefusal) return null;
@@ -129,11 +138,11 @@ export class SftpObjects implements RemoteObjects {
     await this.#connection.close();
   }
 
-  // --- used by SftpUpload; these methods throw TransientError, SftpStatusError or a Fault
+  // --- SftpFileWriter
 
-  async openPart(key: string, signal: AbortSignal | undefined): Promise<SftpHandle> {
-    await this.#ensureFolder(posix.dirname(this.pathOf(key)));
-    return await this.#connection.open(this.pathOf(key), 'wx', FILE_MODE, signal);
+  async openTempFile(key: string, signal: AbortSignal | undefined): Promise<SftpHandle> {
+    await this.#ensureFolder(posix.dirname(this.#resolvePath(key)));
+    return await this.#connection.open(this.#resolvePath(key), 'wx', FILE_MODE, signal);
   }
 
   async writeAt(handle: SftpHandle, bytes: Buffer, offset: number, signal: AbortSignal | undefined): Promise<void> {
@@ -145,7 +154,7 @@ export class SftpObjects implements RemoteObjects {
   }
 
   /** Syncs the file to disk if the server supports fsync, and closes it. */
-  async closePart(handle: SftpHandle, signal: AbortSignal | undefined): Promise<void> {
+  async syncAndClose(handle: SftpHandle, signal: AbortSignal | undefined): Promise<void> {
     try {
       await this.#connection.askOf<void>(
         handle,
@@ -153,17 +162,17 @@ export class SftpObjects implements RemoteObjects {
         signal,
       );
     } catch (error) {
-      if (!isStatus(error, SFTP_STATUS.unsupported)) throw error;
+      if (!hasSftpStatus(error, SFTP_STATUS.unsupported)) throw error;
     }
-    await this.giveUp(handle, signal);
+    await this.closeHandle(handle, signal);
   }
 
-  async giveUp(handle: SftpHandle, signal?: AbortSignal): Promise<void> {
+  async closeHandle(handle: SftpHandle, signal?: AbortSignal): Promise<void> {
     await this.#connection.askOf<void>(handle, (sftp, raw, done) => sftp.close(raw, done), signal);
   }
 
   /** Checks the size of a temporary file and renames it to `key`, replacing any existing file. */
-  async putInPlace(
+  async renameTempFile(
     tempKey: string,
     key: string,
     sizeBytes: number,
@@ -176,13 +185,13 @@ export class SftpObjects implements RemoteObjects {
         'ARCHIVE_FAILED',
         `${this.place}: cannot write ${key}: the server stored ${stats?.size ?? 0} of ${sizeBytes} bytes`,
       );
-    const [from, to] = [this.pathOf(tempKey), this.pathOf(key)];
+    const [from, to] = [this.#resolvePath(tempKey), this.#resolvePath(key)];
     await this.#ensureFolder(posix.dirname(to));
     try {
       await this.#connection.ask<void>((sftp, done) => sftp.ext_openssh_rename(from, to, done), signal);
       return;
     } catch (error) {
-      if (!isStatus(error, SFTP_STATUS.unsupported)) throw error;
+      if (!hasSftpStatus(error, SFTP_STATUS.unsupported)) throw error;
     }
     try {
       await this.#connection.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
@@ -196,11 +205,11 @@ export class SftpObjects implements RemoteObjects {
     await this.#connection.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
   }
 
-  async discardPart(key: string): Promise<void> {
+  async removeTempFile(key: string): Promise<void> {
     await this.#unlink(key);
   }
 
-  pathOf(key: string): string {
+  #resolvePath(key: string): string {
     return posix.join(this.#root, key);
   }
 
@@ -214,8 +223,8 @@ export class SftpObjects implements RemoteObjects {
   }
 
   /** SFTP version 3 has no status for a full disk, so a failed write is followed by a check of the free space. */
-  async writeFault(summary: string, error: unknown): Promise<unknown> {
-    if (isStatus(error, SFTP_STATUS.failure)) {
+  async mapWriteError(summary: string, error: unknown): Promise<unknown> {
+    if (hasSftpStatus(error, SFTP_STATUS.failure)) {
       const free = await this.freeBytes().catch(() => null);
       if (free === null)
         return new Fault(
@@ -244,28 +253,30 @@ export class SftpObjects implements RemoteObjects {
 
   async #stat(key: string): Promise<Stats | null> {
     try {
-      const stats = await this.#connection.ask<Stats>((sftp, done) => sftp.lstat(this.pathOf(key), done as never));
+      const stats = await this.#connection.ask<Stats>((sftp, done) =>
+        sftp.lstat(this.#resolvePath(key), done as never),
+      );
       if (!stats.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} is not a regular file`);
       return stats;
     } catch (error) {
-      if (isStatus(error, SFTP_STATUS.noSuchFile)) return null;
+      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return null;
       throw error;
     }
   }
 
   async #unlink(key: string): Promise<boolean> {
     try {
-      await this.#connection.ask<void>((sftp, done) => sftp.unlink(this.pathOf(key), done));
+      await this.#connection.ask<void>((sftp, done) => sftp.unlink(this.#resolvePath(key), done));
       return true;
     } catch (error) {
-      if (isStatus(error, SFTP_STATUS.noSuchFile)) return false;
+      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return false;
       throw error;
     }
   }
 
   async #put(key: string, bytes: Uint8Array): Promise<void> {
     const tempKey = `${SMALL_PARTS}${randomBytes(12).toString('hex')}.part`;
-    const upload = new SftpUpload({ objects: this, name: tempKey, signal: undefined });
+    const upload = new SftpUpload({ writer: this, tempKey, signal: undefined });
     try {
       await upload.write(bytes);
       await upload.putInPlace(key);
@@ -293,7 +304,7 @@ export class SftpObjects implements RemoteObjects {
     }
     if (depth <= 1) return objects;
     const listings: ObjectFacts[][] = [objects];
-    await eachOf(
+    await forEachConcurrently(
       folders,
       CONCURRENCY,
       async (subfolder) => void listings.push([...(await this.#list(subfolder, depth - 1, count))]),
@@ -305,10 +316,10 @@ export class SftpObjects implements RemoteObjects {
   async *#readFolder(folder: string): AsyncGenerator<FileEntryWithStats> {
     let handle: SftpHandle;
     try {
-      handle = await this.#connection.openFolder(this.pathOf(folder));
+      handle = await this.#connection.openFolder(this.#resolvePath(folder));
     } catch (error) {
       // Directories are created on the first write, so a missing one is empty.
-      if (isStatus(error, SFTP_STATUS.noSuchFile)) return;
+      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return;
       throw error;
     }
     try {
@@ -319,7 +330,7 @@ export class SftpObjects implements RemoteObjects {
             sftp.readdir(raw as never, done as never),
           );
         } catch (error) {
-          if (isStatus(error, SFTP_STATUS.eof)) return;
+          if (hasSftpStatus(error, SFTP_STATUS.eof)) return;
           throw error;
         }
         if (entries.length === 0 && ++emptyPackets > MAX_EMPTY_PACKETS)
@@ -331,7 +342,7 @@ export class SftpObjects implements RemoteObjects {
       }
     } finally {
       // A failed close must not hide the result. The server closes leftover handles on disconnect.
-      await this.giveUp(handle).catch(() => {});
+      await this.closeHandle(handle).catch(() => {});
     }
   }
 
@@ -350,7 +361,7 @@ export class SftpObjects implements RemoteObjects {
       try {
         return (await this.#connection.ask<Stats>((sftp, done) => sftp.stat(path, done as never))).isDirectory();
       } catch (error) {
-        if (isStatus(error, SFTP_STATUS.noSuchFile)) return false;
+        if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return false;
         throw error;
       }
     };
@@ -384,9 +395,9 @@ export class SftpObjects implements RemoteObjects {
       throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} has ${stats.size} bytes; the limit is ${maxBytes}`);
     let handle: SftpHandle;
     try {
-      handle = await this.#connection.open(this.pathOf(key), 'r', FILE_MODE, signal);
+      handle = await this.#connection.open(this.#resolvePath(key), 'r', FILE_MODE, signal);
     } catch (error) {
-      if (isStatus(error, SFTP_STATUS.noSuchFile)) return null;
+      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return null;
       throw error;
     }
     const controller = new AbortController();
@@ -394,7 +405,7 @@ export class SftpObjects implements RemoteObjects {
     const close = async (): Promise<void> => {
       controller.abort();
       // A failed close does not matter, because the data is verified by its digest.
-      await this.giveUp(handle).catch(() => {});
+      await this.closeHandle(handle).catch(() => {});
     };
     const mapError = (error: unknown) => this.#mapError(`cannot read ${key}`, error);
     return (async function* () {
@@ -445,95 +456,3 @@ export class SftpObjects implements RemoteObjects {
     return buffer;
   }
 }
-
-interface SftpUploadInput {
-  readonly objects: SftpObjects;
-  readonly name: string;
-  readonly signal: AbortSignal | undefined;
-}
-
-class SftpUpload implements Upload {
-  readonly #input: SftpUploadInput;
-  readonly #hash = createHash('sha256');
-  readonly #inFlight = new Set<Promise<void>>();
-  #handle: SftpHandle | null = null;
-  #hasTempFile = false;
-  #sentBytes = 0;
-  #inFlightBytes = 0;
-  #failure: { readonly error: unknown } | null = null;
-
-  constructor(input: SftpUploadInput) {
-    this.#input = input;
-  }
-
-  async write(chunk: Uint8Array): Promise<void> {
-    await this.#mapErrors(async () => {
-      const handle = await this.#open();
-      this.#hash.update(chunk);
-      for (let offset = 0; offset < chunk.length; offset += PACKET_BYTES) {
-        // Copy the bytes, because the caller may reuse its buffer.
-        const bytes = Buffer.from(chunk.subarray(offset, offset + PACKET_BYTES));
-        while (this.#inFlightBytes + bytes.length > MAX_IN_FLIGHT_BYTES) await Promise.race(this.#inFlight);
-        this.#throwIfFailed();
-        this.#send(handle, bytes);
-      }
-    });
-  }
-
-  async putInPlace(key: string): Promise<void> {
-    const { objects, name, signal } = this.#input;
-    await this.#mapErrors(async () => {
-      const handle = await this.#open();
-      await Promise.all(this.#inFlight);
-      this.#throwIfFailed();
-      await objects.closePart(handle, signal);
-      this.#handle = null;
-      await objects.putInPlace(name, key, this.#sentBytes, this.#hash.digest('hex'), signal);
-      this.#hasTempFile = false;
-    });
-  }
-
-  async discard(): Promise<void> {
-    const { objects, name } = this.#input;
-    if (this.#handle !== null) await objects.giveUp(this.#handle).catch(() => {});
-    this.#handle = null;
-    if (this.#hasTempFile) await objects.discardPart(name);
-  }
-
-  async #open(): Promise<SftpHandle> {
-    if (this.#handle === null) {
-      this.#hasTempFile = true;
-      this.#handle = await this.#input.objects.openPart(this.#input.name, this.#input.signal);
-    }
-    return this.#handle;
-  }
-
-  #send(handle: SftpHandle, bytes: Buffer): void {
-    const sending = this.#input.objects
-      .writeAt(handle, bytes, this.#sentBytes, this.#input.signal)
-      .catch((error: unknown) => {
-        this.#failure ??= { error };
-      })
-      .finally(() => {
-        this.#inFlightBytes -= bytes.length;
-        this.#inFlight.delete(sending);
-      });
-    this.#sentBytes += bytes.length;
-    this.#inFlightBytes += bytes.length;
-    this.#inFlight.add(sending);
-  }
-
-  #throwIfFailed(): void {
-    if (this.#failure !== null) throw this.#failure.error;
-  }
-
-  async #mapErrors(work: () => Promise<void>): Promise<void> {
-    try {
-      await work();
-    } catch (error) {
-      throw await this.#input.objects.writeFault('cannot upload a file', error);
-    }
-  }
-}
-
-const isStatus = (error: unknown, status: number): boolean => error instanceof SftpRefusal && error.status === status;

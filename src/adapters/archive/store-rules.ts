@@ -11,7 +11,7 @@ import {
 import type { InRepository } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Listed, StoredManifest, Verification } from '../../ports/archive.ts';
-import { eachOf } from './remote-attempt.ts';
+import { forEachConcurrently } from './concurrency.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
 export const MAX_SIGNATURE_BYTES = 4 * 1024;
@@ -102,7 +102,7 @@ export async function checkWhole(
     new Fault('ARCHIVE_MISSING', `archive ${parsed.id} references ${kind} that is not in the store: ${digest}`, {
       data: { archive: parsed.id, digest },
     });
-  await eachOf(blobsOf(parsed), CONCURRENCY, async (blob) => {
+  await forEachConcurrently(blobsOf(parsed), CONCURRENCY, async (blob) => {
     if (await store.hasBlob(blob)) return;
     const location = placeOf(parsed, blob.digest);
     if (location === null || !(await store.holdsElsewhere(location))) throw missingFault(blob.digest, 'a blob');

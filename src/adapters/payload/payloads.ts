@@ -1,11 +1,9 @@
 // Reads and restores the data of volumes and folders through the first usable transport. A restore validates the whole
 // blob before it creates the target, then reads the target back and removes it if it differs.
-import { createHash } from 'node:crypto';
-import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
-import { basename, dirname, join, relative, sep } from 'node:path';
-import { ENTRY_LIMITS, EntryCheck, leavesTree } from '../../core/archive/entry-check.ts';
+import { lstat, mkdir, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
-import { type TarEntry, TarListing, type TarSummary } from '../../core/archive/tar-listing.ts';
+import type { TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault } from '../../core/fault.ts';
 import type {
   PayloadFacts,
@@ -22,13 +20,15 @@ import { clientEnvironment, type Environment, findHost } from '../compose/host.t
 import { ProcessError, type Programs } from '../process/run.ts';
 import { diskAt } from './disk.ts';
 import { openEngineArchive } from './engine-archive.ts';
+import { locateFolder, resolveWithin } from './folder-location.ts';
 import { openHelperContainer } from './helper-container.ts';
 import { engineFolder, openHostPath } from './host-path.ts';
 import { STALL_MS, within } from './stall.ts';
 import { sweepHelpers } from './sweep-helpers.ts';
+import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
 import { openVolumes } from './volumes.ts';
 import { nameOf, type Place, type Way } from './way.ts';
-import { compressed, decompressed, tooLarge } from './zstd-stream.ts';
+import { compressed } from './zstd-stream.ts';
 
 export interface PayloadsOptions {
   /** The Docker engine's address, in the format of DOCKER_HOST. */
@@ -308,83 +308,6 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   };
 }
 
-/** Returns the uncompressed tar, limited to the size that the manifest records. */
-function decodeBlob(
-  blob: AsyncIterable<Uint8Array>,
-  { format = 'tar+zstd', plainBytes }: WritePayloadOptions['expected'],
-): AsyncIterable<Buffer> {
-  return format === 'tar' ? limitSize(blob, plainBytes) : decompressed(blob, plainBytes);
-}
-
-async function* limitSize(plain: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
-  let sizeBytes = 0;
-  for await (const chunk of plain) {
-    sizeBytes += chunk.length;
-    if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
-    yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-  }
-}
-
-/** Computes the digest, size and listing of an uncompressed tar stream. */
-class TarMeter {
-  readonly #listing: TarListing;
-  readonly #hash = createHash('sha256');
-  #sizeBytes = 0;
-
-  constructor(options: ConstructorParameters<typeof TarListing>[0]) {
-    this.#listing = new TarListing(options);
-  }
-
-  /** Yields each chunk only after the listing has accepted it. */
-  async *through(plain: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-    for await (const chunk of plain) {
-      this.#listing.write(chunk);
-      this.#hash.update(chunk);
-      this.#sizeBytes += chunk.length;
-      yield chunk;
-    }
-  }
-
-  end(): { summary: TarSummary; plainDigest: string; plainBytes: number } {
-    return { summary: this.#listing.end(), plainDigest: this.#hash.digest('hex'), plainBytes: this.#sizeBytes };
-  }
-}
-
-/** Symlinks in a project folder must stay inside it, because Compose follows them on the host. */
-function createEntryValidator(target: PayloadTarget): (entry: TarEntry) => void {
-  const check = new EntryCheck({ ...ENTRY_LIMITS, symlinks: target.kind === 'volume' ? 'leaf' : 'inside' });
-  return (entry) => {
-    const violation = check.add(entry);
-    if (violation === null) return;
-    throw new Fault('PAYLOAD_HOSTILE', `the archive contains an unsafe entry: ${violation.summary}`, {
-      data: { rule: violation.code, path: violation.path },
-    });
-  };
-}
-
-/** Fails the backup on an entry that a restore would reject, instead of producing an unusable archive. */
-function assertRestorable(entry: TarEntry, source: PayloadSource): void {
-  const { path, type } = entry;
-  const { kind } = source;
-  const sourceName = kind === 'volume' ? `the volume ${source.name}` : source.path;
-  const reject = (description: string, alternatives = ''): never => {
-    const exclude = 'add it to `backup.exclude` of the stack';
-    throw new Fault(
-      'PAYLOAD_FAILED',
-      `cannot back up ${sourceName}: ${path} is ${description}, which cannot be restored; ${alternatives}${exclude}`,
-      {
-        data: { path },
-      },
-    );
-  };
-  if (type === 'character-device' || type === 'block-device') reject('a device node');
-  if (kind === 'folder' && leavesTree(entry))
-    reject(
-      'a symlink that points outside the folder',
-      'keep the data in a volume, point the link inside the folder, or ',
-    );
-}
-
 function listEngineApiLosses({ holds }: TarSummary): string[] {
   return [
     ...(holds.setuid ? ['setuid and setgid bits of files'] : []),
@@ -394,33 +317,6 @@ function listEngineApiLosses({ holds }: TarSummary): string[] {
 
 const normalizeRoot = (root: PayloadRecord['root']) =>
   root === null ? null : { uid: root.uid, gid: root.gid, mode: root.mode };
-
-/** Resolves an existing folder, which must not be a symlink and must be inside `within`. */
-async function locateFolder(path: string, within: string): Promise<Place> {
-  const missingFault = (problem: string) =>
-    new Fault('PAYLOAD_MISSING', `the folder ${path} ${problem}`, { data: { path } });
-  const stats = await lstat(path).catch(() => null);
-  if (stats === null) throw missingFault('does not exist');
-  if (!stats.isDirectory()) throw missingFault('is not a directory');
-  const realPath = await resolveWithin(path, within);
-  return { kind: 'folder', path: realPath };
-}
-
-async function resolveWithin(path: string, within: string): Promise<string> {
-  const parent = await realpath(dirname(path)).catch(() => null);
-  const root = await realpath(within).catch(() => null);
-  if (parent === null || root === null) {
-    throw new Fault('PAYLOAD_MISSING', `the parent directory of ${path} does not exist or is not accessible`, {
-      data: { path },
-    });
-  }
-  const realPath = join(parent, basename(path));
-  const relativePath = relative(root, realPath);
-  if (relativePath === '' || relativePath === '..' || relativePath.startsWith(`..${sep}`)) {
-    throw new Fault('PAYLOAD_FAILED', `the folder ${path} is outside ${within}`, { data: { path } });
-  }
-  return realPath;
-}
 
 async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   for await (const chunk of source) {

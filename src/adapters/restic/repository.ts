@@ -2,17 +2,17 @@
 // checked against the manifest's digest. Writes are refused if the repository's ID has changed, and only snapshots with
 // a cleanup record are ever removed.
 import { createHash } from 'node:crypto';
-import { readFileSync, type Stats, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { BlobRef } from '../../core/archive/manifest.ts';
 import type { InRepository } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
-import { parseDotenv } from '../../core/spec/dotenv.ts';
 import type { BlobRepository, BlobWriter, PutBlob } from '../../ports/blob-repository.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { type HeldLock, tryLock } from '../archive/store-lock.ts';
-import { cancelled, type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
+import { checkPrivateFile, readEnvironment } from './credential-files.ts';
+import { resticCancelledFault } from './output.ts';
+import { type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
 import { Traces } from './traces.ts';
 
 export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environment'> {
@@ -37,7 +37,6 @@ const POLL_MS = 200;
 /** restic renews its locks every 5 minutes and treats them as stale after 30. */
 const STALE_LOCK_MS = 30 * 60_000;
 const MAX_PASSWORD_BYTES = 4 * 1024;
-const MAX_ENVIRONMENT_BYTES = 64 * 1024;
 
 export class ResticRepository implements BlobRepository {
   readonly #options: ResticRepositoryOptions;
@@ -226,7 +225,7 @@ export class ResticRepository implements BlobRepository {
     const endMs = performance.now() + timeoutMs;
     try {
       for (;;) {
-        if (signal.aborted) throw cancelled(signal);
+        if (signal.aborted) throw resticCancelledFault(signal);
         const lock = tryLock(this.#records.lockPath());
         if (lock !== null) return lock;
         if (performance.now() > endMs)
@@ -296,44 +295,6 @@ export class ResticRepository implements BlobRepository {
       { data: { hostname: blocking.hostname, pid: blocking.pid } },
     );
   }
-}
-
-/** Checks, without reading the file, for insecure permissions and for problems that restic would report obscurely. */
-function checkPrivateFile(path: string, description: string, maxBytes: number): void {
-  const fileFault = (problem: string) =>
-    new Fault('REPOSITORY_REFUSED', `${description} ${path} ${problem}`, { data: { path } });
-  let stats: Stats;
-  try {
-    stats = statSync(path);
-  } catch (error) {
-    throw fileFault(`cannot be accessed: ${(error as NodeJS.ErrnoException).code}`);
-  }
-  if (!stats.isFile()) throw fileFault('is not a regular file');
-  if (stats.size === 0) throw fileFault('is empty');
-  if (stats.size > maxBytes) throw fileFault(`is larger than ${maxBytes} bytes`);
-  if ((stats.mode & 0o077) !== 0)
-    throw fileFault(`is accessible to other users (mode ${(stats.mode & 0o777).toString(8)}); run chmod 600 on it`);
-}
-
-/** Only storage backend variables are allowed, so that the file cannot change restic's own behaviour. */
-const BACKEND_NAME = /^(?:AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE|RESTIC_REST)_[A-Z0-9_]+$/;
-
-function readEnvironment(path: string, redactor: { add(value: string): void }): Readonly<Record<string, string>> {
-  const description = 'the restic environment file';
-  checkPrivateFile(path, description, MAX_ENVIRONMENT_BYTES);
-  const values = parseDotenv(readFileSync(path, 'utf8'));
-  for (const [name, value] of Object.entries(values)) {
-    if (!BACKEND_NAME.test(name))
-      throw new Fault(
-        'REPOSITORY_REFUSED',
-        `${description} ${path} sets ${name}, which is not a storage backend variable`,
-        {
-          data: { path, name },
-        },
-      );
-    redactor.add(value);
-  }
-  return values;
 }
 
 const formatRunTag = (runId: string): string => `run=${runId}`;

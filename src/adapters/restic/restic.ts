@@ -2,9 +2,21 @@
 // success, and restic's own statistics are not relied on. restic reads the password file itself, so the password never
 // enters this process.
 import { hostname as hostName } from 'node:os';
-import type { Readable, Writable } from 'node:stream';
+import type { Writable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
-import { cleanEnvironment, ProcessError, type Programs, type StreamedChild } from '../process/run.ts';
+import { cleanEnvironment, type Programs, type StreamedChild } from '../process/run.ts';
+import {
+  DAMAGED,
+  extractLastErrors,
+  getField,
+  LOCKED,
+  mapProcessError,
+  NO_REPOSITORY,
+  NO_SPACE,
+  readOutput,
+  resticCancelledFault,
+  WRONG_PASSWORD,
+} from './output.ts';
 
 export const RESTIC_WANTED = [0, 18] as const;
 /** Every snapshot contains exactly this file. */
@@ -187,11 +199,11 @@ export class Restic {
         if (!child.stdin.write(chunk))
           await this.#withStallTimeout(child, waitForDrain(child.stdin), 'accepted no data');
       }
-      if (signal.aborted) throw cancelled(signal);
+      if (signal.aborted) throw resticCancelledFault(signal);
       child.stdin.end();
       const { exitCode } = await this.#withStallTimeout(child, child.exited, 'did not exit');
       hasExited = true;
-      if (signal.aborted) throw cancelled(signal);
+      if (signal.aborted) throw resticCancelledFault(signal);
       const result = { exitCode, stdout: await output, stderr: child.stderr() };
       this.#assertSuccess(result, 'cannot store the payload in restic');
       const summary = this.#parseJsonLines(result.stdout).find(
@@ -221,7 +233,7 @@ export class Restic {
       }
       const { exitCode } = await this.#withStallTimeout(child, child.exited, 'did not exit');
       hasExited = true;
-      if (signal?.aborted) throw cancelled(signal);
+      if (signal?.aborted) throw resticCancelledFault(signal);
       this.#assertSuccess({ exitCode, stdout: '', stderr: child.stderr() }, `cannot read restic snapshot ${snapshot}`);
     } finally {
       if (!hasExited) await child.kill();
@@ -374,52 +386,9 @@ export class Restic {
   }
 }
 
-const NO_REPOSITORY = 10;
-const LOCKED = 11;
-const WRONG_PASSWORD = 12;
-const NO_SPACE = /no space left on device|disk quota exceeded/i;
-/** Matches restic's messages for corrupted or lost data, but not those for an unreachable backend. */
-const DAMAGED =
-  /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data/i;
-
 function requireSnapshotId(id: string): string {
   if (!ID.test(id)) throw new Error(`invalid snapshot ID ${JSON.stringify(id)}: expected 64 hex digits`);
   return id;
-}
-
-const getField = (value: unknown, name: string): unknown =>
-  typeof value === 'object' && value !== null ? (value as Record<string, unknown>)[name] : undefined;
-
-const extractLastErrors = (stderr: string): string[] =>
-  stderr
-    .split('\n')
-    .map(extractMessage)
-    .filter((line) => line !== '')
-    .slice(-3)
-    .map((line) => line.slice(0, 300));
-
-/** Extracts the message from a line of stderr, which is JSON when restic runs with `--json`. */
-function extractMessage(line: string): string {
-  if (!line.startsWith('{')) return line.trim();
-  try {
-    const value: unknown = JSON.parse(line);
-    const message = getField(getField(value, 'error'), 'message') ?? getField(value, 'message');
-    return typeof message === 'string' ? message.trim() : line;
-  } catch {
-    return line;
-  }
-}
-
-export const cancelled = (signal: AbortSignal): Fault =>
-  new Fault('CANCELLED', 'the restic command was cancelled', { cause: signal.reason });
-
-function mapProcessError(error: unknown): unknown {
-  if (!(error instanceof ProcessError)) return error;
-  if (error.kind === 'missing' || error.kind === 'refused')
-    return new Fault('RESTIC_UNFIT', `cannot start restic: ${error.message}`, { cause: error });
-  if (error.kind === 'cancelled') return new Fault('CANCELLED', 'the restic command was cancelled', { cause: error });
-  const errorLines = extractLastErrors(error.stderr);
-  return new Fault('ARCHIVE_FAILED', [error.message, ...errorLines].join('; '), { cause: error });
 }
 
 /** Resolves when the stream accepts more input or has closed. */
@@ -432,19 +401,4 @@ function waitForDrain(stdin: Writable): Promise<void> {
     };
     stdin.on('drain', finish).on('close', finish);
   });
-}
-
-/** Reads stdout to its end and discards everything beyond `maxBytes`. Truncated output later fails to parse. */
-async function readOutput(stdout: Readable, maxBytes: number): Promise<string> {
-  const chunks: Buffer[] = [];
-  let sizeBytes = 0;
-  try {
-    for await (const chunk of stdout as AsyncIterable<Buffer>) {
-      sizeBytes += chunk.length;
-      if (sizeBytes <= maxBytes) chunks.push(chunk);
-    }
-  } catch {
-    // The caller reports the failure from restic's exit code.
-  }
-  return Buffer.concat(chunks).toString('utf8');
 }

@@ -1,0 +1,84 @@
+// Measures the tar stream of a payload, and rejects unsafe entries and excess data.
+import { createHash } from 'node:crypto';
+import { ENTRY_LIMITS, EntryCheck, leavesTree } from '../../core/archive/entry-check.ts';
+import { type TarEntry, TarListing, type TarSummary } from '../../core/archive/tar-listing.ts';
+import { Fault } from '../../core/fault.ts';
+import type { PayloadSource, PayloadTarget, WritePayloadOptions } from '../../ports/payloads.ts';
+import { decompressed, tooLarge } from './zstd-stream.ts';
+
+/** Returns the uncompressed tar, limited to the size that the manifest records. */
+export function decodeBlob(
+  blob: AsyncIterable<Uint8Array>,
+  { format = 'tar+zstd', plainBytes }: WritePayloadOptions['expected'],
+): AsyncIterable<Buffer> {
+  return format === 'tar' ? limitSize(blob, plainBytes) : decompressed(blob, plainBytes);
+}
+
+async function* limitSize(plain: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
+  let sizeBytes = 0;
+  for await (const chunk of plain) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
+    yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
+  }
+}
+
+/** Computes the digest, size and listing of an uncompressed tar stream. */
+export class TarMeter {
+  readonly #listing: TarListing;
+  readonly #hash = createHash('sha256');
+  #sizeBytes = 0;
+
+  constructor(options: ConstructorParameters<typeof TarListing>[0]) {
+    this.#listing = new TarListing(options);
+  }
+
+  /** Yields each chunk only after the listing has accepted it. */
+  async *through(plain: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    for await (const chunk of plain) {
+      this.#listing.write(chunk);
+      this.#hash.update(chunk);
+      this.#sizeBytes += chunk.length;
+      yield chunk;
+    }
+  }
+
+  end(): { summary: TarSummary; plainDigest: string; plainBytes: number } {
+    return { summary: this.#listing.end(), plainDigest: this.#hash.digest('hex'), plainBytes: this.#sizeBytes };
+  }
+}
+
+/** Symlinks in a project folder must stay inside it, because Compose follows them on the host. */
+export function createEntryValidator(target: PayloadTarget): (entry: TarEntry) => void {
+  const check = new EntryCheck({ ...ENTRY_LIMITS, symlinks: target.kind === 'volume' ? 'leaf' : 'inside' });
+  return (entry) => {
+    const violation = check.add(entry);
+    if (violation === null) return;
+    throw new Fault('PAYLOAD_HOSTILE', `the archive contains an unsafe entry: ${violation.summary}`, {
+      data: { rule: violation.code, path: violation.path },
+    });
+  };
+}
+
+/** Fails the backup on an entry that a restore would reject, instead of producing an unusable archive. */
+export function assertRestorable(entry: TarEntry, source: PayloadSource): void {
+  const { path, type } = entry;
+  const { kind } = source;
+  const sourceName = kind === 'volume' ? `the volume ${source.name}` : source.path;
+  const reject = (description: string, alternatives = ''): never => {
+    const exclude = 'add it to `backup.exclude` of the stack';
+    throw new Fault(
+      'PAYLOAD_FAILED',
+      `cannot back up ${sourceName}: ${path} is ${description}, which cannot be restored; ${alternatives}${exclude}`,
+      {
+        data: { path },
+      },
+    );
+  };
+  if (type === 'character-device' || type === 'block-device') reject('a device node');
+  if (kind === 'folder' && leavesTree(entry))
+    reject(
+      'a symlink that points outside the folder',
+      'keep the data in a volume, point the link inside the folder, or ',
+    );
+}

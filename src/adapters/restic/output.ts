@@ -1,0 +1,62 @@
+// Reads restic's output and interprets its exit codes and error messages.
+import type { Readable } from 'node:stream';
+import { Fault } from '../../core/fault.ts';
+import { ProcessError } from '../process/run.ts';
+
+export const NO_REPOSITORY = 10;
+export const LOCKED = 11;
+export const WRONG_PASSWORD = 12;
+export const NO_SPACE = /no space left on device|disk quota exceeded/i;
+/** Matches restic's messages for corrupted or lost data, but not those for an unreachable backend. */
+export const DAMAGED =
+  /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data/i;
+
+export const getField = (value: unknown, name: string): unknown =>
+  typeof value === 'object' && value !== null ? (value as Record<string, unknown>)[name] : undefined;
+
+export const extractLastErrors = (stderr: string): string[] =>
+  stderr
+    .split('\n')
+    .map(extractMessage)
+    .filter((line) => line !== '')
+    .slice(-3)
+    .map((line) => line.slice(0, 300));
+
+/** Extracts the message from a line of stderr, which is JSON when restic runs with `--json`. */
+function extractMessage(line: string): string {
+  if (!line.startsWith('{')) return line.trim();
+  try {
+    const value: unknown = JSON.parse(line);
+    const message = getField(getField(value, 'error'), 'message') ?? getField(value, 'message');
+    return typeof message === 'string' ? message.trim() : line;
+  } catch {
+    return line;
+  }
+}
+
+export const resticCancelledFault = (signal: AbortSignal): Fault =>
+  new Fault('CANCELLED', 'the restic command was cancelled', { cause: signal.reason });
+
+export function mapProcessError(error: unknown): unknown {
+  if (!(error instanceof ProcessError)) return error;
+  if (error.kind === 'missing' || error.kind === 'refused')
+    return new Fault('RESTIC_UNFIT', `cannot start restic: ${error.message}`, { cause: error });
+  if (error.kind === 'cancelled') return new Fault('CANCELLED', 'the restic command was cancelled', { cause: error });
+  const errorLines = extractLastErrors(error.stderr);
+  return new Fault('ARCHIVE_FAILED', [error.message, ...errorLines].join('; '), { cause: error });
+}
+
+/** Reads stdout to its end and discards everything beyond `maxBytes`. Truncated output later fails to parse. */
+export async function readOutput(stdout: Readable, maxBytes: number): Promise<string> {
+  const chunks: Buffer[] = [];
+  let sizeBytes = 0;
+  try {
+    for await (const chunk of stdout as AsyncIterable<Buffer>) {
+      sizeBytes += chunk.length;
+      if (sizeBytes <= maxBytes) chunks.push(chunk);
+    }
+  } catch {
+    // The caller reports the failure from restic's exit code.
+  }
+  return Buffer.concat(chunks).toString('utf8');
+}
