@@ -119,13 +119,13 @@ function createFilledVolume(name: string, tree: readonly MadeEntry[] = TREE): st
 
 const opened: Payloads[] = [];
 function payloads(
-  transport?: NonNullable<PayloadsOptions['ways']>[number],
+  transport?: NonNullable<PayloadsOptions['transports']>[number],
   more: Partial<PayloadsOptions> = {},
 ): Payloads {
   const adapter = openPayloads({
     programs: { run, spawnStream },
     helperImage: IMAGE,
-    ...(transport === undefined ? {} : { ways: [transport] }),
+    ...(transport === undefined ? {} : { transports: [transport] }),
     ...more,
   });
   opened.push(adapter);

@@ -177,7 +177,7 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
   it('allows one writer at a time', async () => {
     setUp();
     const first = await open().open(signal);
-    expect(await saidOf(open({ turnMs: 50 }).open(signal))).toMatch(/^LOCK_HELD/);
+    expect(await saidOf(open({ lockTimeoutMs: 50 }).open(signal))).toMatch(/^LOCK_HELD/);
     const waiting = new AbortController();
     const second = open().open(waiting.signal);
     await sleep(1_500);
@@ -190,7 +190,7 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
 
 describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
   it.each([
-    ['is not there', null, /^RESTIC_UNFIT cannot start restic.*absent/],
+    ['is not there', null, /^RESTIC_UNFIT .*absent: program not found/],
     ['is 0.14', 'echo "restic 0.14.0 compiled with go1.19.8 on linux/amd64"', /^RESTIC_UNFIT restic 0\.14 is too old/],
     ['is 0.9', 'echo "restic 0.9.6 compiled"', /^RESTIC_UNFIT restic 0\.9 is too old/],
     ['prints no version', 'echo hello', /^RESTIC_UNFIT/],
@@ -351,7 +351,7 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
   });
 
   it.each([
-    ['ends with 3 although it names a snapshot', 'restic "$@"; exit 3', /^ARCHIVE_FAILED .*exit code 3/],
+    ['ends with 3 although it names a snapshot', 'restic "$@"; exit 3', /^ARCHIVE_FAILED .*code 3/],
     ['reads only part of its input and reports success', 'head -c 1000 | restic "$@"', /^ARCHIVE_FAILED .*has 1000$/],
     [
       'names a snapshot that is not there',

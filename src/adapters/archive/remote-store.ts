@@ -43,13 +43,13 @@ export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
   readonly patience?: Patience;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
-  readonly holdsElsewhere?: (place: InRepository) => Promise<boolean>;
+  readonly holdsElsewhere?: (location: InRepository) => Promise<boolean>;
 }
 
 export class RemoteStore implements ArchiveStore {
   readonly #objects: RemoteObjects;
   readonly #retry: Patience;
-  readonly #isInRepository: (place: InRepository) => Promise<boolean>;
+  readonly #isInRepository: (location: InRepository) => Promise<boolean>;
   readonly #markers: RemoteMarkers;
   readonly #retainedBlobs = new Set<string>();
   readonly #summaries = new Map<string, { readonly version: string; readonly listed: Listed }>();
@@ -58,10 +58,10 @@ export class RemoteStore implements ArchiveStore {
   /** This instance's running garbage collection. It ignores the instance's own marker, so local writes wait for it. */
   #collecting: Promise<void> | null = null;
 
-  constructor({ objects, patience = PATIENCE, holdsElsewhere }: RemoteStoreOptions) {
+  constructor({ objects, patience: retry = PATIENCE, holdsElsewhere }: RemoteStoreOptions) {
     this.#objects = objects;
     this.#markers = new RemoteMarkers(objects);
-    this.#retry = patience;
+    this.#retry = retry;
     this.#isInRepository = holdsElsewhere ?? (async () => false);
   }
 

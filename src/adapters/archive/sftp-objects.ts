@@ -47,12 +47,12 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   readonly #maxKeys: number;
   readonly #folders = new Map<string, Promise<void>>();
 
-  constructor({ place, patience = PATIENCE, maxKeys = MOST_KEYS }: SftpObjectsOptions) {
-    this.#root = place.path;
+  constructor({ place: config, patience: retry = PATIENCE, maxKeys = MOST_KEYS }: SftpObjectsOptions) {
+    this.#root = config.path;
     this.#maxKeys = maxKeys;
-    this.#retry = patience;
-    this.#connection = new SftpLink(place, patience.deadlineMs);
-    this.place = `sftp://${place.host}:${place.port}/${place.path.replace(/^\//, '')}`;
+    this.#retry = retry;
+    this.#connection = new SftpLink(config, retry.deadlineMs);
+    this.place = `sftp://${config.host}:${config.port}/${config.path.replace(/^\//, '')}`;
   }
 
   async read(key: string, maxBytes: number): Promise<Uint8Array | null> {

@@ -86,7 +86,7 @@ export function openEngineArchive(options: {
       if (excludes) return 'the Docker archive API cannot exclude files';
       return (await selectImage(signal)) === null ? 'the Docker engine has no image for a helper container' : null;
     },
-    async *read(location, { signal, onNotCaptured, onStill }) {
+    async *read(location, { signal, onNotCaptured, onStill: onStall }) {
       const { id } = await createContainer(location, signal);
       let hasFailed = false;
       try {
@@ -97,7 +97,7 @@ export function openEngineArchive(options: {
           signal,
         });
         try {
-          yield* moving(response as AsyncIterable<Buffer>, stallMs, `reading ${nameOf(location)}`, onStill);
+          yield* moving(response as AsyncIterable<Buffer>, stallMs, `reading ${nameOf(location)}`, onStall);
           if (!response.complete) throw new Error('the response was truncated');
         } catch (cause) {
           if (signal.aborted) throw aborted(signal);
@@ -125,7 +125,7 @@ export function openEngineArchive(options: {
         // Use the docker CLI, because ApiClient cannot stream a request body of unknown length.
         const args = ['cp', '--quiet', '-', `${id}:${MOUNT_POINT}`];
         const child = await programs.spawnStream({ program: 'docker', args, cwd: '/', env, signal });
-        await writeTar(child, tar, { signal, what: nameOf(location), folder: folderOf(location), stallMs });
+        await writeTar(child, tar, { signal, displayName: nameOf(location), folder: folderOf(location), stallMs });
       } catch (error) {
         hasFailed = true;
         throw error;

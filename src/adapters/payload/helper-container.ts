@@ -118,7 +118,7 @@ export function openHelperContainer(options: {
       const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
       return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
     },
-    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill }) {
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill: onStall }) {
       const name = newName();
       let hasFailed = false;
       try {
@@ -127,7 +127,14 @@ export function openHelperContainer(options: {
           [...buildRunArguments(name, location, 'read', READ_CAPABILITIES), ...create],
           signal,
         );
-        yield* readTar(helper, { signal, allowChanging, what: nameOf(location), stallMs, onNotCaptured, onStill });
+        yield* readTar(helper, {
+          signal,
+          allowChanging,
+          displayName: nameOf(location),
+          stallMs,
+          onNotCaptured,
+          onStill: onStall,
+        });
       } catch (error) {
         hasFailed = true;
         throw mapDockerError(error);
@@ -142,7 +149,7 @@ export function openHelperContainer(options: {
       try {
         const extract = extractArguments(MOUNT_POINT);
         const helper = await start([...buildRunArguments(name, location, 'write', capabilities), ...extract], signal);
-        await writeTar(helper, tar, { signal, what: nameOf(location), folder: folderOf(location), stallMs });
+        await writeTar(helper, tar, { signal, displayName: nameOf(location), folder: folderOf(location), stallMs });
       } catch (error) {
         hasFailed = true;
         throw mapDockerError(error);

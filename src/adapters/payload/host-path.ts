@@ -71,15 +71,22 @@ export function openHostPath(options: {
       if (!stats?.isDirectory()) return `${folderOf(location)} is not an accessible directory`;
       return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
     },
-    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill }) {
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill: onStall }) {
       const child = await programs.spawnStream(tarCommand(createArguments(folderOf(location), exclude), signal));
-      yield* readTar(child, { signal, allowChanging, what: nameOf(location), stallMs, onNotCaptured, onStill });
+      yield* readTar(child, {
+        signal,
+        allowChanging,
+        displayName: nameOf(location),
+        stallMs,
+        onNotCaptured,
+        onStill: onStall,
+      });
     },
     async write(location, tar, { signal }) {
       const folder = folderOf(location);
       await access(folder);
       const child = await programs.spawnStream(tarCommand(extractArguments(folder), signal));
-      await writeTar(child, tar, { signal, what: nameOf(location), folder, stallMs });
+      await writeTar(child, tar, { signal, displayName: nameOf(location), folder, stallMs });
       // The caller may delete the original after switching to this copy, so the copy must be on disk first.
       const synced = await programs.run({
         program: 'sync',
@@ -91,7 +98,7 @@ export function openHostPath(options: {
       });
       if (synced.exitCode !== 0) {
         // A file system with delayed allocation may report a full disk only on sync.
-        if (isOfRoom(synced.stderr)) throw noRoom({ what: nameOf(location), folder }, synced.stderr.trim());
+        if (isOfRoom(synced.stderr)) throw noRoom({ displayName: nameOf(location), folder }, synced.stderr.trim());
         throw new Fault('PAYLOAD_FAILED', `cannot sync ${nameOf(location)} to disk: ${synced.stderr}`);
       }
     },

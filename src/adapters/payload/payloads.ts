@@ -40,7 +40,7 @@ export interface PayloadsOptions {
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner?: string;
   /** The transports to try, in order. */
-  readonly ways?: readonly Exclude<PayloadRecord['way'], 'memory'>[];
+  readonly transports?: readonly Exclude<PayloadRecord['way'], 'memory'>[];
   readonly callMs?: number;
   /** How long a transfer may make no progress. Defaults to 15 minutes. */
   readonly stallMs?: number;
@@ -70,7 +70,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     'helper-container': openHelperContainer({ programs, client, env, image: helperImage, owner, stallMs }),
     'engine-api': openEngineArchive({ programs, client, env, image: helperImage, owner, stallMs }),
   };
-  const transports = (options.ways ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
+  const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
 
   async function selectTransport(
     location: Place,
@@ -93,35 +93,35 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const withFolderTimeout = <T>(checking: Promise<T>, path: string, onStall?: (message: string) => void): Promise<T> =>
     within(checking, stallMs, `checking the folder ${path}`, onStall);
 
-  async function locateVolume(name: string, signal: AbortSignal): Promise<{ place: Place; createdAt: string }> {
+  async function locateVolume(name: string, signal: AbortSignal): Promise<{ location: Place; createdAt: string }> {
     const volume = await volumes.find(name, signal);
     if (volume === null) {
       throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist`, { data: { volume: name } });
     }
     const { mountpoint, driver, driverOpts, createdAt } = volume;
     const liesAtMountpoint = driver === 'local' && driverOpts['device'] === undefined;
-    return { place: { kind: 'volume', name, mountpoint, liesAtMountpoint }, createdAt };
+    return { location: { kind: 'volume', name, mountpoint, liesAtMountpoint }, createdAt };
   }
 
   async function* readSourceTar(
     source: PayloadSource,
-    { signal, exclude = [], allowChanging = false, onStill }: ReadPayloadOptions,
-    state: { way: Way | null; readonly notCaptured: string[] },
+    { signal, exclude = [], allowChanging = false, onStill: onStall }: ReadPayloadOptions,
+    state: { transport: Way | null; readonly notCaptured: string[] },
   ): AsyncGenerator<Buffer> {
     const isVolume = source.kind === 'volume';
-    const { place, createdAt } = isVolume
+    const { location, createdAt } = isVolume
       ? await locateVolume(source.name, signal)
       : {
-          place: await withFolderTimeout(locateFolder(source.path, source.within), source.path, onStill),
+          location: await withFolderTimeout(locateFolder(source.path, source.within), source.path, onStall),
           createdAt: '',
         };
-    const transport = await selectTransport(place, exclude.length > 0, signal, onStill);
-    state.way = transport;
+    const transport = await selectTransport(location, exclude.length > 0, signal, onStall);
+    state.transport = transport;
     const onNotCaptured = (message: string): void => void state.notCaptured.push(message);
-    yield* transport.read(place, { signal, exclude, allowChanging, onNotCaptured, onStill });
+    yield* transport.read(location, { signal, exclude, allowChanging, onNotCaptured, onStill: onStall });
     // Docker creates a missing volume when a container mounts it, so the data may have come from a new, empty volume.
     if (isVolume && (await volumes.find(source.name, signal))?.createdAt !== createdAt) {
-      throw new Fault('PAYLOAD_MISSING', `${nameOf(place)} was removed while it was being read`);
+      throw new Fault('PAYLOAD_MISSING', `${nameOf(location)} was removed while it was being read`);
     }
   }
 
@@ -134,7 +134,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       let isSettled = false;
       try {
         if (signal.aborted) throw aborted(signal);
-        const state = { way: null as Way | null, notCaptured: [] as string[] };
+        const state = { transport: null as Way | null, notCaptured: [] as string[] };
         const meter = new TarMeter({ onEntry: (entry) => assertRestorable(entry, source) });
         const tar = meter.through(readSourceTar(source, readOptions, state));
         yield* readOptions.plain ? tar : compressed(tar);
@@ -145,7 +145,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           ...plain,
           entries: summary.entries,
           root: summary.root,
-          way: state.way!.kind,
+          way: state.transport!.kind,
           notCaptured: state.notCaptured,
         });
       } catch (error) {
@@ -225,7 +225,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       undo = await createTarget(target, signal);
       const location =
         target.kind === 'volume'
-          ? (await locateVolume(target.name, signal)).place
+          ? (await locateVolume(target.name, signal)).location
           : await withFolderTimeout(locateFolder(target.path, target.within), target.path);
       const transport = await selectTransport(location, false, signal);
       if ((await summarizeTarget(transport, location, signal)).summary.entries.count !== 1) {

@@ -51,7 +51,7 @@ export interface ReadTarOptions {
   readonly signal: AbortSignal;
   readonly allowChanging: boolean;
   /** The name of the volume or folder, for messages. */
-  readonly what: string;
+  readonly displayName: string;
   readonly stallMs: number;
   readonly onNotCaptured: (message: string) => void;
   /** Receives a warning when the transfer stalls, before it times out. */
@@ -66,7 +66,7 @@ export async function* readTar(child: StreamedChild, options: ReadTarOptions): A
   let hasExited = false;
   try {
     child.stdin.end();
-    const activity = `reading ${options.what}`;
+    const activity = `reading ${options.displayName}`;
     yield* moving(child.stdout as AsyncIterable<Buffer>, options.stallMs, activity, options.onStill);
     const { exitCode } = await within(child.exited, options.stallMs, activity, options.onStill);
     hasExited = true;
@@ -80,7 +80,7 @@ export async function* readTar(child: StreamedChild, options: ReadTarOptions): A
 export interface WriteTarOptions {
   readonly signal: AbortSignal;
   /** The name of the volume or folder, for messages. */
-  readonly what: string;
+  readonly displayName: string;
   /** The target's path on the host, which the error for a full disk names. */
   readonly folder: string;
   readonly stallMs: number;
@@ -92,7 +92,7 @@ export async function writeTar(
   bytes: AsyncIterable<Uint8Array>,
   options: WriteTarOptions,
 ): Promise<void> {
-  const activity = `writing ${options.what}`;
+  const activity = `writing ${options.displayName}`;
   let hasExited = false;
   child.stdout.resume();
   try {
@@ -118,9 +118,13 @@ export async function writeTar(
           exitCode,
           complaints: noSpaceLines.slice(0, 20),
         });
-      throw new Fault('PAYLOAD_FAILED', `cannot write ${options.what}: ${summarizeErrors(errorLines, exitCode)}`, {
-        data: { exitCode, complaints: errorLines.slice(0, 20) },
-      });
+      throw new Fault(
+        'PAYLOAD_FAILED',
+        `cannot write ${options.displayName}: ${summarizeErrors(errorLines, exitCode)}`,
+        {
+          data: { exitCode, complaints: errorLines.slice(0, 20) },
+        },
+      );
     }
   } finally {
     if (!hasExited) await leave(child.kill());
@@ -148,10 +152,11 @@ const NO_SPACE_PATTERNS = [/: (?:no space left on device|disk quota exceeded)\.?
 export const isOfRoom = (line: string): boolean => NO_SPACE_PATTERNS.some((pattern) => pattern.test(line.trimEnd()));
 
 export const noRoom = (
-  { what, folder }: Pick<WriteTarOptions, 'what' | 'folder'>,
+  { displayName, folder }: Pick<WriteTarOptions, 'displayName' | 'folder'>,
   detail: string,
   data: FaultData = {},
-): Fault => new Fault('PAYLOAD_NO_SPACE', `cannot write ${what}: no space left in ${folder}: ${detail}`, { data });
+): Fault =>
+  new Fault('PAYLOAD_NO_SPACE', `cannot write ${displayName}: no space left in ${folder}: ${detail}`, { data });
 
 const IGNORED_SOCKET = /^tar: (.*): socket ignored$/;
 const CHANGED = /^tar: (.*): file changed as we read it$/;
@@ -164,14 +169,18 @@ function checkReadResult(exitCode: number, stderr: string, options: ReadTarOptio
   const data = { exitCode, complaints: errorLines.slice(0, 20) };
   const isExpected = exitCode === 0 || (exitCode === 1 && changed.length > 0);
   if (!isExpected || unexpected.length > 0) {
-    throw new Fault('PAYLOAD_FAILED', `cannot read all of ${options.what}: ${summarizeErrors(unexpected, exitCode)}`, {
-      data,
-    });
+    throw new Fault(
+      'PAYLOAD_FAILED',
+      `cannot read all of ${options.displayName}: ${summarizeErrors(unexpected, exitCode)}`,
+      {
+        data,
+      },
+    );
   }
   if (changed.length > 0 && !options.allowChanging) {
     throw new Fault(
       'PAYLOAD_CHANGED',
-      `${options.what} changed while it was being read: ${summarizeErrors(changed, exitCode)}`,
+      `${options.displayName} changed while it was being read: ${summarizeErrors(changed, exitCode)}`,
       {
         data,
       },

@@ -27,7 +27,7 @@ export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environmen
   /**
    * How long a writer waits for the previous one. The default of 6 hours is safe because no service is quiesced yet.
    */
-  readonly turnMs?: number;
+  readonly lockTimeoutMs?: number;
 }
 
 const WRITE_LOCK_TIMEOUT_MS = 6 * 3600_000;
@@ -201,10 +201,10 @@ export class ResticRepository implements BlobRepository {
     access: 'append' | 'exclusive',
   ): Promise<{ lock: HeldLock; repository: string }> {
     await this.#checkPrerequisites(signal);
-    const { turnMs = WRITE_LOCK_TIMEOUT_MS } = this.#options;
+    const { lockTimeoutMs = WRITE_LOCK_TIMEOUT_MS } = this.#options;
     const lock = await this.#acquireWriterLock(
       signal,
-      access === 'exclusive' ? Math.min(turnMs, COLLECT_LOCK_TIMEOUT_MS) : turnMs,
+      access === 'exclusive' ? Math.min(lockTimeoutMs, COLLECT_LOCK_TIMEOUT_MS) : lockTimeoutMs,
     );
     try {
       const repository = await this.#ensureRepository(signal);

@@ -349,7 +349,7 @@ describe('reading a volume', () => {
   it('reports a stalled engine even if the helper cannot be removed', async () => {
     engine.add('data');
     engine.images = [{ Id: 'any' }];
-    const fault = await catchFault(read(payloads({ ways: ['engine-api'], stallMs: 300 }), 'data'));
+    const fault = await catchFault(read(payloads({ transports: ['engine-api'], stallMs: 300 }), 'data'));
     expect(fault).toMatchObject({ code: 'PAYLOAD_STALLED', message: expect.stringContaining('the volume data') });
     expect(engine.calls).toContain('DELETE /containers/helper');
   });
@@ -360,7 +360,7 @@ describe('reading a volume', () => {
       spawnStream,
       run: async () => ({ exitCode: 125, stdout: '', stderr: 'docker: the engine has no memory left' }) as never,
     };
-    const options = { ways: ['helper-container'], helperImage: 'helper', programs: refused } as const;
+    const options = { transports: ['helper-container'], helperImage: 'helper', programs: refused } as const;
     expect((await catchFault(read(payloads(options), 'data'))).message).toContain('the engine has no memory left');
     expect(engine.calls).toEqual([expect.stringContaining('DELETE /containers/windlass-payload-')]);
   });
@@ -382,7 +382,7 @@ describe('reading a volume', () => {
     const reading = payloads({ programs }).read({ kind: 'volume', name: 'data' }, { signal: never });
     const fault = await catchFault(collectPayload(reading));
     expect(fault.code).toBe(code);
-    expect(fault.message).toContain(stderr === '' ? 'exit code 137' : stderr);
+    expect(fault.message).toContain(stderr === '' ? 'code 137' : stderr);
     expect(await catchFault(reading.done)).toBe(fault);
   });
 
