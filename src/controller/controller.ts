@@ -17,10 +17,10 @@ import { inWindow } from '../core/status/window.ts';
 import type { Observer } from '../engine/observer.ts';
 import { archiveMaker } from '../operations/archive/backup.ts';
 import { disownDrills } from '../operations/archive/drill.ts';
-import { sweepKept } from '../operations/archive/retained-data.ts';
 import { stacksAtRest } from '../operations/archive/quiesce.ts';
 import { isRunningHere, resumeRestore } from '../operations/archive/restore.ts';
 import { type RestoreRecord, unfinishedRestores } from '../operations/archive/restore-record.ts';
+import { sweepKept } from '../operations/archive/retained-data.ts';
 import { livesByRequest } from '../operations/by-request.ts';
 import { deploy } from '../operations/deploy.ts';
 import { comingOf, type Judged, type Surveyed } from '../operations/evaluated-stack.ts';
@@ -170,9 +170,9 @@ export class Controller {
       onIdle: (key) => this.#dependencyGate.release(key),
       onError: (key, error) => this.#options.log(`error ${key}: ${this.#deps.redact(String(error))}`),
     });
-    const scheduled = {
+    const scheduled: Omit<BackupScheduleOptions, 'hint'> = {
       bench: this.#ctx,
-      say: (...args: Parameters<BackupScheduleOptions['say']>) => this.#emit(...args),
+      say: (...args) => this.#emit(...args),
       log: options.log,
       signal: AbortSignal.any([this.#stop.signal, this.#abort.signal]),
     };

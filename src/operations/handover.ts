@@ -29,7 +29,7 @@ export function successionsOf(
 ): readonly Succession[] {
   if (outgoing.length === 0) return [];
   const taken = indexPortClaims(index, (project) => project);
-  return outgoing.flatMap((predecessor) => {
+  return outgoing.flatMap((predecessor): Succession[] => {
     const names = new Set((index.containers.get(predecessor.project) ?? []).map((container) => container.name));
     for (const { name, resolved } of stacks) {
       for (const { port } of listDeclaredPorts(resolved.desired)) {

@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { deploy } from '../deploy.ts';
 import type { Judged } from '../evaluated-stack.ts';
-import { NONE_LEAVING } from '../ports-claimed.ts';
+import { type Leaving, NONE_LEAVING } from '../ports-claimed.ts';
 import type { Workbench } from '../workbench.ts';
 
 /** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
@@ -14,7 +14,7 @@ export async function judge(
   stopped: readonly Applied[] = [],
 ): Promise<Judged> {
   const snapshot = await ctx.reader.read(commit);
-  const leaving = { ...NONE_LEAVING, resting: stopped };
+  const leaving: Leaving = { ...NONE_LEAVING, resting: stopped };
   const [result] = await ctx.surveyor.survey([stack], snapshot, await ctx.look.fresh([stack]), leaving);
   if (result?.kind === 'judged') return result;
   if (result?.kind === 'refused') throw result.fault;
