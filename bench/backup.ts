@@ -2,13 +2,13 @@
 // volume and back, the same again unchanged, and how much memory it takes. The stack rests meanwhile, so both read the same bytes.
 import { spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Archives } from '../src/operations/archive/archives.ts';
+import { ArchiveCatalog } from '../src/operations/archive/archives.ts';
 import { backup } from '../src/operations/archive/backup.ts';
 import { planRestore } from '../src/operations/archive/plan-restore.ts';
 import { restore } from '../src/operations/archive/restore.ts';
 import { deploy } from '../src/operations/deploy.ts';
-import type { Judged } from '../src/operations/evaluated-stack.ts';
-import { Workbench } from '../src/operations/workbench.ts';
+import type { EvaluatedStack } from '../src/operations/evaluated-stack.ts';
+import { OperationContext } from '../src/operations/workbench.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 
@@ -51,13 +51,13 @@ volumes: { data: {} }
 `,
     });
     const house = await fleet.open(0);
-    const bench = new Workbench(house);
+    const bench = new OperationContext(house);
     await house.source.fetch();
     const at = await bench.reader.read(commit);
-    const judged = (await bench.survey([name], at, await bench.look.fresh([name]))).filter(
-      (one): one is Judged => one.kind === 'judged',
+    const judged = (await bench.evaluate([name], at, await bench.observer.observe([name]))).filter(
+      (one): one is EvaluatedStack => one.kind === 'judged',
     );
-    const { failures } = await deploy({ bench, judged, layers: [[name]], trigger: 'bench' });
+    const { failures } = await deploy({ ctx: bench, stacks: judged, layers: [[name]], trigger: 'bench' });
     if (failures.size > 0) throw [...failures.values()][0];
     docker('exec', `${name}-web-1`, 'sh', '-c', fill(mib / 4));
 
@@ -106,7 +106,7 @@ volumes: { data: {} }
       const { archive } = await backup(bench, name, { signal });
       const took = performance.now() - began;
       newest = archive;
-      const { manifest } = await new Archives(house).show(archive).then(({ read }) => read);
+      const { manifest } = await new ArchiveCatalog(house).show(archive).then(({ read }) => read);
       if ('payloads' in manifest) readBy = manifest.payloads.map((one) => one.way).join(', ');
       watch.abort();
       await watching;

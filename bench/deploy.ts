@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Controller } from '../src/controller/controller.ts';
 import { deploy } from '../src/operations/deploy.ts';
-import type { Judged } from '../src/operations/evaluated-stack.ts';
-import { Workbench } from '../src/operations/workbench.ts';
+import type { EvaluatedStack } from '../src/operations/evaluated-stack.ts';
+import { OperationContext } from '../src/operations/workbench.ts';
 import { BenchFleet, composeOf, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 
@@ -18,7 +18,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
   const peerDir = mkdtempSync(join(tmpdir(), 'wlt-bench-peer-'));
   try {
     const house = await fleet.open(0);
-    const bench = new Workbench(house);
+    const bench = new OperationContext(house);
     const name = fleet.names[0]!;
     const ours: number[] = [];
     const peers: number[] = [];
@@ -29,10 +29,10 @@ export async function benchDeploy(): Promise<readonly Row[]> {
       const began = performance.now();
       await house.source.fetch();
       const at = await bench.reader.read(commit);
-      const judged = (await bench.survey([name], at, await bench.look.fresh([name]))).filter(
-        (one): one is Judged => one.kind === 'judged',
+      const judged = (await bench.evaluate([name], at, await bench.observer.observe([name]))).filter(
+        (one): one is EvaluatedStack => one.kind === 'judged',
       );
-      const outcome = await deploy({ bench, judged, layers: [[name]], trigger: 'bench' });
+      const outcome = await deploy({ ctx: bench, stacks: judged, layers: [[name]], trigger: 'bench' });
       if (outcome.failures.size > 0) throw [...outcome.failures.values()][0];
       if (run > 0) ours.push(performance.now() - began);
       writeFileSync(join(peerDir, 'compose.yaml'), text);
@@ -59,7 +59,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
     let began = 0;
     let heard: (() => void) | null = null;
     const controller = new Controller({
-      house,
+      deps: house,
       pollMs: 3_600_000,
       intervalMs: 3_600_000,
       log: () => {},

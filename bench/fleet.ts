@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type OpenHouse, openHouse } from '../src/wire.ts';
+import { type OpenDependencies, openDependencies } from '../src/wire.ts';
 
 export const composeOf = (version = 1): string => `services:
   web: &base
@@ -18,7 +18,7 @@ export class BenchFleet {
   readonly dir = mkdtempSync(join(tmpdir(), 'wlt-bench-'));
   readonly repo = join(this.dir, 'fleet');
   readonly names: readonly string[];
-  house!: OpenHouse;
+  house!: OpenDependencies;
 
   constructor(size: number) {
     this.names = Array.from({ length: size }, (_, index) => `wlt-bench-${String(index).padStart(4, '0')}`);
@@ -42,8 +42,8 @@ export class BenchFleet {
     return git('rev-parse', 'HEAD').trim();
   }
 
-  async open(settleMs = 200): Promise<OpenHouse> {
-    this.house = await openHouse({
+  async open(settleMs = 200): Promise<OpenDependencies> {
+    this.house = await openDependencies({
       stateDir: join(this.dir, 'state'),
       source: { name: 'bench', url: this.repo, ref: 'main' },
       settleMs,

@@ -14,7 +14,7 @@ export async function benchHeal(): Promise<readonly Row[]> {
     let heard: (() => void) | null = null;
     const house = {
       ...opened,
-      runtime: new Proxy(opened.runtime, {
+      runtime: new Proxy(opened.engine, {
         get(target, key, receiver) {
           const value = Reflect.get(target, key, receiver);
           if (key !== 'start') return value;
@@ -29,7 +29,7 @@ export async function benchHeal(): Promise<readonly Row[]> {
         },
       }),
     };
-    const controller = new Controller({ house, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
+    const controller = new Controller({ deps: house, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
     await controller.start();
     const ready = (): boolean =>
       fleet.names.every((name) =>

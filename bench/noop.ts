@@ -1,10 +1,10 @@
 // The no-op reconcile: judge every stack from one look at the engine. Peer: `docker compose up -d` per stack, what a loop of scripts does.
 import { execFileSync } from 'node:child_process';
-import { openSimRuntime } from '../src/adapters/sim/runtime.ts';
+import { openSimContainerEngine } from '../src/adapters/sim/runtime.ts';
 import { SimWorld } from '../src/adapters/sim/world.ts';
 import { deploy } from '../src/operations/deploy.ts';
-import type { Judged } from '../src/operations/evaluated-stack.ts';
-import { needsWork, Workbench } from '../src/operations/workbench.ts';
+import type { EvaluatedStack } from '../src/operations/evaluated-stack.ts';
+import { needsWork, OperationContext } from '../src/operations/workbench.ts';
 import { BenchFleet } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 
@@ -15,20 +15,20 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
   const fleet = new BenchFleet(size);
   try {
     const opened = await fleet.open();
-    const house = real ? opened : { ...opened, runtime: openSimRuntime(new SimWorld({ clock: opened.clock })) };
-    const bench = new Workbench(house);
+    const house = real ? opened : { ...opened, runtime: openSimContainerEngine(new SimWorld({ clock: opened.clock })) };
+    const bench = new OperationContext(house);
     const at = await bench.reader.read(await house.source.fetch());
     const names = [...at.fleet.stacks.keys()];
-    const first = await bench.survey(names, at, await bench.look.fresh('all'));
-    const judged = first.filter((one): one is Judged => one.kind === 'judged');
+    const first = await bench.evaluate(names, at, await bench.observer.observe('all'));
+    const judged = first.filter((one): one is EvaluatedStack => one.kind === 'judged');
     if (judged.length !== size) throw new Error(`${judged.length} of ${size} stacks were judged`);
-    const outcome = await deploy({ bench, judged, layers: [names], trigger: 'bench' });
+    const outcome = await deploy({ ctx: bench, stacks: judged, layers: [names], trigger: 'bench' });
     if (outcome.failures.size > 0) throw new Error([...outcome.failures.values()][0]?.message);
 
-    const sweep = async (workbench: Workbench): Promise<number> => {
+    const sweep = async (workbench: OperationContext): Promise<number> => {
       const began = performance.now();
-      const index = await workbench.look.fresh('known');
-      const surveyed = await workbench.survey(names, at, index);
+      const index = await workbench.observer.observe('known');
+      const surveyed = await workbench.evaluate(names, at, index);
       const ms = performance.now() - began;
       const busy = surveyed.filter((one) => one.kind !== 'judged' || needsWork(one));
       if (busy.length > 0) throw new Error(`not a no-op: ${busy[0]?.name}`);
@@ -39,9 +39,9 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
 
     // Cold: nothing in memory, everything in the state store, as after a restart of the controller.
     const began = performance.now();
-    const cold = new Workbench(house);
+    const cold = new OperationContext(house);
     const again = await cold.reader.read(await house.source.fetch());
-    await cold.survey(names, again, await cold.look.fresh('all'));
+    await cold.evaluate(names, again, await cold.observer.observe('all'));
     const coldMs = performance.now() - began;
 
     const peerMs = real ? await composeLoop(fleet) : null;

@@ -1,12 +1,15 @@
 // Writes the published JSON Schemas from the kinds in core/spec; with --check only says which differ, and exits 1 then.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { KINDS, type Kind, schemaFile, schemaOf } from '../src/core/spec/kind.ts';
+import { getJsonSchema, getSchemaFileName, KINDS, type Kind } from '../src/core/spec/kind.ts';
 
 const folder = join(import.meta.dirname, '..', 'schemas');
 const isCheck = process.argv.includes('--check');
 const wanted = new Map(
-  (Object.keys(KINDS) as Kind[]).map((kind) => [schemaFile(kind), `${JSON.stringify(schemaOf(kind), null, 2)}\n`]),
+  (Object.keys(KINDS) as Kind[]).map((kind) => [
+    getSchemaFileName(kind),
+    `${JSON.stringify(getJsonSchema(kind), null, 2)}\n`,
+  ]),
 );
 
 mkdirSync(folder, { recursive: true });

@@ -3,7 +3,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Flags, Needs, Opened } from './cli/command.ts';
+import type { Flags, OpenedApp, RequiredResources } from './cli/command.ts';
 import type { SourceSpec } from './ports/source.ts';
 
 // Hide Node's warning that node:sqlite is experimental, because users cannot act on it.
@@ -48,8 +48,8 @@ async function main(): Promise<number> {
   const onSignal = (): void => {
     if (abort.signal.aborted) process.exit(1);
     if (drains && !stop.signal.aborted)
-      io.words('finishing the running steps; press Ctrl+C again to exit now. Run the same command again to continue');
-    else if (drains) io.words('exiting now; run the same command again to continue');
+      io.log('finishing the running steps; press Ctrl+C again to exit now. Run the same command again to continue');
+    else if (drains) io.log('exiting now; run the same command again to continue');
     const isSecond = stop.signal.aborted;
     stop.abort(new Fault('CANCELLED', 'stopped'));
     if (isSecond || !drains) forceShutdown();
@@ -59,18 +59,18 @@ async function main(): Promise<number> {
   const code = await runCli({
     io,
     argv,
-    rawObjects: async () => (await import('./adapters/git/raw-objects.ts')).rawObjectSource(),
-    clone: async () => (await import('./adapters/git/clone.ts')).cloneHere(),
+    rawObjects: async () => (await import('./adapters/git/raw-objects.ts')).createRawObjectSource(),
+    clone: async () => (await import('./adapters/git/clone.ts')).openCurrentClone(),
     checkout: async (folder) => (await import('./adapters/git/checkout.ts')).openCheckout(folder),
-    bundled: async () => (await import('./wire.ts')).bundledApps(),
+    bundled: async () => (await import('./wire.ts')).readBundledApps(),
     stop: stop.signal,
-    now: abort.signal,
+    forceStop: abort.signal,
     onCommand: (command) => {
       drains = command.drains ?? false;
       // The commands that drain are those that change containers.
-      checksPaths = drains || command.words[0] === 'doctor';
+      checksPaths = drains || command.path[0] === 'doctor';
     },
-    open: (flags, needs) => open(flags, needs, checksPaths, (line) => io.words(line)),
+    open: (flags, needs) => open(flags, needs, checksPaths, (line) => io.log(line)),
   });
   process.off('SIGINT', onSignal);
   process.off('SIGTERM', onSignal);
@@ -81,26 +81,34 @@ async function main(): Promise<number> {
  * Opens the repository and state directory that a command works on. Throws UsageError, or a Fault for an unusable state
  * directory.
  */
-async function open(flags: Flags, needs: Needs, checksPaths: boolean, warn: (line: string) => void): Promise<Opened> {
-  const [{ settingsOf }, { cloneAround }] = await Promise.all([
+async function open(
+  flags: Flags,
+  needs: RequiredResources,
+  checksPaths: boolean,
+  warn: (line: string) => void,
+): Promise<OpenedApp> {
+  const [{ loadSettings }, { findEnclosingClone }] = await Promise.all([
     import('./settings.ts'),
     import('./source-settings.ts'),
   ]);
   const detached = needs === 'scratch' || needs === 'snapshot';
   const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
-  let settings = await settingsOf(flags, { detached });
+  let settings = await loadSettings(flags, { detached });
   // A configured remote has no working tree, so --worktree means the checkout around us.
   const wantsCheckout = snapshot === 'worktree' && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
   if (detached && (settings.source === null || wantsCheckout))
-    settings = await settingsOf({ ...flags, source: cloneAround('.'), ref: flags['ref'] ?? 'HEAD' }, { detached });
-  const { source, unheard: unsupported, pollMs, intervalMs, ...configured } = settings;
+    settings = await loadSettings(
+      { ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' },
+      { detached },
+    );
+  const { source, unsupported, pollMs, intervalMs, ...configured } = settings;
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
-  const { NAME_A_SOURCE, NO_SOURCE, unnamedSource } = await import('./operations/unnamed-source.ts');
+  const { NO_SOURCE_HELP, NO_SOURCE, createUnconfiguredSource } = await import('./operations/unnamed-source.ts');
   if (source === null && needs !== 'state') {
     const { UsageError } = await import('./cli/command.ts');
-    throw new UsageError(`${NO_SOURCE}\n  help     ${NAME_A_SOURCE}`);
+    throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
   }
-  const [{ openHouse }, { Surface }, { SOURCE_KEY }] = await Promise.all([
+  const [{ openDependencies }, { App }, { SOURCE_KEY }] = await Promise.all([
     import('./wire.ts'),
     import('./surface.ts'),
     import('./operations/lineage.ts'),
@@ -117,13 +125,13 @@ async function open(flags: Flags, needs: Needs, checksPaths: boolean, warn: (lin
   };
   // This placeholder is never fetched. It allows opening the state, which records the real source.
   const placeholder: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
-  let deps = await openHouse({ ...options, source: source ?? placeholder });
+  let deps = await openDependencies({ ...options, source: source ?? placeholder });
   if (source === null) {
     const storedSource = deps.store.value(SOURCE_KEY) as SourceSpec | undefined;
     if (storedSource) {
       await deps.close();
-      deps = await openHouse({ ...options, source: storedSource });
-    } else deps = { ...deps, source: unnamedSource(placeholder.name) };
+      deps = await openDependencies({ ...options, source: storedSource });
+    } else deps = { ...deps, source: createUnconfiguredSource(placeholder.name) };
   }
   if (checksPaths)
     await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
@@ -133,7 +141,7 @@ async function open(flags: Flags, needs: Needs, checksPaths: boolean, warn: (lin
       throw error;
     });
   return {
-    surface: new Surface(deps),
+    app: new App(deps),
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
     async close() {

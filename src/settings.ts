@@ -3,12 +3,12 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag, UsageError } from './cli/command.ts';
-import { type SaidStore, type StorePlace, storePlaceOf } from './core/archive/store-place.ts';
+import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from './core/archive/store-place.ts';
 import type { Controller } from './core/spec/controller.ts';
 import { parseDuration } from './core/spec/duration.ts';
-import { problemOfWindow, type Window } from './core/status/window.ts';
+import { type DeployWindow, validateWindow } from './core/status/window.ts';
 import { resolveAddress, resolveSource } from './source-settings.ts';
-import type { ArchiveOptions, HouseOptions } from './wire.ts';
+import type { ArchiveOptions, DependencyOptions } from './wire.ts';
 
 const MAX_CONFIG_BYTES = 1024 * 1024;
 
@@ -21,17 +21,17 @@ export class InvalidConfig extends Error {
   }
 }
 
-export interface Said extends Omit<HouseOptions, 'source'> {
+export interface LoadedSettings extends Omit<DependencyOptions, 'source'> {
   /** Null if no source is configured. */
-  readonly source: HouseOptions['source'] | null;
+  readonly source: DependencyOptions['source'] | null;
   readonly pollMs?: number;
   readonly intervalMs?: number;
   /** The settings in windlass.yaml that this version does not support. */
-  readonly unheard: readonly string[];
+  readonly unsupported: readonly string[];
 }
 
 /** With `detached`, a local clone may have a detached HEAD, as is usual in CI. Throws UsageError or InvalidConfig. */
-export async function settingsOf(flags: Flags, { detached = false } = {}): Promise<Said> {
+export async function loadSettings(flags: Flags, { detached = false } = {}): Promise<LoadedSettings> {
   const config = await readConfigFile(textFlag(flags, 'config'));
   const declared = config?.sources?.[0];
   const sourceOverride = textFlag(flags, 'source') ?? (process.env['WINDLASS_SOURCE'] || undefined);
@@ -64,7 +64,7 @@ export async function settingsOf(flags: Flags, { detached = false } = {}): Promi
     ...parseVault(config),
     ...parseOverlay(flags, config),
     envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),
-    unheard: listUnsupported(config),
+    unsupported: listUnsupported(config),
   };
 }
 
@@ -85,14 +85,14 @@ async function readConfigFile(path: string | undefined): Promise<Controller | nu
   throw new InvalidConfig(checkText('Controller', basename(file), masked).diagnostics);
 }
 
-function parseOverlay(flags: Flags, config: Controller | null): Pick<HouseOptions, 'overlay'> {
+function parseOverlay(flags: Flags, config: Controller | null): Pick<DependencyOptions, 'overlay'> {
   const overlay = textFlag(flags, 'overlay') ?? (process.env['WINDLASS_OVERLAY'] || undefined) ?? config?.overlay;
   if (overlay === undefined) return {};
   if (overlay === '') throw new UsageError('--overlay is empty: name a directory, or `none` to stop using one');
   return { overlay: overlay === 'none' ? null : resolve(overlay) };
 }
 
-function parseArchives(config: Controller | null): Pick<HouseOptions, 'archives'> {
+function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {
   const { helperImage, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
   const place = parseStore(main, 'archives');
   const names = new Set<string>();
@@ -120,12 +120,12 @@ function parseArchives(config: Controller | null): Pick<HouseOptions, 'archives'
 }
 
 /** Like all paths in windlass.yaml, these are relative to the working directory. */
-function parseStore(store: SaidStore, field: string): StorePlace {
+function parseStore(store: ArchiveStoreConfig, field: string): StoreLocation {
   const paths = ['directory', 'caFile', 'credentialsFile', 'sshKeyFile', 'knownHostsFile'] as const;
   const absolute = Object.fromEntries(
     paths.flatMap((key) => (store[key] === undefined ? [] : [[key, resolve(store[key])]])),
   );
-  const place = storePlaceOf({ ...store, ...absolute }, field);
+  const place = parseStoreLocation({ ...store, ...absolute }, field);
   if ('error' in place) throw new UsageError(`windlass.yaml: ${place.error}`);
   if (field !== 'archives' && place.kind === 'dir' && place.directory === null)
     throw new UsageError(`windlass.yaml: ${field}.directory is missing: set it to the replica's folder`);
@@ -149,7 +149,7 @@ function parseRestic({
 const CLOCK_SKEW_MS = 5 * 60_000;
 const MAX_LIFETIME_MS = 30 * 24 * 3600_000;
 
-function parseTrust(config: Controller | null): Pick<HouseOptions, 'trust'> {
+function parseTrust(config: Controller | null): Pick<DependencyOptions, 'trust'> {
   const { trust } = config ?? {};
   if (!trust) return {};
   const { deploy = 'none', anchor, allowedSignersFile, keyringFile, revokedFile } = trust;
@@ -200,15 +200,17 @@ function listUnsupported(config: Controller | null): readonly string[] {
 function parseWindow(
   { allow, duration: length, timezone = 'UTC' }: NonNullable<NonNullable<Controller['reconcile']>['windows']>[number],
   index: number,
-): Window {
+): DeployWindow {
   const window = { allow, durationMs: parseOptionalDuration(length) ?? 0, timezone };
-  const problem = problemOfWindow(window);
+  const problem = validateWindow(window);
   if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${index}]: ${problem}`);
   return window;
 }
 
 /** The credentials apply only to the repository in windlass.yaml, and must never be sent to another. */
-function parseAccess(source: NonNullable<Controller['sources']>[number] | undefined): Pick<HouseOptions, 'access'> {
+function parseAccess(
+  source: NonNullable<Controller['sources']>[number] | undefined,
+): Pick<DependencyOptions, 'access'> {
   if (!source) return {};
   const { username } = source;
   const files = (['passwordFile', 'sshKeyFile', 'knownHostsFile', 'caFile'] as const).flatMap((key) =>
@@ -217,7 +219,7 @@ function parseAccess(source: NonNullable<Controller['sources']>[number] | undefi
   return { access: { ...(username === undefined ? {} : { username }), ...Object.fromEntries(files) } };
 }
 
-function parseNodes(config: Controller | null): NonNullable<HouseOptions['nodes']> {
+function parseNodes(config: Controller | null): NonNullable<DependencyOptions['nodes']> {
   return Object.fromEntries(
     Object.entries(config?.nodes ?? {}).map(([name, { id, ip, meshIp, internalIp, hostname }]) => [
       name,
@@ -228,7 +230,7 @@ function parseNodes(config: Controller | null): NonNullable<HouseOptions['nodes'
   );
 }
 
-function parseVault(config: Controller | null): Pick<HouseOptions, 'vault' | 'secrets'> {
+function parseVault(config: Controller | null): Pick<DependencyOptions, 'vault' | 'secrets'> {
   const { vault, secrets } = config ?? {};
   const { environment, directory } = secrets ?? {};
   const providers = secrets

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { UsageError } from './cli/command.ts';
-import type { HouseOptions } from './wire.ts';
+import type { DependencyOptions } from './wire.ts';
 
 /** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */
 export function resolveSource(
@@ -10,7 +10,7 @@ export function resolveSource(
   url: string,
   ref: string | undefined,
   detached: boolean,
-): HouseOptions['source'] {
+): DependencyOptions['source'] {
   if (ref === '') throw new UsageError('--ref is empty: name a branch or tag');
   if (ref !== 'HEAD') return { name, url, ref: ref ?? '' };
   const repository = url.startsWith('/') ? findGitDir(url) : null;
@@ -25,7 +25,7 @@ export function resolveSource(
 }
 
 /** Returns the root of the clone that contains a folder, or the folder itself if it is not in a clone. */
-export function cloneAround(folder: string): string {
+export function findEnclosingClone(folder: string): string {
   for (let directory = resolve(folder); ; directory = dirname(directory)) {
     if (existsSync(join(directory, '.git'))) return directory;
     if (dirname(directory) === directory) return resolve(folder);

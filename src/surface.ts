@@ -1,116 +1,125 @@
 // The application's use cases. They take plain input and return plain data, and never print or prompt.
 
 import { Controller, FLEET } from './controller/controller.ts';
-import { Nudges } from './controller/nudges.ts';
+import { ReconcileTriggers } from './controller/nudges.ts';
 import type { StackDiff } from './core/diff/change.ts';
 import { indexObserved } from './core/diff/index-observed.ts';
 import { asFault, Fault } from './core/fault.ts';
 import type { HookPhase } from './core/hook/phase.ts';
-import { orderStacks, requiredStacks } from './core/plan/dependencies.ts';
-import { renderMistakes } from './core/render/hooks.ts';
+import { listRequiredStacks, orderStacks } from './core/plan/dependencies.ts';
+import { checkRenderedHooks } from './core/render/hooks.ts';
 import type { RequestSnapshot } from './core/request/life.ts';
 import type { Diagnostic } from './core/spec/diagnostic.ts';
 import type { Request as SignedRequest } from './core/spec/request.ts';
-import { neverDeployed, unknownStack } from './core/spec/unknown-stack.ts';
+import { stackNotDeployedFault, unknownStackFault } from './core/spec/unknown-stack.ts';
 import type { Applied, Attempt, Hold } from './core/state/applied.ts';
 import type { Desired } from './core/state/desired.ts';
 import type { RequestEvaluation } from './core/state/trust/request-evaluation.ts';
 import type { Condition, ConditionType } from './core/status/condition.ts';
 import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
 import type { Outcome } from './core/status/outcome.ts';
-import { settle } from './core/status/settle.ts';
+import { computeStatus } from './core/status/settle.ts';
 import type { Observer } from './engine/observer.ts';
-import { Archives, INTENTS } from './operations/archive/archives.ts';
-import { archiveMaker, backup } from './operations/archive/backup.ts';
-import { type BackupStatus, backupStatusOf } from './operations/archive/backup-due.ts';
-import { backupGroup, type GroupBackedUp } from './operations/archive/backup-group.ts';
-import type { BackedUp } from './operations/archive/backup-record.ts';
-import type { Copied } from './operations/archive/copy-archive.ts';
-import { globMistakes } from './operations/archive/data-holders.ts';
+import { ArchiveCatalog, REQUEST_INTENT_PREFIX } from './operations/archive/archives.ts';
+import { backup, createBackupAction } from './operations/archive/backup.ts';
+import { type BackupStatus, getBackupStatus } from './operations/archive/backup-due.ts';
+import { backupGroup, type GroupBackupResult } from './operations/archive/backup-group.ts';
+import type { BackupResult } from './operations/archive/backup-record.ts';
+import type { ArchiveCopyResult } from './operations/archive/copy-archive.ts';
+import { validateBackupGlobs } from './operations/archive/data-holders.ts';
 import { type Discard, formatDiscard, formatDiscarded } from './operations/archive/discards.ts';
 import { drill } from './operations/archive/drill.ts';
-import { type DrillStatus, drillStatusOf } from './operations/archive/drill-due.ts';
+import { type DrillStatus, getDrillStatus } from './operations/archive/drill-due.ts';
 import type { LastDrill } from './operations/archive/drill-record.ts';
-import { forgetMove, movedBy } from './operations/archive/quiesce.ts';
+import { abandonMove, getActiveMove } from './operations/archive/quiesce.ts';
 import {
-  bringBack,
+  fetchFromReplica,
+  listReplicaStatuses,
   type ReplicaStatus,
-  type Replicated,
   type ReplicateOptions,
-  replicaNamed,
-  replicaStatuses,
-  replicateOnRecord,
+  type ReplicationResult,
+  replicateAndRecord,
+  requireReplica,
 } from './operations/archive/replicate.ts';
-import { unfinishedRestores } from './operations/archive/restore-record.ts';
-import { madeCommit } from './operations/archive/synthetic-commit.ts';
-import { type ByHand, byHand, type DoneByHand } from './operations/by-hand.ts';
-import { forgetByRequest, isOnItsWay, livesByRequest } from './operations/by-request.ts';
-import { type DeployOptions, type DeployOutcome, deploy, deployWhatCan } from './operations/deploy.ts';
+import { listUnfinishedRestores } from './operations/archive/restore-record.ts';
+import { getSyntheticCommit } from './operations/archive/synthetic-commit.ts';
+import { type LifecycleAction, type LifecycleResult, runLifecycleAction } from './operations/by-hand.ts';
+import { deleteRequestStack, isTemporaryStack, listRequestStacks } from './operations/by-request.ts';
+import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from './operations/deploy.ts';
 import { planDeploy } from './operations/deploy-plan.ts';
-import { comingOf, type Judged, type Surveyed } from './operations/evaluated-stack.ts';
-import type { FleetAt } from './operations/fleet-at.ts';
-import { forgetUndeclared } from './operations/forget-undeclared.ts';
-import { type Gone, goneNamed, goneOf } from './operations/gone.ts';
-import { type Succession, successionsOf } from './operations/handover.ts';
-import { awaitsArchive, holdNow, holdsShown, settleHolds } from './operations/hold-now.ts';
-import { runByHand } from './operations/hook-by-hand.ts';
-import { unfitNames } from './operations/hook-check.ts';
+import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from './operations/evaluated-stack.ts';
+import type { FleetSnapshot } from './operations/fleet-at.ts';
+import { deleteUndeclaredStatus } from './operations/forget-undeclared.ts';
+import { type PrunePlan, planNamedPrune, planPrune } from './operations/gone.ts';
+import { findHandovers, type Handover } from './operations/handover.ts';
+import {
+  findCurrentHold,
+  findPendingRestoreHold,
+  listVisibleHolds,
+  updateRestoreHolds,
+} from './operations/hold-now.ts';
+import { runHookManually } from './operations/hook-by-hand.ts';
+import { validateHookReferences } from './operations/hook-check.ts';
 import { previewUninstall } from './operations/hook-subject.ts';
-import { hookLogs } from './operations/hooks/run-history.ts';
-import { describeLeft, notBack } from './operations/hooks/unfinished-work.ts';
+import { readHookLogs } from './operations/hooks/run-history.ts';
+import { describeUnfinishedWork, findUnrestoredReplicas } from './operations/hooks/unfinished-work.ts';
 import { type HookPreview, previewHooks } from './operations/hooks-of.ts';
-import type { House } from './operations/house.ts';
-import { everDeployed, isOnRecord, leftOf } from './operations/inventory.ts';
-import { isHeld, leaseName } from './operations/leases.ts';
-import { accept, brokenLineage } from './operations/lineage.ts';
+import type { Dependencies } from './operations/house.ts';
+import { isInInventory, listInventory, listUndeclared } from './operations/inventory.ts';
+import { isLocked, leaseName } from './operations/leases.ts';
+import { acceptRevision, checkAncestry } from './operations/lineage.ts';
 import { findRootStack } from './operations/load/stack-names.ts';
 import { maskModel } from './operations/mask-model.ts';
 import type { ServiceFile } from './operations/mounted-files/ownership.ts';
 import { type Resolution, resolveConflicts } from './operations/mounted-files/resolve-conflicts.ts';
 import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
-import { clashesOf, ownClash } from './operations/ports-claimed.ts';
+import { findClaimConflicts, findInternalPortConflict } from './operations/ports-claimed.ts';
 import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
-import { isUnrestored } from './operations/request-holds.ts';
+import { isUnrestoredHold } from './operations/request-holds.ts';
 import { hideDeployedSecrets } from './operations/resolve/deployed-secrets.ts';
 import { InvalidStack } from './operations/resolve/invalid-stack.ts';
-import { manualRollback, rollBack } from './operations/rollback.ts';
-import { type Scaled, scaleStack } from './operations/scale-stack.ts';
-import { settleStack, untouchedOutcome } from './operations/settle-stack.ts';
+import { recordAutomaticRollback, recordManualRollback } from './operations/rollback.ts';
+import { type ScaledService, scaleStack } from './operations/scale-stack.ts';
+import { getIdleOutcome, updateStackStatus } from './operations/settle-stack.ts';
 import { tolerateMissingKeys } from './operations/sops/decrypt.ts';
-import { formatTakenUp, stacksLeft, takeUp } from './operations/take-up.ts';
-import type { TrustLook } from './operations/trust/look.ts';
-import { type RecordedSignature, requestOf, signaturesOf } from './operations/trust/request-record.ts';
-import type { RequestWork } from './operations/trust/request-work.ts';
-import { type Spoken, spokenOf } from './operations/trust/spoken.ts';
-import { itemsOf, type WorkItem } from './operations/trust/work-items.ts';
-import { type Orphan, orphans, uninstall, withoutHooks } from './operations/uninstall.ts';
-import { unverified, verificationOf } from './operations/unverified.ts';
-import { type SecretName, VaultDesk } from './operations/vault-desk.ts';
-import { needsWork, Workbench } from './operations/workbench.ts';
-import type { KeptLog } from './ports/hooks.ts';
+import { formatResumedPhase, listInterruptedStacks, resumeInterruptedWork } from './operations/take-up.ts';
+import type { TrustSnapshot } from './operations/trust/look.ts';
+import {
+  type RecordedSignature,
+  readReceiptRequest,
+  readReceiptSignatures,
+} from './operations/trust/request-record.ts';
+import type { RequestOperation } from './operations/trust/request-work.ts';
+import { listSignerComments, type SignerComment } from './operations/trust/spoken.ts';
+import { listRequestProgress, type RequestProgressItem } from './operations/trust/work-items.ts';
+import { describeLostHooks, listOrphanedVolumes, type OrphanedVolume, uninstall } from './operations/uninstall.ts';
+import { checkRevisionSignatures, getRevisionVerification } from './operations/unverified.ts';
+import { type SecretName, VaultService } from './operations/vault-desk.ts';
+import { needsWork, OperationContext } from './operations/workbench.ts';
+import type { StoredActionLog } from './ports/hooks.ts';
 import type { Receipt } from './ports/ledger.ts';
 
 export interface PlanView {
-  readonly at: FleetAt;
-  readonly surveyed: readonly Surveyed[];
+  readonly snapshot: FleetSnapshot;
+  readonly evaluations: readonly StackEvaluation[];
   /** The stacks that need a deploy and are neither blocked nor held. */
-  readonly work: readonly Judged[];
+  readonly work: readonly EvaluatedStack[];
   /** The hold of each held stack. */
   readonly held: ReadonlyMap<string, Hold>;
   /** Describes each stack's interrupted hooks, which are resumed before anything else. */
-  readonly left: ReadonlyMap<string, readonly string[]>;
+  readonly interrupted: ReadonlyMap<string, readonly string[]>;
   /** HISTORY_REWRITTEN or NOT_VERIFIED if the commit is rejected. Nothing may be applied then. */
-  readonly denied: Fault | null;
+  readonly rejection: Fault | null;
   readonly layers: readonly (readonly string[])[];
   /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
   /** For each stack whose uninstall hooks cannot run, the reason. */
   readonly lostHooks: ReadonlyMap<string, string>;
-  readonly gone: Gone;
+  readonly prunePlan: PrunePlan;
   /** The undeclared stacks that were created by a request and were never in git. */
   readonly byRequest: readonly string[];
   /** The pruned stacks whose port or name is taken over. Each is removed just before its successor starts. */
-  readonly successions: readonly Succession[];
+  readonly handovers: readonly Handover[];
   /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
 }
@@ -132,9 +141,9 @@ export interface RequestView {
    */
   readonly discards: readonly Discard[] | null;
   /** The results of the request's work so far. */
-  readonly items: readonly WorkItem[];
+  readonly items: readonly RequestProgressItem[];
   /** The reasons that the signers gave. They are only included when the request is queried by ID. */
-  readonly said: readonly Spoken[];
+  readonly said: readonly SignerComment[];
 }
 
 /** The file that `plan --out` writes. It holds digests instead of actions: `apply` plans again and compares them. */
@@ -166,11 +175,11 @@ export interface StackStatus {
 
 export interface ReplicaRun {
   readonly name: string;
-  readonly done: Replicated | null;
+  readonly done: ReplicationResult | null;
   readonly fault: Fault | null;
 }
 
-export interface Traced {
+export interface ContainerTrace {
   readonly container: string;
   readonly service: string;
   readonly stack: string;
@@ -195,26 +204,26 @@ const NOTHING_OBSERVED = indexObserved({
   images: [],
 });
 
-export class Surface {
-  readonly house: House;
-  readonly bench: Workbench;
-  readonly vault: VaultDesk;
+export class App {
+  readonly deps: Dependencies;
+  readonly ctx: OperationContext;
+  readonly vault: VaultService;
 
-  constructor(deps: House) {
-    this.house = deps;
-    this.bench = new Workbench(deps);
-    this.bench.makeArchive = archiveMaker(this.bench);
-    this.vault = new VaultDesk(deps);
+  constructor(deps: Dependencies) {
+    this.deps = deps;
+    this.ctx = new OperationContext(deps);
+    this.ctx.createArchive = createBackupAction(this.ctx);
+    this.vault = new VaultService(deps);
   }
 
   /** The stack that the name `root` addresses. */
   findRootStack({ deployedOnly }: { readonly deployedOnly: boolean }): Promise<string> {
-    return findRootStack(this.house.store, deployedOnly ? null : async () => (await this.fleet()).fleet);
+    return findRootStack(this.deps.store, deployedOnly ? null : async () => (await this.fleet()).fleet);
   }
 
   /** The declared fleet at the newest commit. */
-  async fleet(): Promise<FleetAt> {
-    return this.bench.reader.read(await this.house.source.fetch());
+  async fleet(): Promise<FleetSnapshot> {
+    return this.ctx.reader.read(await this.deps.source.fetch());
   }
 
   /**
@@ -222,26 +231,26 @@ export class Surface {
    * Compose's errors are included.
    */
   async validate(): Promise<{
-    readonly at: FleetAt;
+    readonly snapshot: FleetSnapshot;
     readonly diagnostics: readonly Diagnostic[];
     readonly faults: readonly Fault[];
   }> {
-    const { at: snapshot, diagnostics: declared } = await this.declared();
+    const { snapshot, diagnostics: declared } = await this.validateDeclarations();
     const diagnostics = [...declared];
     const faults: Fault[] = [];
     const claimants: { name: string; resolved: { desired: Desired } }[] = [];
     await Promise.all(
       [...snapshot.fleet.stacks.values()].map(async (stack) => {
         try {
-          const resolved = await this.bench.resolver.resolve(stack, snapshot, undefined, { closed: true });
+          const resolved = await this.ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
           const { desired } = resolved;
           claimants.push({ name: stack.name, resolved });
           diagnostics.push(...resolved.diagnostics);
-          diagnostics.push(...(await globMistakes(this.house, stack, snapshot, resolved)));
+          diagnostics.push(...(await validateBackupGlobs(this.deps, stack, snapshot, resolved)));
           // The loader has already checked a plain project's service names against its Compose file, so skip
           // duplicates.
           const reported = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));
-          for (const diagnostic of await unfitNames(this.house, stack, snapshot, desired, null))
+          for (const diagnostic of await validateHookReferences(this.deps, stack, snapshot, desired, null))
             if (!reported.has(JSON.stringify([diagnostic.code, diagnostic.place]))) diagnostics.push(diagnostic);
         } catch (error) {
           if (error instanceof Error && 'diagnostics' in error)
@@ -250,46 +259,51 @@ export class Surface {
         }
       }),
     );
-    const selfConflicting = new Set(claimants.filter((stack) => ownClash(stack) !== null).map(({ name }) => name));
-    for (const [name, { code, message, help }] of clashesOf(claimants, NOTHING_OBSERVED)) {
+    const selfConflicting = new Set(
+      claimants.filter((stack) => findInternalPortConflict(stack) !== null).map(({ name }) => name),
+    );
+    for (const [name, { code, message, help }] of findClaimConflicts(claimants, NOTHING_OBSERVED)) {
       const place = snapshot.fleet.stacks.get(name)?.place;
       // A conflict between two stacks is only a warning, because one of them may be stopped.
       const severity = selfConflicting.has(name) ? 'error' : 'warning';
       diagnostics.push({ severity, code, summary: message, help, ...(place ? { place } : {}), stack: name });
     }
-    return { at: snapshot, diagnostics, faults };
+    return { snapshot, diagnostics, faults };
   }
 
   /** Like `validate`, but without resolving the stacks through Compose. */
-  async declared(): Promise<{ readonly at: FleetAt; readonly diagnostics: readonly Diagnostic[] }> {
+  async validateDeclarations(): Promise<{
+    readonly snapshot: FleetSnapshot;
+    readonly diagnostics: readonly Diagnostic[];
+  }> {
     const snapshot = await this.fleet();
     const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics];
     for (const broken of snapshot.fleet.broken.values()) diagnostics.push(...broken);
     for (const stack of snapshot.fleet.stacks.values()) {
-      diagnostics.push(...stack.warnings, ...renderMistakes(stack, snapshot.fleet.stacks));
+      diagnostics.push(...stack.warnings, ...checkRenderedHooks(stack, snapshot.fleet.stacks));
     }
     // The import is lazy, so that a fleet without requests or policies does not load the key parsers.
     if (snapshot.listing.entries.some(({ path }) => path.startsWith('requests/') || path.startsWith('trust/policy/'))) {
       const { checkTrustDocuments } = await import('./operations/trust/check-documents.ts');
-      diagnostics.push(...(await checkTrustDocuments(this.house, snapshot.listing.entries)));
+      diagnostics.push(...(await checkTrustDocuments(this.deps, snapshot.listing.entries)));
     }
-    return { at: snapshot, diagnostics };
+    return { snapshot, diagnostics };
   }
 
   /** The resolved Compose project, secrets masked. `report` gets its warnings and the errors that only prevent a deploy. */
   async render(name: string, report?: (diagnostic: Diagnostic) => void): Promise<unknown> {
     const newest = await this.fleet();
-    const requestStack = livesByRequest(this.house.store, newest.fleet).find((applied) => applied.stack === name);
-    const snapshot = requestStack ? await this.bench.reader.read(requestStack.revision) : newest;
+    const requestStack = listRequestStacks(this.deps.store, newest.fleet).find((applied) => applied.stack === name);
+    const snapshot = requestStack ? await this.ctx.reader.read(requestStack.revision) : newest;
     const stack = snapshot.fleet.stacks.get(name);
     const errors = snapshot.fleet.broken.get(name);
     if (!stack) throw errors ? new InvalidStack(errors) : this.#createUnknownStackFault(name, snapshot);
-    const resolved = await this.bench.resolver.resolve(stack, snapshot, undefined, {
+    const resolved = await this.ctx.resolver.resolve(stack, snapshot, undefined, {
       closed: true,
       allowBlocked: true,
     });
     for (const diagnostic of resolved.diagnostics) report?.(diagnostic);
-    return maskModel(await resolved.shown(), resolved.desired, this.house.redact);
+    return maskModel(await resolved.modelText(), resolved.desired, this.deps.redact);
   }
 
   /**
@@ -305,87 +319,89 @@ export class Surface {
       if (!declared.includes(name)) throw rejection ?? this.#createUnknownStackFault(name, snapshot);
     const names = stacks.length > 0 ? stacks : declared;
     // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
-    const index = await this.bench.look.fresh(declared);
-    const inventory = everDeployed(this.house.store);
-    const prunePlan = goneOf(snapshot.fleet, stacks.length > 0 ? [] : inventory, this.house.settings.pruneLimit);
+    const index = await this.ctx.observer.observe(declared);
+    const inventory = listInventory(this.deps.store);
+    const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, this.deps.settings.pruneLimit);
     const outgoing = prune && prunePlan.guard === null ? prunePlan.removable : [];
-    const evaluations = await this.bench.survey(names, snapshot, index, {
-      now: outgoing,
-      all: leftOf(snapshot.fleet, inventory),
+    const evaluations = await this.ctx.evaluate(names, snapshot, index, {
+      pruned: outgoing,
+      undeclared: listUndeclared(snapshot.fleet, inventory),
     });
     const held = await this.#findHolds(evaluations, snapshot, withoutData);
     const work = evaluations.filter(
-      (evaluation): evaluation is Judged =>
+      (evaluation): evaluation is EvaluatedStack =>
         evaluation.kind === 'judged' && needsWork(evaluation) && !held.has(evaluation.name),
     );
-    const handovers = successionsOf(comingOf(evaluations), index, outgoing);
+    const handovers = findHandovers(listChangedStacks(evaluations), index, outgoing);
     const layers = orderStacks(snapshot.fleet.stacks, work);
-    const digest = work.length > 0 ? planDeploy(work, layers, this.house.settings.concurrency).digest : '';
+    const digest = work.length > 0 ? planDeploy(work, layers, this.deps.settings.concurrency).digest : '';
     const uninstallHooks = await this.#previewUninstallHooks(prunePlan);
     const hooks = new Map([
       ...work.map((planned) => [planned.name, previewHooks(planned)] as const),
       ...uninstallHooks.hooks,
     ]);
     return {
-      at: snapshot,
-      surveyed: evaluations,
+      snapshot,
+      evaluations,
       work,
       held,
-      left: this.#describeInterrupted(stacks),
+      interrupted: this.#describeInterrupted(stacks),
       hooks,
       lostHooks: uninstallHooks.lost,
-      denied: rejection,
+      rejection,
       layers,
-      gone: prunePlan,
-      byRequest: livesByRequest(this.house.store, snapshot.fleet).map(({ stack }) => stack),
-      successions: handovers,
+      prunePlan,
+      byRequest: listRequestStacks(this.deps.store, snapshot.fleet).map(({ stack }) => stack),
+      handovers,
       digest,
     };
   }
 
   #describeInterrupted(selected: readonly string[]): ReadonlyMap<string, readonly string[]> {
-    const interrupted = stacksLeft(this.bench).filter(
-      (name) => (selected.length === 0 || selected.includes(name)) && !isHeld(this.house, name),
+    const interrupted = listInterruptedStacks(this.ctx).filter(
+      (name) => (selected.length === 0 || selected.includes(name)) && !isLocked(this.deps, name),
     );
-    return new Map(interrupted.sort().map((name) => [name, describeLeft(this.bench, name)]));
+    return new Map(interrupted.sort().map((name) => [name, describeUnfinishedWork(this.ctx, name)]));
   }
 
   /**
    * Returns HISTORY_REWRITTEN or NOT_VERIFIED if the newest commit is rejected, in which case none of its requests run.
    * Repository errors are thrown, because they say nothing about the commit.
    */
-  async deniedTip(): Promise<Fault | null> {
-    const tip = await this.house.source.fetch();
-    const broken = await brokenLineage(this.house, tip);
-    if (broken || (this.house.trust?.deploy ?? 'none') === 'none') return broken;
-    return unverified(this.bench, await this.bench.reader.read(tip));
+  async checkTip(): Promise<Fault | null> {
+    const tip = await this.deps.source.fetch();
+    const broken = await checkAncestry(this.deps, tip);
+    if (broken || (this.deps.trust?.deploy ?? 'none') === 'none') return broken;
+    return checkRevisionSignatures(this.ctx, await this.ctx.reader.read(tip));
   }
 
-  async #checkSnapshot(snapshot: FleetAt): Promise<Fault | null> {
-    return (await brokenLineage(this.house, snapshot.revision.commit)) ?? (await unverified(this.bench, snapshot));
+  async #checkSnapshot(snapshot: FleetSnapshot): Promise<Fault | null> {
+    return (
+      (await checkAncestry(this.deps, snapshot.revision.commit)) ?? (await checkRevisionSignatures(this.ctx, snapshot))
+    );
   }
 
-  async #previewUninstallHooks({ removable }: Gone): Promise<{
+  async #previewUninstallHooks({ removable }: PrunePlan): Promise<{
     readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
     readonly lost: ReadonlyMap<string, string>;
   }> {
     const hooks = new Map<string, readonly HookPreview[]>();
     const lost = new Map<string, string>();
     for (const applied of removable) {
-      const preview = await previewUninstall(this.bench, applied);
+      const preview = await previewUninstall(this.ctx, applied);
       hooks.set(applied.stack, preview.hooks);
-      if (preview.lost !== null) lost.set(applied.stack, withoutHooks(preview.lost));
+      if (preview.lost !== null) lost.set(applied.stack, describeLostHooks(preview.lost));
     }
     return { hooks, lost };
   }
 
   /** Returns the step-by-step output of a dry run. */
-  async steps(view: PlanView): Promise<string> {
+  async previewSteps(view: PlanView): Promise<string> {
     let text = '';
     if (view.work.length > 0)
       await deploy({
         ...this.#baseDeployOptions(view),
-        judged: view.work,
+        stacks: view.work,
         trigger: 'plan',
         dryRun: true,
         preview: (part) => {
@@ -395,28 +411,28 @@ export class Surface {
     return text.trimEnd();
   }
 
-  #baseDeployOptions(view: PlanView): Pick<DeployOptions, 'bench' | 'layers'> {
-    return { bench: this.bench, layers: view.layers };
+  #baseDeployOptions(view: PlanView): Pick<DeployOptions, 'ctx' | 'layers'> {
+    return { ctx: this.ctx, layers: view.layers };
   }
 
   async #findHolds(
-    evaluations: readonly Surveyed[],
-    snapshot: FleetAt,
+    evaluations: readonly StackEvaluation[],
+    snapshot: FleetSnapshot,
     withoutData: boolean,
   ): Promise<ReadonlyMap<string, Hold>> {
     const held = new Map<string, Hold>();
-    const unfinished = unfinishedRestores(this.house);
+    const unfinished = listUnfinishedRestores(this.deps);
     for (const evaluation of evaluations) {
       if (evaluation.kind !== 'judged') continue;
-      const hold = holdNow(this.house, evaluation.stack, unfinished);
+      const hold = findCurrentHold(this.deps, evaluation.stack, unfinished);
       if (hold) held.set(evaluation.name, hold);
     }
-    const isNew = ({ name }: Surveyed): boolean => !held.has(name) && this.house.store.applied(name) === null;
-    if (withoutData || !this.house.trust?.anchor || !evaluations.some(isNew)) return held;
-    const { awaitedStacks } = await import('./operations/trust/awaited.ts');
-    const awaited = await awaitedStacks(this.house, snapshot.revision.commit);
+    const isNew = ({ name }: StackEvaluation): boolean => !held.has(name) && this.deps.store.applied(name) === null;
+    if (withoutData || !this.deps.trust?.anchor || !evaluations.some(isNew)) return held;
+    const { findPendingRestores } = await import('./operations/trust/awaited.ts');
+    const awaited = await findPendingRestores(this.deps, snapshot.revision.commit);
     for (const evaluation of evaluations) {
-      const hold = isNew(evaluation) ? awaitsArchive(this.house, awaited, evaluation.name) : null;
+      const hold = isNew(evaluation) ? findPendingRestoreHold(this.deps, awaited, evaluation.name) : null;
       if (hold) held.set(evaluation.name, hold);
     }
     return held;
@@ -426,22 +442,22 @@ export class Surface {
     return {
       windlass: 'plan',
       version: 1,
-      source: this.house.source.spec.name,
-      revision: view.at.revision.commit,
+      source: this.deps.source.spec.name,
+      revision: view.snapshot.revision.commit,
       stacks,
       digest: view.digest,
-      prune: view.gone.digest,
-      madeAtMs: this.house.clock.nowMs(),
+      prune: view.prunePlan.digest,
+      madeAtMs: this.deps.clock.nowMs(),
     };
   }
 
   /** Recomputes a saved plan. Throws PLAN_STALE if the repository or the engine has changed. */
-  async again(
+  async revalidatePlan(
     saved: SavedPlan,
     options: { readonly withoutData?: boolean; readonly prune?: boolean } = {},
   ): Promise<PlanView> {
     const view = await this.plan(saved.stacks, options);
-    if (view.digest !== saved.digest || view.gone.digest !== saved.prune)
+    if (view.digest !== saved.digest || view.prunePlan.digest !== saved.prune)
       throw new Fault(
         'PLAN_STALE',
         `the plan saved at ${saved.revision.slice(0, 12)} is stale: the repository or the engine has changed`,
@@ -472,58 +488,58 @@ export class Surface {
     readonly outcome: DeployOutcome | null;
     readonly removed: readonly RunRecord[];
     /** The undeclared stacks that keep running because their successor was not deployed. */
-    readonly kept: readonly Succession[];
+    readonly kept: readonly Handover[];
     readonly failures: ReadonlyMap<string, Fault>;
   }> {
-    if (view.denied) throw view.denied;
-    await this.#accept(view.at);
+    if (view.rejection) throw view.rejection;
+    await this.#accept(view.snapshot);
     // A stack may have been suspended since the plan was shown.
-    const held = await this.#findHolds(view.surveyed, view.at, withoutData);
+    const held = await this.#findHolds(view.evaluations, view.snapshot, withoutData);
     const work = view.work.filter((planned) => !held.has(planned.name));
     await this.#updateIdleStatuses(view, work, held);
     const failures = new Map<string, Fault>();
-    const outgoing = options.prune && view.gone.guard === null ? view.gone.removable : [];
+    const outgoing = options.prune && view.prunePlan.guard === null ? view.prunePlan.removable : [];
     // Deploys and uninstalls resume their own interrupted hooks, because their result depends on them.
     const selfRecovering = new Set([...work.map((entry) => entry.name), ...outgoing.map((entry) => entry.stack)]);
     const recoverStacks = async (names: readonly string[]): Promise<void> => {
       await Promise.all(names.map((name) => this.#recoverStack(name, view, failures, note, options)));
     };
-    await recoverStacks([...view.left.keys()].filter((name) => !selfRecovering.has(name)));
+    await recoverStacks([...view.interrupted.keys()].filter((name) => !selfRecovering.has(name)));
     let outcome: DeployOutcome | null = null;
     if (work.length > 0) {
-      outcome = await deployWhatCan({
+      outcome = await deployUnblocked({
         ...this.#baseDeployOptions(view),
         ...options,
-        judged: work,
-        leaving: outgoing,
+        stacks: work,
+        outgoing,
       });
       for (const [name, fault] of outcome.failures) failures.set(name, fault);
       for (const planned of work)
-        if (!outcome.notBegun.includes(planned.name))
+        if (!outcome.notStarted.includes(planned.name))
           await this.#updateDeployStatus(planned, failures.get(planned.name));
       for (const planned of work) await this.#rollBack(planned, failures.get(planned.name), view, note, options);
     }
-    await recoverStacks((outcome?.notBegun ?? []).filter((name) => view.left.has(name)));
+    await recoverStacks((outcome?.notStarted ?? []).filter((name) => view.interrupted.has(name)));
     if (outcome) await this.#updateWaitingStatuses(view, outcome, failures);
-    const kept: Succession[] = [];
+    const kept: Handover[] = [];
     const removed: RunRecord[] = [...(outcome?.removed ?? [])];
     const deployed = new Set(outcome?.runs.filter((run) => run.outcome === 'succeeded').map((run) => run.stack));
-    if (options.prune && view.gone.guard === null)
-      for (const applied of view.gone.removable)
+    if (options.prune && view.prunePlan.guard === null)
+      for (const applied of view.prunePlan.removable)
         try {
           if (removed.some((run) => run.stack === applied.stack)) continue;
           if (options.stop?.aborted || options.signal?.aborted) break;
           // Keep a running stack if its successor was not deployed.
-          const handover = view.successions.find(
-            ({ leaver: predecessor, by: successor }) => predecessor.stack === applied.stack && !deployed.has(successor),
+          const handover = view.handovers.find(
+            ({ predecessor, successor }) => predecessor.stack === applied.stack && !deployed.has(successor),
           );
           if (handover) {
             kept.push(handover);
-            if (view.left.has(applied.stack)) await recoverStacks([applied.stack]);
+            if (view.interrupted.has(applied.stack)) await recoverStacks([applied.stack]);
             continue;
           }
           removed.push(
-            await uninstall(this.bench, applied, options.trigger, options.signal ?? new AbortController().signal),
+            await uninstall(this.ctx, applied, options.trigger, options.signal ?? new AbortController().signal),
           );
         } catch (error) {
           failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
@@ -533,7 +549,7 @@ export class Surface {
 
   /** Implements `onFailure: rollback` as the controller does. The apply still counts as failed. */
   async #rollBack(
-    planned: Judged,
+    planned: EvaluatedStack,
     fault: Fault | undefined,
     view: PlanView,
     note: (line: string) => void,
@@ -541,21 +557,21 @@ export class Surface {
   ): Promise<void> {
     if (!fault || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD' || planned.stack.onFailure !== 'rollback')
       return;
-    const index = await this.bench.look.fresh([planned.name]);
-    if (!(await rollBack(this.bench, await this.bench.surveyor.again(planned, index), fault))) return;
-    const [rolledBack] = await this.bench.survey([planned.name], view.at, index);
+    const index = await this.ctx.observer.observe([planned.name]);
+    if (!(await recordAutomaticRollback(this.ctx, await this.ctx.evaluator.reevaluate(planned, index), fault))) return;
+    const [rolledBack] = await this.ctx.evaluate([planned.name], view.snapshot, index);
     if (rolledBack?.kind !== 'judged')
       return note(`${planned.name}: cannot be rolled back; run \`windlass plan\` for the reason`);
     const { failures } = await deploy({
       ...this.#baseDeployOptions(view),
       ...options,
-      judged: [rolledBack],
+      stacks: [rolledBack],
       trigger: 'rollback',
     });
     const failed = failures.get(planned.name);
-    await this.#updateDeployStatus(rolledBack, failed, view.at);
+    await this.#updateDeployStatus(rolledBack, failed, view.snapshot);
     note(
-      `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.at.revision.commit.slice(0, 7)}`}`,
+      `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.snapshot.revision.commit.slice(0, 7)}`}`,
     );
   }
 
@@ -574,11 +590,11 @@ export class Surface {
     const log = (line: string): void => note(`${name}: ${line}`);
     let fault: Fault | undefined;
     try {
-      await takeUp(this.bench, name, {
+      await resumeInterruptedWork(this.ctx, name, {
         signal,
         note: log,
-        newest: () => view.at,
-        told: (phase) => log(`${formatTakenUp(phase)}${phase.fault ? `: ${phase.fault.message}` : ''}`),
+        newest: () => view.snapshot,
+        onResumed: (phase) => log(`${formatResumedPhase(phase)}${phase.fault ? `: ${phase.fault.message}` : ''}`),
       });
     } catch (error) {
       fault = asFault(error, 'HOOK_FAILED');
@@ -587,28 +603,28 @@ export class Surface {
       failures.set(name, fault);
       if (fault.code === 'CANCELLED') return;
     }
-    const evaluation = view.surveyed.find((candidate) => candidate.name === name);
+    const evaluation = view.evaluations.find((candidate) => candidate.name === name);
     if (evaluation?.kind !== 'judged') return;
     try {
-      const evaluated = await this.bench.surveyor.again(evaluation, await this.bench.look.fresh('known'));
+      const evaluated = await this.ctx.evaluator.reevaluate(evaluation, await this.ctx.observer.observe('known'));
       const hold = view.held.get(name) ?? null;
-      this.#updateStatus(evaluated, view.at, fault ? { kind: 'failed', fault } : untouchedOutcome(evaluated, hold));
+      this.#updateStatus(evaluated, view.snapshot, fault ? { kind: 'failed', fault } : getIdleOutcome(evaluated, hold));
     } catch (error) {
       // The hook's error takes precedence. Neither error stops the other stacks.
       if (!fault) failures.set(name, asFault(error, 'ENGINE_REFUSED'));
     }
   }
 
-  async #accept(snapshot: FleetAt): Promise<void> {
-    await accept(this.house, snapshot.revision.commit);
-    settleHolds(this.house, snapshot);
+  async #accept(snapshot: FleetSnapshot): Promise<void> {
+    await acceptRevision(this.deps, snapshot.revision.commit);
+    updateRestoreHolds(this.deps, snapshot);
   }
 
   /** Accepts a commit that needs no deploy, so that its other settings, such as those for backups, take effect. */
-  async take(view: PlanView): Promise<void> {
-    if (view.denied) throw view.denied;
+  async acceptWithoutDeploy(view: PlanView): Promise<void> {
+    if (view.rejection) throw view.rejection;
     try {
-      await this.#accept(view.at);
+      await this.#accept(view.snapshot);
     } catch (error) {
       // Another process has accepted a newer commit in the meantime.
       if (error instanceof Fault && (error.code === 'PLAN_STALE' || error.code === 'HISTORY_REWRITTEN')) return;
@@ -621,26 +637,30 @@ export class Surface {
    * Updates the status of the stacks that are in sync or held. They are observed again, because the confirmation may
    * have taken a long time. A locked stack is left to the process that holds its lease.
    */
-  async #updateIdleStatuses(view: PlanView, work: readonly Judged[], held: ReadonlyMap<string, Hold>): Promise<void> {
-    const names = new Set([...work.map((planned) => planned.name), ...view.left.keys()]);
-    const untouched = view.surveyed.filter(
-      (evaluation): evaluation is Judged =>
-        evaluation.kind === 'judged' && !names.has(evaluation.name) && !isHeld(this.house, evaluation.name),
+  async #updateIdleStatuses(
+    view: PlanView,
+    work: readonly EvaluatedStack[],
+    held: ReadonlyMap<string, Hold>,
+  ): Promise<void> {
+    const names = new Set([...work.map((planned) => planned.name), ...view.interrupted.keys()]);
+    const untouched = view.evaluations.filter(
+      (evaluation): evaluation is EvaluatedStack =>
+        evaluation.kind === 'judged' && !names.has(evaluation.name) && !isLocked(this.deps, evaluation.name),
     );
     if (untouched.length === 0) return;
-    const index = await this.bench.look.fresh(untouched.map((planned) => planned.name));
+    const index = await this.ctx.observer.observe(untouched.map((planned) => planned.name));
     for (const planned of untouched) {
       // With secrets still to be generated, the stack would be resolved again, and the vault might refuse that.
       const evaluated =
-        planned.resolved.unminted.length > 0 ? planned : await this.bench.surveyor.again(planned, index);
-      this.#updateStatus(evaluated, view.at, untouchedOutcome(evaluated, held.get(planned.name) ?? null));
+        planned.resolved.unminted.length > 0 ? planned : await this.ctx.evaluator.reevaluate(planned, index);
+      this.#updateStatus(evaluated, view.snapshot, getIdleOutcome(evaluated, held.get(planned.name) ?? null));
     }
   }
 
   /** Updates the status of the stacks that were skipped because a direct or indirect dependency failed. */
   async #updateWaitingStatuses(
     view: PlanView,
-    { notBegun }: DeployOutcome,
+    { notStarted: notBegun }: DeployOutcome,
     failures: ReadonlyMap<string, Fault>,
   ): Promise<void> {
     const hasFailed = (name: string): boolean => (failures.get(name)?.code ?? 'CANCELLED') !== 'CANCELLED';
@@ -649,47 +669,51 @@ export class Surface {
     for (const name of view.layers.flat()) {
       const planned =
         notBegun.includes(name) && !hasFailed(name) ? view.work.find((work) => work.name === name) : undefined;
-      const provider = requiredStacks(planned?.dependencies ?? []).find(
+      const provider = listRequiredStacks(planned?.dependencies ?? []).find(
         (dependency) => waiting.has(dependency) || hasFailed(dependency),
       );
       if (!planned || provider === undefined) continue;
       waiting.add(name);
-      const evaluated = await this.bench.surveyor.again(planned, await this.bench.look.fresh('known'));
-      this.#updateStatus(evaluated, planned.at, { kind: 'waiting', provider });
+      const evaluated = await this.ctx.evaluator.reevaluate(planned, await this.ctx.observer.observe('known'));
+      this.#updateStatus(evaluated, planned.snapshot, { kind: 'waiting', provider });
     }
   }
 
   /**
    * Stores the status of invalid and blocked stacks, and deletes that of undeclared stacks that were never deployed.
    */
-  settleLeftOut(view: PlanView): void {
-    const newest = view.at.revision.commit;
-    const restoring = unfinishedRestores(this.house);
-    forgetUndeclared(
-      this.house.store,
-      view.at.fleet,
-      (stack) => isHeld(this.house, stack) || restoring.some(({ plan }) => plan.target === stack),
+  updateBlockedStatuses(view: PlanView): void {
+    const newest = view.snapshot.revision.commit;
+    const restoring = listUnfinishedRestores(this.deps);
+    deleteUndeclaredStatus(
+      this.deps.store,
+      view.snapshot.fleet,
+      (stack) => isLocked(this.deps, stack) || restoring.some(({ plan }) => plan.target === stack),
     );
-    for (const evaluation of view.surveyed)
+    for (const evaluation of view.evaluations)
       if (evaluation.kind === 'invalid')
-        settleStack(this.house, evaluation.name, {
-          judged: null,
+        updateStackStatus(this.deps, evaluation.name, {
+          evaluated: null,
           newest,
           outcome: { kind: 'invalid', diagnostics: evaluation.diagnostics },
           failures: 0,
         });
       else if (evaluation.kind === 'refused' && evaluation.stack !== null)
-        settleStack(this.house, evaluation.name, {
-          judged: evaluation.judged,
+        updateStackStatus(this.deps, evaluation.name, {
+          evaluated: evaluation.evaluated,
           newest,
           outcome: { kind: 'failed', fault: evaluation.fault },
           failures: 0,
         });
   }
 
-  async #updateDeployStatus(planned: Judged, fault: Fault | undefined, newest = planned.at): Promise<void> {
+  async #updateDeployStatus(
+    planned: EvaluatedStack,
+    fault: Fault | undefined,
+    newest = planned.snapshot,
+  ): Promise<void> {
     if (fault?.code === 'CANCELLED') return;
-    const evaluated = await this.bench.surveyor.again(planned, await this.bench.look.fresh('known'));
+    const evaluated = await this.ctx.evaluator.reevaluate(planned, await this.ctx.observer.observe('known'));
     const outcome: Outcome = fault
       ? { kind: 'failed', fault }
       : planned.diff.situation === 'drift' && planned.diff.changes.length > 0
@@ -698,10 +722,10 @@ export class Surface {
     this.#updateStatus(evaluated, newest, outcome);
   }
 
-  #updateStatus(evaluated: Judged, { revision }: FleetAt, outcome: Outcome): void {
-    const verified = verificationOf(this.house, null, revision.commit);
-    settleStack(this.house, evaluated.name, {
-      judged: evaluated,
+  #updateStatus(evaluated: EvaluatedStack, { revision }: FleetSnapshot, outcome: Outcome): void {
+    const verified = getRevisionVerification(this.deps, null, revision.commit);
+    updateStackStatus(this.deps, evaluated.name, {
+      evaluated,
       newest: revision.commit,
       verified,
       outcome,
@@ -710,19 +734,19 @@ export class Surface {
   }
 
   status(): readonly StackStatus[] {
-    const { store } = this.house;
+    const { store } = this.deps;
     const conditions = store.allConditions();
     const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
     // A hold for a missed restore does not list a stack on its own. If git declares the stack, it has conditions.
-    const held = [...store.allHolds()].filter(([, list]) => !list.every(isUnrestored)).map(([name]) => name);
-    const unrestored = notBack(this.bench);
+    const held = [...store.allHolds()].filter(([, list]) => !list.every(isUnrestoredHold)).map(([name]) => name);
+    const unrestored = findUnrestoredReplicas(this.ctx);
     const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
     return [...names].sort().map((name) => ({
       name,
       conditions: this.#withUnrestoredReplicas(name, conditions.get(name) ?? [], unrestored),
       applied: store.applied(name),
       attempt: store.attempt(name),
-      holds: holdsShown(this.house, name),
+      holds: listVisibleHolds(this.deps, name),
     }));
   }
 
@@ -732,20 +756,20 @@ export class Surface {
   #withUnrestoredReplicas(
     stack: string,
     previous: readonly Condition[],
-    unrestored: ReturnType<typeof notBack>,
+    unrestored: ReturnType<typeof findUnrestoredReplicas>,
   ): readonly Condition[] {
     const failure = unrestored.get(stack);
     if (!failure) return previous;
-    const { conditions } = settle({
+    const { conditions } = computeStatus({
       nowMs: failure.atMs,
       previous,
       revision: previous.find(({ type }) => type === 'Ready')?.revision ?? '',
-      appliedRevision: this.house.store.applied(stack)?.revision ?? '',
+      appliedRevision: this.deps.store.applied(stack)?.revision ?? '',
       rolledBack: null,
       verified: { kind: 'disabled' },
       outcome: {
         kind: 'failed',
-        fault: { code: failure.fault.code, message: this.house.redact(failure.fault.message) },
+        fault: { code: failure.fault.code, message: this.deps.redact(failure.fault.message) },
       },
       health: null,
       failures: 0,
@@ -758,14 +782,14 @@ export class Surface {
   }
 
   /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
-  async statusOf(name: string): Promise<StackStatus> {
+  async getStackStatus(name: string): Promise<StackStatus> {
     const stored = this.status().find((status) => status.name === name);
     if (stored)
       return {
         ...stored,
-        backup: backupStatusOf(this.bench, name),
-        drill: drillStatusOf(this.bench, name),
-        serviceFiles: await listAllServiceFiles(this.house, name),
+        backup: getBackupStatus(this.ctx, name),
+        drill: getDrillStatus(this.ctx, name),
+        serviceFiles: await listAllServiceFiles(this.deps, name),
       };
     await this.#requireStack(name);
     return { name, conditions: [], applied: null, attempt: null, holds: [] };
@@ -780,51 +804,51 @@ export class Surface {
   }
 
   /** Throws if the newest commit is rejected, because it then does not define the desired state. */
-  async diff(name: string): Promise<Surveyed> {
+  async diff(name: string): Promise<StackEvaluation> {
     const snapshot = await this.fleet();
     // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
-    if (livesByRequest(this.house.store, snapshot.fleet).some(({ stack }) => stack === name))
+    if (listRequestStacks(this.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
       return this.#requireEvaluation(
         name,
-        await this.bench.survey([name], snapshot, await this.bench.look.fresh([name])),
+        await this.ctx.evaluate([name], snapshot, await this.ctx.observer.observe([name])),
       );
-    const { surveyed: evaluations, denied: rejection } = await this.plan([name]);
+    const { evaluations, rejection } = await this.plan([name]);
     if (rejection) throw rejection;
     return this.#requireEvaluation(name, evaluations);
   }
 
   async resolveFiles(name: string, choice: Parameters<typeof resolveConflicts>[2]): Promise<readonly Resolution[]> {
-    const resolutions = await resolveConflicts(this.house, await this.diff(name), choice);
-    if (resolutions.length > 0) await this.tell(name, true);
+    const resolutions = await resolveConflicts(this.deps, await this.diff(name), choice);
+    if (resolutions.length > 0) await this.notifyController(name, true);
     return resolutions;
   }
 
-  #requireEvaluation(name: string, [evaluation]: readonly Surveyed[]): Surveyed {
+  #requireEvaluation(name: string, [evaluation]: readonly StackEvaluation[]): StackEvaluation {
     if (!evaluation) throw new Fault('NOT_FOUND', `stack ${name} was not found`);
     return evaluation;
   }
 
   /** The controller that runs on this state directory, if any. */
   controller(): { readonly owner: string; readonly sinceMs: number } | null {
-    const stored = this.house.store.value('controller') as
+    const stored = this.deps.store.value('controller') as
       | { owner: string; sinceMs: number; beatMs?: number }
       | undefined;
-    if (!stored || this.house.settings.hasEnded(stored.owner)) return null;
-    return this.house.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
+    if (!stored || this.deps.settings.hasEnded(stored.owner)) return null;
+    return this.deps.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
   }
 
   /**
    * Asks the running controller to reconcile, and waits for its acknowledgement. Returns false if no controller is
    * running.
    */
-  async nudge(stack: string, fetch: boolean, timeoutMs: number): Promise<boolean> {
+  async triggerReconcile(stack: string, fetch: boolean, timeoutMs: number): Promise<boolean> {
     if (!this.controller()) return false;
-    const { store, clock } = this.house;
-    const triggers = new Nudges(store);
+    const { store, clock } = this.deps;
+    const triggers = new ReconcileTriggers(store);
     const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs() };
     triggers.add(trigger);
     const deadlineMs = clock.nowMs() + timeoutMs;
-    while (!triggers.heard(trigger)) {
+    while (!triggers.isAcknowledged(trigger)) {
       if (clock.nowMs() > deadlineMs)
         throw new Fault('ENGINE_TIMEOUT', `the controller did not respond within ${Math.round(timeoutMs / 1000)} s`);
       await clock.sleep(50);
@@ -844,11 +868,11 @@ export class Surface {
     signal?: AbortSignal,
     note?: (line: string) => void,
   ): Promise<Condition | null> {
-    const { store, clock } = this.house;
+    const { store, clock } = this.deps;
     let lastReportMs = clock.nowMs();
     const deadlineMs = clock.nowMs() + timeoutMs;
     for (;;) {
-      const conditions = this.#withUnrestoredReplicas(stack, store.conditions(stack), notBack(this.bench));
+      const conditions = this.#withUnrestoredReplicas(stack, store.conditions(stack), findUnrestoredReplicas(this.ctx));
       const matchesRevision = (condition: Condition): boolean =>
         revision === null || condition.revision.startsWith(revision);
       const found = conditions.find((condition) => condition.type === type);
@@ -866,7 +890,7 @@ export class Surface {
   }
 
   history(stack: string | undefined, limit: number): readonly RunRecord[] {
-    return this.house.store.runs({ ...(stack === undefined ? {} : { stack }), limit });
+    return this.deps.store.runs({ ...(stack === undefined ? {} : { stack }), limit });
   }
 
   events(filter: {
@@ -874,12 +898,12 @@ export class Surface {
     readonly afterSeq?: number;
     readonly limit?: number;
   }): readonly StackEvent[] {
-    return this.house.store.events(filter);
+    return this.deps.store.events(filter);
   }
 
   /** Traces a stack's containers, or one container by name or ID, to the commit that deployed them. */
-  async trace(subject: string): Promise<readonly Traced[]> {
-    const index = await this.bench.look.fresh('known');
+  async trace(subject: string): Promise<readonly ContainerTrace[]> {
+    const index = await this.ctx.observer.observe('known');
     const found = index.observed.containers.filter(
       (container) =>
         container.project === subject ||
@@ -887,11 +911,11 @@ export class Surface {
         (subject.length >= 6 && container.id.startsWith(subject)),
     );
     if (found.length === 0) throw new Fault('NOT_FOUND', `no container or stack with containers matches ${subject}`);
-    const { signerNow } = await import('./operations/trust/deploy-gate.ts');
+    const { identifyCommitSigner } = await import('./operations/trust/deploy-gate.ts');
     return Promise.all(
       found.map(async (container) => {
-        const applied = this.house.store.allApplied().find((record) => record.project === container.project);
-        const commit = applied ? await this.house.source.commit(applied.revision).catch(() => null) : null;
+        const applied = this.deps.store.allApplied().find((record) => record.project === container.project);
+        const commit = applied ? await this.deps.source.commit(applied.revision).catch(() => null) : null;
         return {
           container: container.name,
           service: container.service,
@@ -901,7 +925,10 @@ export class Surface {
           subject: commit?.subject ?? '',
           author: commit?.author ?? '',
           // A synthetic commit is not a git object and has no signature.
-          signer: commit && !madeCommit(this.house.store, commit.id) ? await signerNow(this.house, commit.id) : null,
+          signer:
+            commit && !getSyntheticCommit(this.deps.store, commit.id)
+              ? await identifyCommitSigner(this.deps, commit.id)
+              : null,
         };
       }),
     );
@@ -910,9 +937,9 @@ export class Surface {
   /**
    * Triggers a reconcile of the stack. Returns false if no controller responds; stored changes still take effect later.
    */
-  async tell(stack: string, fetch = false): Promise<boolean> {
+  async notifyController(stack: string, fetch = false): Promise<boolean> {
     try {
-      return await this.nudge(stack, fetch, 10_000);
+      return await this.triggerReconcile(stack, fetch, 10_000);
     } catch (error) {
       if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return false;
       throw error;
@@ -920,19 +947,19 @@ export class Surface {
   }
 
   /** Returns the run that is in progress on a stack, or null if the stack is not locked. */
-  underWay(stack: string): RunRecord | null {
-    if (!isHeld(this.house, stack)) return null;
-    return this.house.store.runs({ stack, outcome: 'running', limit: 1 })[0] ?? null;
+  findActiveRun(stack: string): RunRecord | null {
+    if (!isLocked(this.deps, stack)) return null;
+    return this.deps.store.runs({ stack, outcome: 'running', limit: 1 })[0] ?? null;
   }
 
   hold(stack: string, hold: Omit<Hold, 'sinceMs' | 'service'>): void {
-    this.house.store.putHold(stack, { ...hold, service: '', sinceMs: this.house.clock.nowMs() });
+    this.deps.store.putHold(stack, { ...hold, service: '', sinceMs: this.deps.clock.nowMs() });
   }
 
-  async byHand(stack: string, action: ByHand, signal: AbortSignal): Promise<DoneByHand> {
+  async runLifecycleAction(stack: string, action: LifecycleAction, signal: AbortSignal): Promise<LifecycleResult> {
     await this.#requireStack(stack);
-    const result = await byHand(this.bench, stack, action, signal);
-    await this.tell(stack);
+    const result = await runLifecycleAction(this.ctx, stack, action, signal);
+    await this.notifyController(stack);
     return result;
   }
 
@@ -942,21 +969,21 @@ export class Surface {
     options: { readonly tail: number; readonly follow: boolean; readonly signal: AbortSignal },
     onLine: (container: string, line: string) => void,
   ): Promise<void> {
-    const index = await this.bench.look.fresh('known');
+    const index = await this.ctx.observer.observe('known');
     const containers = (index.containers.get(stack) ?? []).filter(
       (container) => service === undefined || container.service === service,
     );
     if (containers.length === 0) {
       await this.#requireStack(stack);
-      if (!isOnRecord(this.house.store, stack)) throw neverDeployed(stack);
+      if (!isInInventory(this.deps.store, stack)) throw stackNotDeployedFault(stack);
       throw new Fault('NOT_FOUND', `${service ? `service ${service} of ` : ''}stack ${stack} has no containers`);
     }
-    await hideDeployedSecrets(this.bench, stack);
+    await hideDeployedSecrets(this.ctx, stack);
     await Promise.all(
       containers.map(async (container) => {
         try {
-          for await (const line of this.house.runtime.logs(container.id, options))
-            onLine(container.name, this.house.redact(line.text));
+          for await (const line of this.deps.engine.logs(container.id, options))
+            onLine(container.name, this.deps.redact(line.text));
         } catch (error) {
           if (!options.signal.aborted) throw error;
         }
@@ -966,28 +993,28 @@ export class Surface {
 
   /** Accepts a tip that does not descend from the last accepted commit. */
   async accept(expectedTip: string): Promise<string> {
-    const { source } = this.house;
+    const { source } = this.deps;
     const tip = await source.fetch();
     if (!tip.startsWith(expectedTip))
       throw new Fault('PLAN_STALE', `${source.spec.ref} is at ${tip}, not at ${expectedTip}`);
     await this.#verifyTip(tip);
-    await accept(this.house, tip, { rewritten: true });
-    await this.tell('', true);
+    await acceptRevision(this.deps, tip, { rewritten: true });
+    await this.notifyController('', true);
     return tip;
   }
 
   /** If signatures are required, the operator may accept a rewritten history only if its tip is signed. */
   async #verifyTip(tip: string): Promise<void> {
-    const { trust } = this.house;
+    const { trust } = this.deps;
     if (!trust || trust.deploy === 'none') return;
     const { verifyDeploy } = await import('./operations/trust/deploy-gate.ts');
-    await verifyDeploy({ ...this.house, trust: { ...trust, deploy: 'head' } }, await this.bench.reader.read(tip), null);
+    await verifyDeploy({ ...this.deps, trust: { ...trust, deploy: 'head' } }, await this.ctx.reader.read(tip), null);
   }
 
   /** Returns the anchor, the effective policy and any policy drift. Throws USAGE if no anchor is configured. */
-  async trustStatus(): Promise<TrustLook> {
-    const { lookAtTrust } = await import('./operations/trust/look.ts');
-    return lookAtTrust(this.house, await this.house.source.fetch());
+  async trustStatus(): Promise<TrustSnapshot> {
+    const { loadTrustSnapshot } = await import('./operations/trust/look.ts');
+    return loadTrustSnapshot(this.deps, await this.deps.source.fetch());
   }
 
   /** Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. */
@@ -997,11 +1024,11 @@ export class Surface {
     const add = async (id: string, evaluation: RequestEvaluation | null): Promise<void> => {
       const receipt = trust.ledger.receipt(id);
       const claimed = receipt && {
-        request: requestOf(receipt),
-        signatures: only === undefined ? [] : await signaturesOf(receipt, trust.anchor.clockSkewMs),
+        request: readReceiptRequest(receipt),
+        signatures: only === undefined ? [] : await readReceiptSignatures(receipt, trust.anchor.clockSkewMs),
       };
-      const reasons = only === undefined ? [] : await spokenOf(trust, id);
-      const items = itemsOf(this.house, id);
+      const reasons = only === undefined ? [] : await listSignerComments(trust, id);
+      const items = listRequestProgress(this.deps, id);
       const unclaimed = only === undefined || claimed !== null ? null : (evaluation?.request ?? null);
       const discards = unclaimed
         ? await this.#findDiscards(unclaimed)
@@ -1020,9 +1047,9 @@ export class Surface {
   }
 
   async #findDiscards(request: SignedRequest): Promise<readonly Discard[] | null> {
-    const { discardsOf } = await import('./operations/trust/discards-of.ts');
+    const { listRequestDiscards } = await import('./operations/trust/discards-of.ts');
     try {
-      return await discardsOf(this.bench, request, new AbortController().signal);
+      return await listRequestDiscards(this.ctx, request, new AbortController().signal);
     } catch (error) {
       if (error instanceof Fault) return null;
       throw error;
@@ -1030,54 +1057,54 @@ export class Surface {
   }
 
   async #readStoredDiscards(id: string): Promise<readonly Discard[] | null> {
-    const { keptDiscards } = await import('./operations/trust/discards-of.ts');
-    return keptDiscards(this.house, id);
+    const { getStoredDiscards } = await import('./operations/trust/discards-of.ts');
+    return getStoredDiscards(this.deps, id);
   }
 
   /** Returns the receipt of a claimed request. Throws NOT_FOUND. */
   receipt(id: string): Receipt {
-    const receipt = this.house.trust?.ledger?.receipt(id);
+    const receipt = this.deps.trust?.ledger?.receipt(id);
     if (!receipt) throw new Fault('NOT_FOUND', `no receipt exists for request ${id}`);
     return receipt;
   }
 
   /** Creates an archive of a deployed stack. */
-  async backup(stack: string, signal: AbortSignal, note: (line: string) => void): Promise<BackedUp> {
+  async backup(stack: string, signal: AbortSignal, note: (line: string) => void): Promise<BackupResult> {
     await this.#requireStack(stack);
-    if (!isOnRecord(this.house.store, stack)) throw neverDeployed(stack);
-    return backup(this.bench, stack, { signal, note });
+    if (!isInInventory(this.deps.store, stack)) throw stackNotDeployedFault(stack);
+    return backup(this.ctx, stack, { signal, note });
   }
 
   /** Archives each stack of a group, and stores a group manifest with their dependency graph. */
-  backupGroup(group: string, signal: AbortSignal, note: (line: string) => void): Promise<GroupBackedUp> {
-    return backupGroup(this.bench, group, signal, note);
+  backupGroup(group: string, signal: AbortSignal, note: (line: string) => void): Promise<GroupBackupResult> {
+    return backupGroup(this.ctx, group, signal, note);
   }
 
   /** Rehearses a restore of the newest archive of a stack. */
   drill(stack: string, signal: AbortSignal, note: (line: string) => void): Promise<LastDrill> {
-    return drill(this.bench, stack, { signal, note });
+    return drill(this.ctx, stack, { signal, note });
   }
 
-  get archives(): Archives {
-    return new Archives(this.house);
+  get archives(): ArchiveCatalog {
+    return new ArchiveCatalog(this.deps);
   }
 
   /** Returns the archives of the named replica, or by default those of the main store. */
-  archivesOf(replica: string | undefined): Archives {
-    return new Archives(this.house, replica);
+  openArchives(replica: string | undefined): ArchiveCatalog {
+    return new ArchiveCatalog(this.deps, replica);
   }
 
   /** Returns the stored status of each replica, without contacting it. */
   replicas(): readonly ReplicaStatus[] {
-    return replicaStatuses(this.house);
+    return listReplicaStatuses(this.deps);
   }
 
   /** Copies the missing archives to the replicas. A failing replica does not stop the others. */
   async replicate({ to, ...options }: ReplicateOptions & { readonly to?: string }): Promise<readonly ReplicaRun[]> {
-    const replicas = this.house.archives?.replicas ?? [];
+    const replicas = this.deps.archives?.replicas ?? [];
     const runs: ReplicaRun[] = [];
-    for (const replica of to === undefined ? replicas : [replicaNamed(this.house, to)])
-      runs.push({ name: replica.name, ...(await replicateOnRecord(this.house, replica, options)) });
+    for (const replica of to === undefined ? replicas : [requireReplica(this.deps, to)])
+      runs.push({ name: replica.name, ...(await replicateAndRecord(this.deps, replica, options)) });
     return runs;
   }
 
@@ -1085,17 +1112,24 @@ export class Surface {
    * Copies an archive from a replica into the main store. `trust` permanently adds another controller's key to the
    * trusted keys.
    */
-  bringBack(from: string, id: string, trust: string | undefined, signal: AbortSignal): Promise<Copied> {
-    const replica = replicaNamed(this.house, from);
-    return this.archives.trusting(trust, (extraKeys) => bringBack(this.house, replica, id, signal, extraKeys));
+  fetchFromReplica(
+    from: string,
+    id: string,
+    trust: string | undefined,
+    signal: AbortSignal,
+  ): Promise<ArchiveCopyResult> {
+    const replica = requireReplica(this.deps, from);
+    return this.archives.withTrustedKey(trust, (extraKeys) =>
+      fetchFromReplica(this.deps, replica, id, signal, extraKeys),
+    );
   }
 
   /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
-  release(stack: string): readonly Hold[] {
-    const { store } = this.house;
+  liftHolds(stack: string): readonly Hold[] {
+    const { store } = this.deps;
     this.#assertNotRestoring(stack);
     this.#assertNotMoving(stack);
-    forgetMove(this.bench, stack);
+    abandonMove(this.ctx, stack);
     const lifted = store.holds(stack);
     for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
     store.deleteValue(`refused/${stack}`);
@@ -1104,12 +1138,12 @@ export class Surface {
 
   /** Also checks the stored requests, because the source stack has a quiesce record during only a part of a move. */
   #assertNotMoving(stack: string): void {
-    const { trust, store } = this.house;
-    const moves = [...store.values(INTENTS)].flatMap(([key, work]) => {
-      const { operation, plan } = work as RequestWork;
-      return operation === 'move' && plan.stack === stack ? [key.slice(INTENTS.length)] : [];
+    const { trust, store } = this.deps;
+    const moves = [...store.values(REQUEST_INTENT_PREFIX)].flatMap(([key, work]) => {
+      const { operation, plan } = work as RequestOperation;
+      return operation === 'move' && plan.stack === stack ? [key.slice(REQUEST_INTENT_PREFIX.length)] : [];
     });
-    const quiescedBy = movedBy(this.bench, stack);
+    const quiescedBy = getActiveMove(this.ctx, stack);
     for (const move of quiescedBy === null ? moves : [quiescedBy, ...moves]) {
       const state = trust?.ledger?.snapshot(move)?.state;
       // Without the controller's trust settings there is no ledger, so assume that the move is unfinished.
@@ -1119,20 +1153,20 @@ export class Surface {
   }
 
   #assertNotRestoring(stack: string): void {
-    const restoring = unfinishedRestores(this.house).find(({ plan }) => plan.target === stack);
+    const restoring = listUnfinishedRestores(this.deps).find(({ plan }) => plan.target === stack);
     if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
   }
 
   /** Returns the changes that a rollback would make. */
   async previewRollback(stack: string, to: string | undefined): Promise<RollbackPreview> {
     await this.#requireStack(stack);
-    return previewRollback(this.bench, stack, to);
+    return previewRollback(this.ctx, stack, to);
   }
 
   async rollback(stack: string, to: string | undefined): Promise<{ readonly from: string; readonly to: string }> {
-    const { at: snapshot, denied: rejection } = await this.plan([stack]);
+    const { snapshot, rejection } = await this.plan([stack]);
     if (rejection) throw rejection;
-    return manualRollback(this.bench, stack, snapshot, to);
+    return recordManualRollback(this.ctx, stack, snapshot, to);
   }
 
   /**
@@ -1140,37 +1174,37 @@ export class Surface {
    * confirmation overrides. Throws HISTORY_REWRITTEN or NOT_VERIFIED, because a rejected tip cannot prove that a stack
    * was removed.
    */
-  async prunable(names: readonly string[] = []): Promise<{
-    readonly gone: Gone;
+  async previewPrune(names: readonly string[] = []): Promise<{
+    readonly prunePlan: PrunePlan;
     /** The undeclared stacks that were created by a request and were never in git. */
     readonly byRequest: readonly string[];
     readonly lostHooks: ReadonlyMap<string, string>;
-    readonly orphans: readonly Orphan[];
-    readonly never: Fault | null;
+    readonly orphans: readonly OrphanedVolume[];
+    readonly blocker: Fault | null;
   }> {
     const snapshot = await this.fleet();
     const rejection = await this.#checkSnapshot(snapshot);
     if (rejection) throw rejection;
-    const { store, settings } = this.house;
-    const inventory = everDeployed(store);
+    const { store, settings } = this.deps;
+    const inventory = listInventory(store);
     const prunePlan =
       names.length > 0
-        ? goneNamed(snapshot.fleet, inventory, names)
-        : goneOf(snapshot.fleet, inventory, settings.pruneLimit);
+        ? planNamedPrune(snapshot.fleet, inventory, names)
+        : planPrune(snapshot.fleet, inventory, settings.pruneLimit);
     for (const name of names) this.#assertNotRestoring(name);
     for (const applied of names.length > 0 ? prunePlan.removable : [])
-      if (isOnItsWay(store, applied))
+      if (isTemporaryStack(store, applied))
         throw new Fault(
           'LOCK_HELD',
           `cannot prune stack ${applied.stack}: it belongs to a restore or a drill, which will remove it`,
         );
     const unreadable = snapshot.fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
     return {
-      gone: prunePlan,
-      byRequest: livesByRequest(store, snapshot.fleet).map(({ stack }) => stack),
+      prunePlan,
+      byRequest: listRequestStacks(store, snapshot.fleet).map(({ stack }) => stack),
       lostHooks: (await this.#previewUninstallHooks(prunePlan)).lost,
-      orphans: orphans(this.house),
-      never: unreadable ? new Fault('PRUNE_GUARD', `cannot load the fleet: ${unreadable.summary}`) : null,
+      orphans: listOrphanedVolumes(this.deps),
+      blocker: unreadable ? new Fault('PRUNE_GUARD', `cannot load the fleet: ${unreadable.summary}`) : null,
     };
   }
 
@@ -1181,7 +1215,7 @@ export class Surface {
     signal: AbortSignal,
     names: readonly string[] = [],
   ): Promise<{ readonly removed: readonly RunRecord[]; readonly failures: ReadonlyMap<string, Fault> }> {
-    const { gone: prunePlan, byRequest: requestStacks, never: blocker } = await this.prunable(names);
+    const { prunePlan, byRequest: requestStacks, blocker } = await this.previewPrune(names);
     if (blocker) throw blocker;
     if (digest !== prunePlan.digest)
       throw new Fault(
@@ -1193,8 +1227,8 @@ export class Surface {
     for (const applied of prunePlan.removable) {
       if (stop.aborted) break;
       try {
-        removed.push(await uninstall(this.bench, applied, 'prune', signal));
-        if (requestStacks.includes(applied.stack)) forgetByRequest(this.house.store, applied.stack, false);
+        removed.push(await uninstall(this.ctx, applied, 'prune', signal));
+        if (requestStacks.includes(applied.stack)) deleteRequestStack(this.deps.store, applied.stack, false);
       } catch (error) {
         failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
       }
@@ -1209,20 +1243,24 @@ export class Surface {
     signal: AbortSignal,
     note: (line: string) => void,
   ): Promise<HookRecord | null> {
-    return runByHand(this.bench, await this.fleet(), name, phase, { signal, note });
+    return runHookManually(this.ctx, await this.fleet(), name, phase, { signal, note });
   }
 
   /** Returns the output of each action in the phase's last run. */
-  hookLogs(stack: string, phase: HookPhase): readonly KeptLog[] {
-    return hookLogs(this.bench, stack, phase);
+  hookLogs(stack: string, phase: HookPhase): readonly StoredActionLog[] {
+    return readHookLogs(this.ctx, stack, phase);
   }
 
   /** Changes the replica counts of a suspended stack's services. */
-  async scale(stack: string, wanted: ReadonlyMap<string, number>, signal: AbortSignal): Promise<readonly Scaled[]> {
-    const evaluation = this.#requireEvaluation(stack, (await this.plan([stack])).surveyed);
+  async scale(
+    stack: string,
+    wanted: ReadonlyMap<string, number>,
+    signal: AbortSignal,
+  ): Promise<readonly ScaledService[]> {
+    const evaluation = this.#requireEvaluation(stack, (await this.plan([stack])).evaluations);
     const evaluated =
-      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
-    if (evaluated) return scaleStack(this.bench, evaluated, wanted, signal);
+      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
+    if (evaluated) return scaleStack(this.ctx, evaluated, wanted, signal);
     if (evaluation.kind === 'refused') throw evaluation.fault;
     throw new Fault('USAGE', `stack ${stack} is invalid; run \`windlass validate\` for details`);
   }
@@ -1232,7 +1270,7 @@ export class Surface {
    * be running.
    */
   unlock(stack: string, force: boolean): boolean {
-    const { store, clock, settings } = this.house;
+    const { store, clock, settings } = this.deps;
     const lease = store.leases().find((entry) => entry.name === leaseName(stack));
     if (!lease) return false;
     if (!force && lease.expiresAtMs > clock.nowMs() && !settings.hasEnded(lease.owner))
@@ -1243,25 +1281,25 @@ export class Surface {
     return true;
   }
 
-  newController(options: {
+  createController(options: {
     readonly pollMs: number;
     readonly intervalMs: number;
     readonly log: (line: string) => void;
     readonly progress?: (stack: string) => Observer;
   }): Controller {
-    return new Controller({ house: this.house, ...options });
+    return new Controller({ deps: this.deps, ...options });
   }
 
-  #createUnknownStackFault(name: string, snapshot: FleetAt): Fault {
-    if (livesByRequest(this.house.store, snapshot.fleet).some(({ stack }) => stack === name))
+  #createUnknownStackFault(name: string, snapshot: FleetSnapshot): Fault {
+    if (listRequestStacks(this.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
       return new Fault(
         'NOT_FOUND',
         `stack ${name} was created by a request and is not declared in git; run \`windlass diff ${name}\` to see its drift, or \`windlass prune ${name}\` to remove it`,
       );
-    return unknownStack(name, snapshot.fleet, snapshot.revision);
+    return unknownStackFault(name, snapshot.fleet, snapshot.revision);
   }
 }
 
 export type { ListedArchive } from './operations/archive/archives.ts';
-export type { SecretName, StackDiff, Succession };
+export type { Handover, SecretName, StackDiff };
 export { FLEET, formatDiscard, formatDiscarded };

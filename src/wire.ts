@@ -4,24 +4,24 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { exportArchive, importArchive } from './adapters/archive/bak.ts';
 import { DirStore } from './adapters/archive/dir-store.ts';
-import { openRemoteStore, type StoreTools } from './adapters/archive/open-store.ts';
+import { openRemoteStore, type RemoteStoreDependencies } from './adapters/archive/open-store.ts';
 import { withRepository } from './adapters/archive/repository-store.ts';
-import { checkSignature, openSigningKey, type SigningKey } from './adapters/archive/signing.ts';
+import { openSigningKey, type SigningKey, verifyManifestSignature } from './adapters/archive/signing.ts';
 import { withReplicas } from './adapters/archive/with-replicas.ts';
 import { RealClock } from './adapters/clock/real-clock.ts';
-import { openOneShots } from './adapters/compose/one-shot.ts';
-import { openRuntime } from './adapters/compose/runtime.ts';
+import { openJobRunner } from './adapters/compose/one-shot.ts';
+import { openDockerEngine } from './adapters/compose/runtime.ts';
 import { createSharedPathCheck } from './adapters/compose/shared-paths.ts';
 import { LocalHostFiles } from './adapters/files/host-files.ts';
 import { localPlaintextFiles } from './adapters/files/plaintext-files.ts';
 import { ProjectFolders } from './adapters/files/project-folder.ts';
 import { cleanScratchPeriodically } from './adapters/files/scratch-folders.ts';
-import { readThrough, writeWhole } from './adapters/files/whole-file.ts';
-import { credentialsFrom, type SourceAccess } from './adapters/git/access.ts';
-import { networkEnvironment } from './adapters/git/git-command.ts';
+import { streamRegularFile, writeStreamAtomically } from './adapters/files/whole-file.ts';
+import { createCredentialReader, type SourceAccess } from './adapters/git/access.ts';
+import { readNetworkEnvironment } from './adapters/git/git-command.ts';
 import { openSource } from './adapters/git/repository.ts';
-import { lookup } from './adapters/http/dns-lookup.ts';
-import { httpCall } from './adapters/http/http-call.ts';
+import { lookupDnsRecords } from './adapters/http/dns-lookup.ts';
+import { sendHttpRequest } from './adapters/http/http-call.ts';
 import { openLedger } from './adapters/journal/ledger.ts';
 import { openStore } from './adapters/journal/store.ts';
 import { openPayloads } from './adapters/payload/payloads.ts';
@@ -29,28 +29,28 @@ import { isAlive, ownIdentity } from './adapters/process/identity.ts';
 import { redactor } from './adapters/process/redact.ts';
 import { run, spawnStream } from './adapters/process/run.ts';
 import { ResticRepository, type ResticRepositoryOptions } from './adapters/restic/repository.ts';
-import { envSecrets } from './adapters/secrets/env.ts';
-import { fileSecrets } from './adapters/secrets/file.ts';
-import { sopsSecrets } from './adapters/secrets/sops.ts';
+import { createEnvSecretProvider } from './adapters/secrets/env.ts';
+import { createFileSecretProvider } from './adapters/secrets/file.ts';
+import { createSopsSecretProvider } from './adapters/secrets/sops.ts';
 import { sopsFiles } from './adapters/secrets/sops-decrypt.ts';
-import { ageEnvelope } from './adapters/vault/age.ts';
+import { createAgeEnvelope } from './adapters/vault/age.ts';
 import { openVault } from './adapters/vault/embedded.ts';
-import { identityFile } from './adapters/vault/identity.ts';
+import { openAgeIdentity } from './adapters/vault/identity.ts';
 import { openKv2 } from './adapters/vault/kv2.ts';
 import { readToken } from './adapters/vault/token.ts';
-import type { InRepository } from './core/archive/payload.ts';
-import type { StorePlace } from './core/archive/store-place.ts';
+import type { ResticLocation } from './core/archive/payload.ts';
+import type { StoreLocation } from './core/archive/store-place.ts';
 import { Fault } from './core/fault.ts';
 import { parseRef } from './core/spec/ref.ts';
 import { TRUSTED_KEYS } from './operations/archive/archives.ts';
-import type { House } from './operations/house.ts';
+import type { Dependencies } from './operations/house.ts';
 import { SOURCE_KEY } from './operations/lineage.ts';
 import { storedOverlay } from './operations/overlay/setting.ts';
-import type { ArchiveHouse } from './ports/archive-house.ts';
+import type { ArchiveBackend } from './ports/archive-house.ts';
 import type { SourceSpec } from './ports/source.ts';
-import type { TrustHouse } from './ports/trust-house.ts';
+import type { TrustConfig } from './ports/trust-house.ts';
 
-export interface HouseOptions {
+export interface DependencyOptions {
   /** The directory is created with mode 0700 if it is missing. */
   readonly stateDir: string;
   readonly source: SourceSpec;
@@ -65,7 +65,7 @@ export interface HouseOptions {
   readonly pruneLimit?: number;
   readonly concurrency?: number;
   readonly timeoutMs?: number;
-  readonly windows?: House['settings']['windows'];
+  readonly windows?: Dependencies['settings']['windows'];
   /** Default: embedded in the state directory. */
   readonly vault?:
     | { readonly kind: 'embedded'; readonly identityFile?: string }
@@ -85,16 +85,16 @@ export interface HouseOptions {
   readonly overlay?: string | null;
   /** Where an absolute `env_file` may be, besides the overlay and `secrets.directory`. */
   readonly envFileDirectories?: readonly string[];
-  readonly nodes?: House['settings']['nodes'];
+  readonly nodes?: Dependencies['settings']['nodes'];
   readonly trust?: TrustOptions;
   readonly archives?: ArchiveOptions;
 }
 
 export interface ArchiveOptions {
   /** Default: `archives` in the state directory. */
-  readonly place?: StorePlace;
+  readonly place?: StoreLocation;
   /** The secondary stores that receive a copy of each archive. */
-  readonly replicas?: readonly { readonly name: string; readonly place: StorePlace }[];
+  readonly replicas?: readonly { readonly name: string; readonly place: StoreLocation }[];
   readonly helperImage?: string;
   readonly recipients?: readonly string[];
   /** The base64 public keys of other controllers whose archives are trusted. */
@@ -103,13 +103,13 @@ export interface ArchiveOptions {
   readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'>;
 }
 
-export interface TrustOptions extends Pick<TrustHouse, 'deploy' | 'anchor'> {
+export interface TrustOptions extends Pick<TrustConfig, 'deploy' | 'anchor'> {
   readonly allowedSignersFile?: string;
   readonly keyringFile?: string;
   readonly revokedFile?: string;
 }
 
-export interface OpenHouse extends House {
+export interface OpenDependencies extends Dependencies {
   /** Throws PATH_NOT_SHARED in a container whose state or overlay directory the engine sees differently. */
   checkSharedPaths(): Promise<void>;
   close(): Promise<void>;
@@ -123,7 +123,7 @@ const TIMEOUT_MS = 10 * 60_000;
 const MAX_BUNDLED_FILE_BYTES = 256 * 1024;
 
 /** Throws a Fault for an unusable state directory. The engine and the source are not contacted until they are used. */
-export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
+export async function openDependencies(options: DependencyOptions): Promise<OpenDependencies> {
   const stateDir = resolve(options.stateDir);
   // A recursive mkdir below /proc never returns.
   if (/^\/(proc|sys|dev)(\/|$)/.test(stateDir))
@@ -140,7 +140,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
   const store = openStore({ directory: stateDir });
   const key = process.env['WINDLASS_AGE_KEY'];
   const vaultOptions = options.vault ?? { kind: 'embedded' };
-  const identity = identityFile({
+  const identity = openAgeIdentity({
     directory: stateDir,
     redactor,
     key: key || undefined,
@@ -157,7 +157,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
           redactor,
           token: () => readToken(vaultOptions.tokenFile, process.env['WINDLASS_VAULT_TOKEN']),
         });
-  const engine = openRuntime({
+  const engine = openDockerEngine({
     run,
     clock,
     redact: (text) => redactor.redact(text),
@@ -165,7 +165,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
   });
   const overlay = options.overlay === undefined ? storedOverlay(store) : options.overlay;
   const checkSharedPaths = createSharedPathCheck(options.host, { state: stateDir, overlay });
-  const jobs = openOneShots({ clock, ...(options.host ? { host: options.host } : {}) });
+  const jobs = openJobRunner({ clock, ...(options.host ? { host: options.host } : {}) });
   const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
   const source = openSource({
     spec: options.source,
@@ -175,8 +175,11 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     clock,
     programs: { run, spawnStream },
     tags: Boolean(options.trust?.anchor),
-    credentials: credentialsFrom(options.access ?? {}, process.env),
-    network: { ...networkEnvironment(), ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}) },
+    credentials: createCredentialReader(options.access ?? {}, process.env),
+    network: {
+      ...readNetworkEnvironment(),
+      ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}),
+    },
   });
   const payloads = openPayloads({
     programs: { run, spawnStream },
@@ -184,9 +187,9 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     owner: OWNER,
     ...(options.host ? { host: options.host } : {}),
   });
-  const env = envSecrets({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
+  const env = createEnvSecretProvider({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
   const sopsKeys = { env: process.env, identity: () => identity.read(), redactor };
-  const file = fileSecrets({ directory: options.secrets?.directory ?? null, redactor });
+  const file = createFileSecretProvider({ directory: options.secrets?.directory ?? null, redactor });
   /** Resolves a secret reference in windlass.yaml. It is never used for references from the repository. */
   const secret = async (text: string): Promise<string> => {
     const ref = parseRef(text);
@@ -216,17 +219,17 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
     clock,
     store,
     vault,
-    envelope: ageEnvelope(identity),
+    envelope: createAgeEnvelope(identity),
     providers: {
       env,
       file,
-      sops: sopsSecrets({ ...sopsKeys, blob: (oid, maxBytes) => source.blob(oid, maxBytes) }),
+      sops: createSopsSecretProvider({ ...sopsKeys, blob: (oid, maxBytes) => source.blob(oid, maxBytes) }),
       sopsFiles: sopsFiles(sopsKeys),
     },
     checkSharedPaths,
-    runtime: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },
-    oneShots: jobs,
-    net: { http: httpCall, lookup },
+    engine: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },
+    jobs,
+    net: { http: sendHttpRequest, lookup: lookupDnsRecords },
     payloads,
     archives,
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
@@ -249,7 +252,7 @@ export async function openHouse(options: HouseOptions): Promise<OpenHouse> {
       windows: options.windows ?? [],
       version: readVersion(),
       nodes: { ...options.nodes, local: { hostname: hostname(), ...options.nodes?.['local'] } },
-      bundled: bundledApps(),
+      bundled: readBundledApps(),
       owner: OWNER,
       hasEnded,
     },
@@ -278,9 +281,9 @@ function readVersion(): string {
 function openArchiveBackend(
   stateDir: string,
   options: ArchiveOptions,
-  tools: StoreTools,
+  tools: RemoteStoreDependencies,
   readStoredKeys: () => readonly string[],
-): ArchiveHouse {
+): ArchiveBackend {
   let opened: SigningKey | null = null;
   const key = (): SigningKey => {
     opened ??= openSigningKey(stateDir);
@@ -297,7 +300,8 @@ function openArchiveBackend(
         directory: join(directory, 'restic'),
       })
     : null;
-  const holdsElsewhere = async (place: InRepository): Promise<boolean> => (await repository?.holds(place)) ?? false;
+  const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
+    (await repository?.contains(place)) ?? false;
   const main =
     place === undefined || place.kind === 'dir'
       ? new DirStore({ directory, holdsElsewhere })
@@ -313,7 +317,7 @@ function openArchiveBackend(
   const own = withRepository(main, repository);
   const store = withReplicas(own, replicas);
   const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
-    checkSignature(bytes, signature, [
+    verifyManifestSignature(bytes, signature, [
       key().publicKey,
       ...(options.trustedKeys ?? []),
       ...readStoredKeys(),
@@ -328,9 +332,9 @@ function openArchiveBackend(
     repository,
     sign: (bytes) => key().sign(bytes),
     check,
-    exportTo: (id, path, signal) => writeWhole(path, exportArchive(store, id, signal), signal),
+    exportTo: (id, path, signal) => writeStreamAtomically(path, exportArchive(store, id, signal), signal),
     importFrom: (path, signal, extraKeys) =>
-      importArchive(store, readThrough(path), {
+      importArchive(store, streamRegularFile(path), {
         signal,
         check: (bytes, signature) => void check(bytes, signature, extraKeys),
       }),
@@ -340,7 +344,7 @@ function openArchiveBackend(
 
 const MAX_TRUST_FILE_BYTES = 16 * 1024 * 1024;
 
-function createTrustConfig(options: TrustOptions, ledger: TrustHouse['ledger']): TrustHouse {
+function createTrustConfig(options: TrustOptions, ledger: TrustConfig['ledger']): TrustConfig {
   const { deploy, anchor, allowedSignersFile, keyringFile, revokedFile } = options;
   // An unreadable file becomes null, which fails all verification. It must never count as empty.
   const read = (file: string): Uint8Array | null => {
@@ -376,7 +380,7 @@ function hasEnded(owner: string): boolean {
 }
 
 /** Reads the app catalog that ships with Windlass: the small text files below `apps/`. */
-export function bundledApps(): Readonly<Record<string, string>> {
+export function readBundledApps(): Readonly<Record<string, string>> {
   const root = resolve(import.meta.dirname, '..', 'apps');
   const texts: Record<string, string> = {};
   if (!existsSync(root)) return texts;

@@ -10,7 +10,7 @@ const ROOT = resolve(import.meta.dirname, '..');
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 const PAGES = ['README.md', ...readdirSync(join(ROOT, 'docs')).map((file) => `docs/${file}`)];
 const ALL = PAGES.map(read).join('\n');
-const COMMAND_NAMES = COMMANDS.map((command) => command.words.join(' '));
+const COMMAND_NAMES = COMMANDS.map((command) => command.path.join(' '));
 
 /** Returns the anchors that GitHub and GitLab generate for the headings. */
 const listAnchors = (text: string): readonly string[] =>

@@ -17,7 +17,7 @@ export interface Program {
   readonly path: string;
 }
 
-export function programOf(name: ServerName): Program {
+export function findServerProgram(name: ServerName): Program {
   const { status, stdout, stderr } = spawnSync('bash', [SCRIPT, name], { encoding: 'utf8' });
   if (status === 0) return { path: stdout.trim() };
   throw new Error(`scripts/servers ${name} exited with code ${status}: ${stderr}`);
@@ -33,7 +33,7 @@ export async function freePort(): Promise<number> {
   return port;
 }
 
-export interface Running {
+export interface RunningServer {
   readonly port: number;
   /** A scratch folder that `stop` removes. */
   readonly folder: string;
@@ -50,7 +50,7 @@ interface ServerOptions {
   readonly prepare?: (folder: string, port: number) => void;
 }
 
-async function start({ path, args, env = {}, uid, probe, prepare }: ServerOptions): Promise<Running> {
+async function start({ path, args, env = {}, uid, probe, prepare }: ServerOptions): Promise<RunningServer> {
   const folder = mkdtempSync(join(tmpdir(), 'wlt-server-'));
   const port = await freePort();
   prepare?.(folder, port);
@@ -93,7 +93,7 @@ const probeHttp = (path: string) => async (port: number) => {
 export const MINIO_KEYS = { accessKeyId: 'windlass-test', secretAccessKey: 'a-secret-of-the-tests' };
 
 /** Starts MinIO with an empty bucket named `archives`. */
-export const startMinio = (path: string): Promise<Running> =>
+export const startMinio = (path: string): Promise<RunningServer> =>
   start({
     path,
     args: (port, folder) => ['server', '--quiet', '--address', `127.0.0.1:${port}`, join(folder, 'data')],
@@ -110,7 +110,7 @@ export const startMinio = (path: string): Promise<Running> =>
 export const VAULT_TOKEN = 'a-token-of-the-tests';
 
 /** Starts an in-memory Vault with KV v2 mounted at `secret`. */
-export const startVault = (path: string): Promise<Running> =>
+export const startVault = (path: string): Promise<RunningServer> =>
   start({
     path,
     args: (port) => ['server', '-dev', '-dev-no-store-token', `-dev-listen-address=127.0.0.1:${port}`],
@@ -122,7 +122,7 @@ export const REGISTRY_PASSWORD = 'a-test-password';
 const REGISTRY_BCRYPT = '$2b$04$pq4zIHgTl6fAf1SBdA6J0ugZ05xjsWoCfvZ6yxX..Y5VjwZoz/cuS';
 
 /** Starts an empty registry that only `users` can access. */
-export const startRegistry = (path: string, users: readonly string[]): Promise<Running> =>
+export const startRegistry = (path: string, users: readonly string[]): Promise<RunningServer> =>
   start({
     path,
     args: (_port, folder) => ['serve', join(folder, 'config')],
@@ -139,7 +139,7 @@ export const startRegistry = (path: string, users: readonly string[]): Promise<R
     probe: probeHttp('/'),
   });
 
-export interface Sshd extends Running {
+export interface Sshd extends RunningServer {
   readonly username: string;
   readonly clientKey: string;
   readonly hostKey: Buffer;

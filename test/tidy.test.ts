@@ -21,7 +21,8 @@ const MAY: Record<string, readonly string[]> = {
   controller: ['core', 'ports', 'operations', 'controller', 'engine/observer.ts'],
   surface: ['core', 'ports', 'operations', 'controller', 'engine', 'surface'],
   cli: ['core', 'surface', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
-  settings: ['core', 'cli/command.ts', 'wire'],
+  settings: ['core', 'cli/command.ts', 'wire', 'source-settings'],
+  'source-settings': ['core', 'cli/command.ts', 'wire'],
   wire: ['*'],
   main: ['*'],
 };
@@ -35,11 +36,11 @@ const CONFINED: Record<string, readonly string[]> = {
   ajv: ['core/spec', 'core/archive'],
   typebox: ['core/spec', 'core/archive'],
   'minijinja-js': ['core/render'],
-  openpgp: ['core/state/trust'],
+  openpgp: ['core/trust'],
   'age-encryption': ['adapters/vault'],
   '@aws-sdk': ['adapters/archive'],
   ssh2: ['adapters/archive'],
-  'node:sqlite': ['adapters/journal', 'adapters/vault', 'adapters/archive'],
+  'node:sqlite': ['adapters/sqlite', 'adapters/vault', 'adapters/archive'],
   'node:child_process': ['adapters/process'],
 };
 

@@ -2,16 +2,16 @@
 
 import { parseArgs } from 'node:util';
 import type { Checkout } from '../core/init/checkout.ts';
-import { nearest } from '../core/spec/suggest.ts';
+import { findClosestMatch } from '../core/spec/suggest.ts';
 import type { Clone } from '../surface/clone-desk.ts';
 import {
   type Command,
   type CommandContext,
   type Flag,
   type Flags,
-  type Needs,
-  type Opened,
+  type OpenedApp,
   type RawObjectSource,
+  type RequiredResources,
   UsageError,
 } from './command.ts';
 import { EXIT } from './exit.ts';
@@ -23,33 +23,33 @@ import { expandRootAlias } from './root-alias.ts';
 export interface CliOptions {
   readonly io: Io;
   readonly argv: readonly string[];
-  readonly open: (flags: Flags, needs: Needs) => Promise<Opened>;
+  readonly open: (flags: Flags, needs: RequiredResources) => Promise<OpenedApp>;
   readonly rawObjects?: () => Promise<RawObjectSource>;
   readonly clone?: () => Promise<Clone>;
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   readonly stop: AbortSignal;
-  readonly now: AbortSignal;
+  readonly forceStop: AbortSignal;
   /** Called once the command is identified, before it runs. */
   readonly onCommand?: (command: Command) => void;
 }
 
 export async function runCli(options: CliOptions): Promise<number> {
   const { io } = options;
-  let opened: Promise<Opened> | null = null;
+  let opened: Promise<OpenedApp> | null = null;
   try {
     const route = routeCommand(options.argv);
     if (route.kind === 'help') {
-      if (route.code === EXIT.done) io.data(route.text);
-      else io.words(route.text);
+      if (route.code === EXIT.done) io.print(route.text);
+      else io.log(route.text);
       return route.code;
     }
     const { command } = route;
     options.onCommand?.(command);
     const { flags, args } = parse(command, route.rest);
     if (flags['help']) {
-      io.data(formatCommandHelp(command));
+      io.print(formatCommandHelp(command));
       return EXIT.done;
     }
     const output = flags['output'];
@@ -57,7 +57,7 @@ export async function runCli(options: CliOptions): Promise<number> {
     if (typeof output === 'string' && !outputs.includes(output))
       throw new UsageError(
         outputs.length === 0
-          ? `windlass ${command.words.join(' ')} does not support -o`
+          ? `windlass ${command.path.join(' ')} does not support -o`
           : `-o takes ${outputs.join(' or ')}, not ${output}`,
       );
     checkArity(command, args);
@@ -71,22 +71,22 @@ export async function runCli(options: CliOptions): Promise<number> {
       json: output === 'json',
       commands: COMMANDS,
       open,
-      surface: async (needs) => (await open(needs)).surface,
+      openApp: async (needs) => (await open(needs)).app,
       ...(options.rawObjects ? { rawObjects: options.rawObjects } : {}),
       ...(options.clone ? { clone: options.clone } : {}),
       ...(options.checkout ? { checkout: options.checkout } : {}),
       bundled: options.bundled ?? (async () => ({})),
       // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
       stop: command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]),
-      now: options.now,
+      forceStop: options.forceStop,
     });
     return code;
   } catch (error) {
     if (io.closed.aborted && !options.stop.aborted) return EXIT.done;
-    const { sayError } = await import('./say-error.ts');
-    return sayError(io, error);
+    const { reportError } = await import('./say-error.ts');
+    return reportError(io, error);
   } finally {
-    await (opened as Promise<Opened> | null)?.then(
+    await (opened as Promise<OpenedApp> | null)?.then(
       (handle) => handle.close(),
       () => {},
     );
@@ -108,17 +108,17 @@ function routeCommand(argv: readonly string[]): Route {
     return { kind: 'help', text: formatHelp(COMMANDS), code: wantsHelp ? EXIT.done : EXIT.usage };
   }
   if (first === 'help') return routeHelp(second, third);
-  const group = COMMANDS.filter((candidate) => candidate.words[0] === first);
+  const group = COMMANDS.filter((candidate) => candidate.path[0] === first);
   const [firstMatch] = group;
-  if (firstMatch?.words.length === 1)
+  if (firstMatch?.path.length === 1)
     return { kind: 'run', command: firstMatch, rest: omitIndexes(argv, indexes.slice(0, 1)) };
   if (firstMatch) {
-    const command = group.find((candidate) => candidate.words[1] === second);
+    const command = group.find((candidate) => candidate.path[1] === second);
     if (command) return { kind: 'run', command, rest: omitIndexes(argv, indexes.slice(0, 2)) };
     if (second === undefined)
       return { kind: 'help', text: formatGroupHelp(first, group), code: wantsHelp ? EXIT.done : EXIT.usage };
-    const subcommands = group.map((candidate) => candidate.words[1] ?? '');
-    const suggestion = nearest(second, subcommands);
+    const subcommands = group.map((candidate) => candidate.path[1] ?? '');
+    const suggestion = findClosestMatch(second, subcommands);
     throw new UsageError(
       `unknown command ${first} ${second}${suggestion ? `; did you mean ${first} ${suggestion}?` : ''}\n  known    ${subcommands.join(', ')}\n  help     windlass ${first} --help`,
     );
@@ -127,16 +127,16 @@ function routeCommand(argv: readonly string[]): Route {
 }
 
 function describeUnknownCommand(name: string): string {
-  const suggestion = nearest(name, new Set(COMMANDS.map((candidate) => candidate.words[0] ?? '')));
-  const subcommand = suggestion === null ? COMMANDS.find((candidate) => candidate.words[1] === name) : undefined;
-  const intended = suggestion ?? subcommand?.words.join(' ');
+  const suggestion = findClosestMatch(name, new Set(COMMANDS.map((candidate) => candidate.path[0] ?? '')));
+  const subcommand = suggestion === null ? COMMANDS.find((candidate) => candidate.path[1] === name) : undefined;
+  const intended = suggestion ?? subcommand?.path.join(' ');
   return `unknown command ${name}${intended === undefined ? '' : `; did you mean ${intended}?`}`;
 }
 
 function routeHelp(first: string | undefined, second: string | undefined): Route {
   if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS), code: EXIT.done };
-  const group = COMMANDS.filter((candidate) => candidate.words[0] === first);
-  const command = group.find((candidate) => candidate.words.length === 1 || candidate.words[1] === second);
+  const group = COMMANDS.filter((candidate) => candidate.path[0] === first);
+  const command = group.find((candidate) => candidate.path.length === 1 || candidate.path[1] === second);
   if (command) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };
   if (group.length > 0) return { kind: 'help', text: formatGroupHelp(first, group), code: EXIT.done };
   throw new UsageError(`${describeUnknownCommand(first)}\n  help     windlass --help`);
@@ -166,7 +166,7 @@ const omitIndexes = (argv: readonly string[], indexes: readonly number[]): strin
 function checkArity(command: Command, args: readonly string[]): void {
   const [min, max] = command.arity;
   if (args.length >= min && args.length <= max) return;
-  const commandLine = `windlass ${command.words.join(' ')}`;
+  const commandLine = `windlass ${command.path.join(' ')}`;
   throw new UsageError(
     `${args.length < min ? 'missing argument' : `unexpected argument ${args[max]}`}\n  usage    ${`${commandLine} ${command.usage}`.trimEnd()}\n  example  ${command.example}\n  help     ${commandLine} --help`,
   );
@@ -185,7 +185,7 @@ function parse(command: Command, rest: readonly string[]): { readonly flags: Fla
     return { flags: values as Flags, args: positionals };
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
-    const help = `windlass ${command.words.join(' ')} --help`;
+    const help = `windlass ${command.path.join(' ')} --help`;
     const flag = /'(--?[^'\s,]+)/.exec(message)?.[1] ?? '';
     if (/^Unknown option/.test(message)) throw new UsageError(describeUnknownFlag(flag, known, help));
     throw new UsageError(`${message.split('\n')[0]}\n  help     ${help}`);
@@ -194,6 +194,6 @@ function parse(command: Command, rest: readonly string[]): { readonly flags: Fla
 
 function describeUnknownFlag(arg: string, known: Readonly<Record<string, Flag>>, help: string): string {
   const name = arg.replace(/^-+/, '').split('=')[0] ?? '';
-  const suggestion = name.length > 1 ? nearest(name, Object.keys(known)) : null;
+  const suggestion = name.length > 1 ? findClosestMatch(name, Object.keys(known)) : null;
   return `unknown flag ${arg.split('=')[0]}${suggestion ? `; did you mean --${suggestion}?` : ''}\n  help     ${help}`;
 }

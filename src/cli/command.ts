@@ -3,7 +3,7 @@ import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ReadOutcome } from '../core/state/trust/verify-revs.ts';
 import type { Clone } from '../surface/clone-desk.ts';
-import type { Surface } from '../surface.ts';
+import type { App } from '../surface.ts';
 import type { Io } from './io.ts';
 
 export interface Flag {
@@ -26,10 +26,10 @@ export type RawObjectSource = (gitDir: string, rev: string) => Promise<ReadOutco
  * - `scratch`: a repository (default: the current clone) and, unless --state is given, a temporary state directory.
  * - `snapshot`: like `scratch` but without history, so a shallow clone or (with --worktree) uncommitted files work.
  */
-export type Needs = 'source' | 'state' | 'scratch' | 'snapshot';
+export type RequiredResources = 'source' | 'state' | 'scratch' | 'snapshot';
 
-export interface Opened {
-  readonly surface: Surface;
+export interface OpenedApp {
+  readonly app: App;
   /** The poll and resync intervals, if windlass.yaml sets them. */
   readonly pollMs?: number;
   readonly intervalMs?: number;
@@ -45,9 +45,9 @@ export interface CommandContext {
   /** All registered commands. Shell completion is generated from them. */
   readonly commands: readonly Command[];
   /** Opens the state directory and source once; `runCli` closes them. `overrides` replace the user's flags. */
-  open(needs?: Needs, overrides?: Flags): Promise<Opened>;
+  open(needs?: RequiredResources, overrides?: Flags): Promise<OpenedApp>;
   /** Like `open`, but returns only the app. */
-  surface(needs?: Needs): Promise<Surface>;
+  openApp(needs?: RequiredResources): Promise<App>;
   /** Loads the git object reader without opening a state directory. Absent if the caller provides no reader. */
   readonly rawObjects?: () => Promise<RawObjectSource>;
   /** Opens the clone that contains the current directory. Throws CLONE_REFUSED outside a git work tree. */
@@ -59,12 +59,12 @@ export interface CommandContext {
   /** Aborts on the first termination signal: finish running work, but start no more. */
   readonly stop: AbortSignal;
   /** Aborts on the second termination signal: cancel running work too. */
-  readonly now: AbortSignal;
+  readonly forceStop: AbortSignal;
 }
 
 export interface Command {
   /** The command and its subcommand, for example `['stack', 'start']`. */
-  readonly words: readonly string[];
+  readonly path: readonly string[];
   /** The line in the command list, at most 60 characters. */
   readonly summary: string;
   /** A paragraph shown only in the command's own help. */

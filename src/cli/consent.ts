@@ -2,7 +2,7 @@
 import { type CommandContext, UsageError } from './command.ts';
 
 /** Throws DeclinedError if the user declines, and UsageError if there is no terminal to ask on. */
-export async function consent(
+export async function requireConfirmation(
   { io, flags, stop }: Pick<CommandContext, 'io' | 'flags' | 'stop'>,
   question: string,
 ): Promise<void> {

@@ -15,23 +15,23 @@ const FAULT_EXITS: Partial<Record<Fault['code'], number>> = {
   ARCHIVE_UNTRUSTED: EXIT.refused,
 };
 
-export function exitOf(fault: Fault): number {
+export function toExitCode(fault: Fault): number {
   return FAULT_EXITS[fault.code] ?? EXIT.failed;
 }
 
 /** Returns the exit code for the plan's errors, or 0 if it has none. An invalid spec outranks a stack's fault. */
-export function errorExit(view: PlanView): number {
-  if (view.denied) return exitOf(view.denied);
+export function getPlanExitCode(view: PlanView): number {
+  if (view.rejection) return toExitCode(view.rejection);
   if (isInvalid(view)) return EXIT.usage;
-  const refused = view.surveyed.find((stack) => stack.kind === 'refused');
-  return refused?.kind === 'refused' ? exitOf(refused.fault) : EXIT.done;
+  const refused = view.evaluations.find((stack) => stack.kind === 'refused');
+  return refused?.kind === 'refused' ? toExitCode(refused.fault) : EXIT.done;
 }
 
 /** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */
-export function leftOutExit(view: PlanView): number {
-  return isInvalid(view) ? EXIT.failed : errorExit(view);
+export function getApplyExitCode(view: PlanView): number {
+  return isInvalid(view) ? EXIT.failed : getPlanExitCode(view);
 }
 
 const isInvalid = (view: PlanView): boolean =>
-  view.surveyed.some((stack) => stack.kind === 'invalid') ||
-  view.at.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');
+  view.evaluations.some((stack) => stack.kind === 'invalid') ||
+  view.snapshot.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');

@@ -2,7 +2,7 @@
 import type { Reason } from '../core/status/condition.ts';
 
 /** Describes each validation error in general. The diagnostic itself carries the position and specific help. */
-export const DIAGNOSTICS: Readonly<Record<string, string>> = {
+export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   API_VERSION_UNKNOWN: 'a document must declare `apiVersion: windlass/v1`',
   APP_UNKNOWN: 'a stack uses an app that is in neither the fleet nor the bundled catalog; see `windlass catalog list`',
   BACKUP_FILE_UNUSED: 'a plain Compose project does not use backup.yaml; its backup settings belong in stack.yaml',
@@ -79,7 +79,7 @@ export const DIAGNOSTICS: Readonly<Record<string, string>> = {
   YAML_TOO_LARGE: 'a document exceeds the size limit once its aliases are expanded',
 };
 
-export const REASON_WORDS: Readonly<Record<Reason, string>> = {
+export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   Succeeded: 'the stack matches the latest commit',
   Progressing: 'a deploy is in progress',
   Retrying: 'the last attempt failed and is retried automatically, with backoff',

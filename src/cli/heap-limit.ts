@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /** How often to check whether a burst of work left the heap oversized. */
-export const HEAP_LOOK_MS = 30_000;
+export const HEAP_CHECK_INTERVAL_MS = 30_000;
 const MAX_RSS_GROWTH = 1.5;
 const BASELINE_DECAY = 0.7;
 
@@ -24,5 +24,5 @@ export function keepHeapSmall(): void {
     if (process.memoryUsage.rss() <= baselineBytes * MAX_RSS_GROWTH) return;
     await collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
     baselineBytes = process.memoryUsage.rss();
-  }, HEAP_LOOK_MS).unref();
+  }, HEAP_CHECK_INTERVAL_MS).unref();
 }

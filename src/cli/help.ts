@@ -32,7 +32,7 @@ const formatFlagRow = ([name, flag]: [string, Flag]): string[] => [
 ];
 
 const formatCommandRow = (command: Command): string[] => [
-  `  ${`${command.words.join(' ')} ${command.usage}`.trimEnd()}`,
+  `  ${`${command.path.join(' ')} ${command.usage}`.trimEnd()}`,
   command.summary,
 ];
 const formatSection = (title: string, rows: readonly string[][]): string =>
@@ -62,7 +62,7 @@ export function formatGroupHelp(name: string, group: readonly Command[]): string
     formatSection(`windlass ${name}`, group.map(formatCommandRow)),
     '',
     `example: ${group[0]?.example ?? ''}`,
-    `Run \`windlass ${name} ${group[0]?.words[1] ?? ''} --help\` for details.`,
+    `Run \`windlass ${name} ${group[0]?.path[1] ?? ''} --help\` for details.`,
   ].join('\n');
 }
 
@@ -78,7 +78,7 @@ export function formatCommandHelp(command: Command): string {
     command.summary,
     '',
     ...(command.details ? [wrapParagraph(command.details), ''] : []),
-    `usage:   windlass ${command.words.join(' ')} ${command.usage}`.trimEnd(),
+    `usage:   windlass ${command.path.join(' ')} ${command.usage}`.trimEnd(),
     `example: ${command.example}`,
     '',
     ...(commandFlags.length > 0 ? [formatSection('flags', commandFlags.map(formatFlagRow)), ''] : []),

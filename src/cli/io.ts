@@ -31,7 +31,7 @@ const stripControlCharacters = (text: string): string =>
 
 export class Io implements Painter {
   /** Colours text for stderr. `paint` colours text for stdout. */
-  readonly inWords: Painter;
+  readonly stderrPainter: Painter;
   /** Aborts when the reader of stdout closes the pipe. Later output is silently dropped. */
   readonly closed: AbortSignal;
   readonly #out: NodeJS.WriteStream;
@@ -48,7 +48,7 @@ export class Io implements Painter {
     this.#redact = redact;
     const allowsColour = !env['NO_COLOR'] && env['TERM'] !== 'dumb';
     this.#colour = { out: allowsColour && Boolean(streams.out.isTTY), err: allowsColour && Boolean(streams.err.isTTY) };
-    this.inWords = { paint: (style, text) => colour(this.#colour.err, style, text) };
+    this.stderrPainter = { paint: (style, text) => colour(this.#colour.err, style, text) };
     const closed = new AbortController();
     this.closed = closed.signal;
     for (const stream of [streams.out, streams.err])
@@ -86,30 +86,30 @@ export class Io implements Painter {
     };
   }
 
-  data(text: string): void {
+  print(text: string): void {
     this.#write(this.#out, text);
   }
 
   json(value: unknown): void {
-    this.data(JSON.stringify(this.#redactDeep(value), null, 2));
+    this.print(JSON.stringify(this.#redactDeep(value), null, 2));
   }
 
   /** Prints a value as a single line of JSON, for streaming output. */
   jsonLine(value: unknown): void {
-    this.data(JSON.stringify(this.#redactDeep(value)));
+    this.print(JSON.stringify(this.#redactDeep(value)));
   }
 
-  words(text: string): void {
+  log(text: string): void {
     this.#write(this.#err, text);
   }
 
   /** Prints without redaction. Use it only for `--reveal` and for encrypted output. */
-  reveal(text: string): void {
+  printUnredacted(text: string): void {
     if (!this.#closedStreams.has(this.#out)) this.#out.write(`${text}\n`);
   }
 
   /** Reads a secret from stdin. On a terminal, it prompts and disables echo. */
-  hidden(options: HiddenInput): Promise<Buffer> {
+  readSecret(options: HiddenInput): Promise<Buffer> {
     return readHidden(this.#in, (text) => this.#err.write(text), options);
   }
 

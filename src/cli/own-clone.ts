@@ -2,19 +2,19 @@
 import { parseDuration } from '../core/spec/duration.ts';
 import { formatInstant, parseInstant } from '../core/spec/request.ts';
 import type { CloneAuthority } from '../surface/clone-authority.ts';
-import type { CloneDesk, Signer } from '../surface/clone-desk.ts';
+import type { CloneService, Signer } from '../surface/clone-desk.ts';
 import { type CommandContext, type Flags, textFlag, UsageError } from './command.ts';
 
-export async function deskOf({ clone }: Pick<CommandContext, 'clone'>): Promise<CloneDesk> {
+export async function openCloneService({ clone }: Pick<CommandContext, 'clone'>): Promise<CloneService> {
   if (!clone) throw new Error('this command needs a way to open a clone');
-  const { CloneDesk } = await import('../surface/clone-desk.ts');
-  return new CloneDesk(await clone());
+  const { CloneService } = await import('../surface/clone-desk.ts');
+  return new CloneService(await clone());
 }
 
 /** Returns null if the current directory is not in a git clone. */
-export async function deskIfThere(context: Pick<CommandContext, 'clone'>): Promise<CloneDesk | null> {
-  const { unlessRefused } = await import('../surface/clone-authority.ts');
-  return deskOf(context).catch(unlessRefused);
+export async function tryOpenCloneService(context: Pick<CommandContext, 'clone'>): Promise<CloneService | null> {
+  const { nullIfAbsent } = await import('../surface/clone-authority.ts');
+  return openCloneService(context).catch(nullIfAbsent);
 }
 
 const SIGNING_HELP = `
@@ -25,9 +25,12 @@ const SIGNING_HELP = `
   help     only signed statements count; use a key that the policy lists for you`;
 
 /** Throws a UsageError that shows the required git configuration if git cannot sign. */
-export async function signerOf(service: CloneDesk, authority: Pick<CloneAuthority, 'signers'>): Promise<Signer> {
-  const signer = await service.signer(authority);
-  const { format, hasKey } = signer.setUp;
+export async function requireSigner(
+  service: CloneService,
+  authority: Pick<CloneAuthority, 'signers'>,
+): Promise<Signer> {
+  const signer = await service.identifySigner(authority);
+  const { format, hasKey } = signer.signing;
   if (format !== 'ssh' && format !== 'openpgp')
     throw new UsageError(`gpg.format is ${format}, but statements must be signed with SSH or OpenPGP${SIGNING_HELP}`);
   if (!hasKey) throw new UsageError(`git has no signing key configured in this clone${SIGNING_HELP}`);
@@ -35,13 +38,13 @@ export async function signerOf(service: CloneDesk, authority: Pick<CloneAuthorit
 }
 
 /** Formats the signer as `anna (ssh SHA256:…)`. Some keys cannot be identified until git signs with them. */
-export function signerInWords({ setUp: signing, principal }: Signer): string {
+export function formatSigner({ signing, principal }: Signer): string {
   if (signing.fingerprint === null) return `the owner of git's ${signing.format} signing key`;
   return `${principal ?? 'not in the policy'} (${signing.format} ${signing.fingerprint})`;
 }
 
 /** Returns the checked-out branch. If HEAD is detached, throws a UsageError that suggests `alternative`. */
-export function currentBranch({ branch }: Pick<CloneAuthority, 'branch'>, alternative: string): string {
+export function requireBranch({ branch }: Pick<CloneAuthority, 'branch'>, alternative: string): string {
   if (branch !== null) return branch;
   throw new UsageError(
     `HEAD is detached, so a new commit would be lost\n  help     git switch BRANCH first, or ${alternative}`,
@@ -61,7 +64,7 @@ export function instantFlag(flags: Flags, name: string, nowMs: number): number |
 }
 
 /** Reads a flag whose text goes into a statement, and so must be one line of visible characters. */
-export function plainLine(flags: Flags, name: string): string | undefined {
+export function singleLineFlag(flags: Flags, name: string): string | undefined {
   const text = textFlag(flags, name);
   if (text === undefined) return undefined;
   if (text.trim() === '' || text.length > 2_000) throw new UsageError(`--${name} takes 1 to 2000 characters`);

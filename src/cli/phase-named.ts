@@ -1,13 +1,13 @@
 // Parses the name of a hook phase from the command line.
 import { type HookPhase, PHASES } from '../core/hook/phase.ts';
-import { nearest } from '../core/spec/suggest.ts';
+import { findClosestMatch } from '../core/spec/suggest.ts';
 import { UsageError } from './command.ts';
 
 /** Throws a UsageError that suggests the closest phase if the name is unknown. */
-export function phaseNamed(text: string): HookPhase {
+export function parseHookPhase(text: string): HookPhase {
   const phase = PHASES.find((name) => name === text);
   if (phase) return phase;
-  const suggestion = nearest(text, PHASES);
+  const suggestion = findClosestMatch(text, PHASES);
   throw new UsageError(
     `unknown hook phase ${text}${suggestion === null ? '' : `; did you mean ${suggestion}?`}\n  help     use one of ${PHASES.join(', ')}`,
   );

@@ -45,7 +45,7 @@ import { command as unlock } from './commands/unlock.ts';
 import { command as validate } from './commands/validate.ts';
 import * as vault from './commands/vault.ts';
 import { set } from './commands/vault-set.ts';
-import { exportAll, importAll } from './commands/vault-transfer.ts';
+import { exportVault, importVault } from './commands/vault-transfer.ts';
 import { command as wait } from './commands/wait.ts';
 
 export const COMMANDS: readonly Command[] = [
@@ -84,16 +84,16 @@ export const COMMANDS: readonly Command[] = [
   backups.drill,
   backupsRemove.prune,
   backupsRemove.remove,
-  backupsTransfer.exportOne,
-  backupsTransfer.importOne,
+  backupsTransfer.exportArchive,
+  backupsTransfer.importArchive,
   replicas.replicate,
-  replicas.fetchOne,
+  replicas.fetchArchive,
   request.restore,
   request.recover,
   request.clone,
   request.move,
   request.purge,
-  approval.signAgain,
+  approval.signRequest,
   approval.approve,
   approval.reject,
   approval.withdraw,
@@ -109,8 +109,8 @@ export const COMMANDS: readonly Command[] = [
   vault.list,
   vault.rm,
   vault.key,
-  exportAll,
-  importAll,
+  exportVault,
+  importVault,
   catalog.list,
   catalog.show,
   schema,

@@ -87,12 +87,12 @@ const readRestoreOptions = (flags: Flags): readonly (readonly [string, unknown])
   ['then', textFlag(flags, 'then')],
 ];
 
-export function purgeOf([stack]: readonly string[], flags: Flags): RequestDocument {
+export function buildPurgeDocument([stack]: readonly string[], flags: Flags): RequestDocument {
   const volumes = requireFlag(flags, 'volumes', 'pgdata,uploads');
   return omitUndefined({ ...buildHeader('Purge'), stack, volumes: volumes === 'all' ? 'all' : splitCommas(volumes) });
 }
 
-export function restoreOf([stack]: readonly string[], flags: Flags): RequestDocument {
+export function buildRestoreDocument([stack]: readonly string[], flags: Flags): RequestDocument {
   return omitUndefined({
     ...buildHeader('Restore'),
     stack,
@@ -103,7 +103,7 @@ export function restoreOf([stack]: readonly string[], flags: Flags): RequestDocu
   });
 }
 
-export function recoverOf(_: readonly string[], flags: Flags): RequestDocument {
+export function buildRecoverDocument(_: readonly string[], flags: Flags): RequestDocument {
   return omitUndefined({
     ...buildHeader('Recover'),
     stacks: splitCommas(requireFlag(flags, 'stacks', 'pg,sso')),
@@ -115,7 +115,7 @@ export function recoverOf(_: readonly string[], flags: Flags): RequestDocument {
   });
 }
 
-export function cloneOf([stack]: readonly string[], flags: Flags): RequestDocument {
+export function buildCloneDocument([stack]: readonly string[], flags: Flags): RequestDocument {
   return omitUndefined({
     ...buildHeader('Clone'),
     stack,
@@ -127,7 +127,7 @@ export function cloneOf([stack]: readonly string[], flags: Flags): RequestDocume
   });
 }
 
-export function moveOf([stack]: readonly string[], flags: Flags): RequestDocument {
+export function buildMoveDocument([stack]: readonly string[], flags: Flags): RequestDocument {
   return omitUndefined({
     ...buildHeader('Move'),
     stack,

@@ -1,6 +1,6 @@
 // Lets `root` address the project in the repository's root folder in every command that takes a stack.
 import { Fault } from '../core/fault.ts';
-import { type Command, type Flags, listFlag, type Needs, type Opened, UsageError } from './command.ts';
+import { type Command, type Flags, listFlag, type OpenedApp, type RequiredResources, UsageError } from './command.ts';
 
 interface CommandInput {
   readonly flags: Flags;
@@ -10,7 +10,7 @@ interface CommandInput {
 export async function expandRootAlias(
   command: Command,
   input: CommandInput,
-  open: (flags: Flags, needs: Needs) => Promise<Opened>,
+  open: (flags: Flags, needs: RequiredResources) => Promise<OpenedApp>,
 ): Promise<CommandInput> {
   const { flags, args } = input;
   const [firstParameter = ''] = command.usage.split(' ');
@@ -21,11 +21,11 @@ export async function expandRootAlias(
 
   // Requests are often written away from the controller, and the repository alone does not show under which name a
   // stack was deployed.
-  const deployedOnly = command.words[0] === 'request';
-  let opened: Opened | undefined;
+  const deployedOnly = command.path[0] === 'request';
+  let opened: OpenedApp | undefined;
   try {
     opened = await open(flags, deployedOnly ? 'source' : 'state');
-    const name = await opened.surface.findRootStack({ deployedOnly });
+    const name = await opened.app.findRootStack({ deployedOnly });
     return {
       args: args.map((arg, index) => (isAlias(arg, index) ? name : arg)),
       flags:

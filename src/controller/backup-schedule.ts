@@ -1,19 +1,19 @@
 // Runs scheduled backups, one at a time, and applies the `keep` policy after each.
 import { asFault, type Fault } from '../core/fault.ts';
-import { Archives } from '../operations/archive/archives.ts';
+import { ArchiveCatalog } from '../operations/archive/archives.ts';
 import { backup } from '../operations/archive/backup.ts';
-import { backupFailed, backupSucceeded, isBackupDue } from '../operations/archive/backup-due.ts';
-import type { FleetAt } from '../operations/fleet-at.ts';
-import type { Workbench } from '../operations/workbench.ts';
+import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/archive/backup-due.ts';
+import type { FleetSnapshot } from '../operations/fleet-at.ts';
+import type { OperationContext } from '../operations/workbench.ts';
 
 /** How often the controller checks for due backups and drills. */
-export const BACKUP_LOOK_MS = 30_000;
+export const BACKUP_CHECK_MS = 30_000;
 
 export interface BackupScheduleOptions {
-  readonly bench: Workbench;
+  readonly ctx: OperationContext;
   /** Requests a reconcile of the stack. */
   readonly hint: (stack: string) => void;
-  readonly say: (stack: string, level: 'info' | 'error', reason: string, message: string) => void;
+  readonly emit: (stack: string, level: 'info' | 'error', reason: string, message: string) => void;
   readonly log: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -27,8 +27,8 @@ export class BackupSchedule {
   }
 
   /** Queues a reconcile for each stack whose backup is due. */
-  async look(snapshot: FleetAt | null): Promise<void> {
-    const { bench: ctx, hint, signal } = this.#options;
+  async queueDue(snapshot: FleetSnapshot | null): Promise<void> {
+    const { ctx, hint, signal } = this.#options;
     if (!snapshot || this.#isRunning) return;
     for (const name of snapshot.fleet.layers.flat().concat([...snapshot.fleet.broken.keys()]))
       if (!signal.aborted && (await isBackupDue(ctx, snapshot, name))) hint(name);
@@ -38,15 +38,15 @@ export class BackupSchedule {
    * Backs the stack up if it is due and no other backup is running. The stack's own reconcile calls this, so that no
    * deploy has to wait for the lease. A failed backup is retried with its own backoff. Never throws.
    */
-  async take(snapshot: FleetAt, name: string): Promise<void> {
-    const { bench: ctx, log, signal } = this.#options;
+  async runIfDue(snapshot: FleetSnapshot, name: string): Promise<void> {
+    const { ctx, log, signal } = this.#options;
     if (signal.aborted || this.#isRunning) return;
     this.#isRunning = true;
     try {
       if (!(await isBackupDue(ctx, snapshot, name))) return;
       const note = (line: string): void => log(`${name}: ${line}`);
       const result = await backup(ctx, name, { signal, note, trigger: 'schedule' });
-      backupSucceeded(ctx, name);
+      clearBackupFailures(ctx, name);
       log(`${name}: BackedUp: archive ${result.archive.slice(0, 12)}`);
       await this.#applyRetention(snapshot, name);
     } catch (error) {
@@ -57,26 +57,28 @@ export class BackupSchedule {
     } finally {
       this.#isRunning = false;
     }
-    await this.look(snapshot);
+    await this.queueDue(snapshot);
   }
 
   #reportFailure(name: string, fault: Fault): void {
-    const { bench: ctx, log, say: emit } = this.#options;
-    const message = ctx.house.redact(fault.message);
-    if (backupFailed(ctx, name, fault)) emit(name, 'error', 'BackupFailed', message);
+    const { ctx, log, emit } = this.#options;
+    const message = ctx.deps.redact(fault.message);
+    if (recordBackupFailure(ctx, name, fault)) emit(name, 'error', 'BackupFailed', message);
     else log(`error ${name}: BackupFailed: ${message}`);
   }
 
   /** Only logs errors, because a surplus archive does not make the backup a failure. */
-  async #applyRetention(snapshot: FleetAt, name: string): Promise<void> {
-    const { bench: ctx, log } = this.#options;
+  async #applyRetention(snapshot: FleetSnapshot, name: string): Promise<void> {
+    const { ctx, log } = this.#options;
     if (!snapshot.fleet.stacks.has(name)) return;
     try {
-      const removed = (await new Archives(ctx.house).prune(snapshot, name, true)).filter((archive) => !archive.isKept);
+      const removed = (await new ArchiveCatalog(ctx.deps).prune(snapshot, name, true)).filter(
+        (archive) => !archive.isKept,
+      );
       for (const { id, why } of removed) log(`${name}: removed archive ${id.slice(0, 12)}: ${why.join(', ')}`);
     } catch (error) {
       const { message } = asFault(error, 'ARCHIVE_FAILED');
-      log(`error ${name}: cannot remove the archives that exceed \`keep\`: ${ctx.house.redact(message)}`);
+      log(`error ${name}: cannot remove the archives that exceed \`keep\`: ${ctx.deps.redact(message)}`);
     }
   }
 }

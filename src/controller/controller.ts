@@ -2,9 +2,9 @@
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
-import { isIdOf } from '../core/diff/namespaces.ts';
+import { matchesContainerId } from '../core/diff/namespaces.ts';
 import { asFault, Fault } from '../core/fault.ts';
-import { declaredDependencies } from '../core/plan/dependencies.ts';
+import { listDeclaredDependencies } from '../core/plan/dependencies.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
@@ -12,51 +12,63 @@ import { backoffMs } from '../core/status/backoff.ts';
 import type { Condition } from '../core/status/condition.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
 import { nextHealMs, recentHeals } from '../core/status/heal.ts';
-import type { Outcome, Verification } from '../core/status/outcome.ts';
-import { inWindow } from '../core/status/window.ts';
+import type { Outcome, RevisionVerification } from '../core/status/outcome.ts';
+import { checkDeployWindows } from '../core/status/window.ts';
 import type { Observer } from '../engine/observer.ts';
-import { archiveMaker } from '../operations/archive/backup.ts';
-import { disownDrills } from '../operations/archive/drill.ts';
-import { stacksAtRest } from '../operations/archive/quiesce.ts';
-import { isRunningHere, resumeRestore } from '../operations/archive/restore.ts';
-import { type RestoreRecord, unfinishedRestores } from '../operations/archive/restore-record.ts';
-import { sweepKept } from '../operations/archive/retained-data.ts';
-import { livesByRequest } from '../operations/by-request.ts';
+import { createBackupAction } from '../operations/archive/backup.ts';
+import { abandonInterruptedDrills } from '../operations/archive/drill.ts';
+import { listQuiescedStacks } from '../operations/archive/quiesce.ts';
+import { isRestoreRunning, resumeRestore } from '../operations/archive/restore.ts';
+import { listUnfinishedRestores, type RestoreRecord } from '../operations/archive/restore-record.ts';
+import { removeExpiredData } from '../operations/archive/retained-data.ts';
+import { listRequestStacks } from '../operations/by-request.ts';
 import { deploy } from '../operations/deploy.ts';
-import { comingOf, type Judged, type Surveyed } from '../operations/evaluated-stack.ts';
-import type { FleetAt } from '../operations/fleet-at.ts';
-import { forgetUndeclared } from '../operations/forget-undeclared.ts';
-import { goneOf } from '../operations/gone.ts';
-import { type Succession, successionsOf } from '../operations/handover.ts';
-import { type Awaited, awaitsArchive, holdNow, NONE_AWAITED, settleHolds } from '../operations/hold-now.ts';
-import { sweepHookJobs } from '../operations/hooks/job-cleanup.ts';
-import { cutOf, type TakenUp } from '../operations/hooks/resume-interrupted.ts';
-import type { House } from '../operations/house.ts';
-import { endRunsLeft, endRunsOfTheDead } from '../operations/interrupted-runs.ts';
-import { everDeployed, isOnRecord, leftOf } from '../operations/inventory.ts';
-import { isHeld, isShut } from '../operations/leases.ts';
-import { accept, acceptedKey, brokenLineage, readRewrittenTip, recordRewrittenTip } from '../operations/lineage.ts';
-import type { Leaving } from '../operations/ports-claimed.ts';
-import { isAgainstGit } from '../operations/request-holds.ts';
-import { rollBack } from '../operations/rollback.ts';
-import { healsOf, settleStack, untouchedOutcome } from '../operations/settle-stack.ts';
-import { formatTakenUp, stacksLeft, takeUp } from '../operations/take-up.ts';
+import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../operations/evaluated-stack.ts';
+import type { FleetSnapshot } from '../operations/fleet-at.ts';
+import { deleteUndeclaredStatus } from '../operations/forget-undeclared.ts';
+import { planPrune } from '../operations/gone.ts';
+import { findHandovers, type Handover } from '../operations/handover.ts';
+import {
+  findCurrentHold,
+  findPendingRestoreHold,
+  NO_PENDING_RESTORES,
+  type PendingRestores,
+  updateRestoreHolds,
+} from '../operations/hold-now.ts';
+import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
+import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
+import type { Dependencies } from '../operations/house.ts';
+import { closeAbandonedRuns, closeRunsAtStartup } from '../operations/interrupted-runs.ts';
+import { isInInventory, listInventory, listUndeclared } from '../operations/inventory.ts';
+import { isLocked, isLockedExclusively } from '../operations/leases.ts';
+import {
+  acceptedKey,
+  acceptRevision,
+  checkAncestry,
+  readRewrittenTip,
+  recordRewrittenTip,
+} from '../operations/lineage.ts';
+import type { OutgoingStacks } from '../operations/ports-claimed.ts';
+import { isRestoredHold } from '../operations/request-holds.ts';
+import { recordAutomaticRollback } from '../operations/rollback.ts';
+import { getIdleOutcome, readHealTimes, updateStackStatus } from '../operations/settle-stack.ts';
+import { formatResumedPhase, listInterruptedStacks, resumeInterruptedWork } from '../operations/take-up.ts';
 import { uninstall } from '../operations/uninstall.ts';
-import { unverified, verificationOf } from '../operations/unverified.ts';
-import { needsWork, Workbench } from '../operations/workbench.ts';
-import { BACKUP_LOOK_MS, BackupSchedule, type BackupScheduleOptions } from './backup-schedule.ts';
+import { checkRevisionSignatures, getRevisionVerification } from '../operations/unverified.ts';
+import { needsWork, OperationContext } from '../operations/workbench.ts';
+import { BACKUP_CHECK_MS, BackupSchedule, type BackupScheduleOptions } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
-import { Nudges } from './nudges.ts';
-import { type Answer, Queue } from './queue.ts';
-import { REPLICA_LOOK_MS, Replication } from './replication.ts';
+import { ReconcileTriggers } from './nudges.ts';
+import { Queue, type ReconcileResult } from './queue.ts';
+import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { poll } from './watch/poll.ts';
-import { gitDirOf, watchPushes } from './watch/push.ts';
-import { watchRuntime } from './watch/runtime.ts';
+import { findGitDirectory, watchPushes } from './watch/push.ts';
+import { watchEngine } from './watch/runtime.ts';
 import { WorkerSlots } from './worker-slots.ts';
 
 export interface ControllerOptions {
-  readonly house: House;
+  readonly deps: Dependencies;
   readonly pollMs: number;
   /** The interval of the full resync, which runs regardless of events. */
   readonly intervalMs: number;
@@ -97,8 +109,8 @@ function describeRecovery(reason: Condition['reason'], isRewrittenTip: boolean):
 
 export class Controller {
   readonly #options: ControllerOptions;
-  readonly #deps: House;
-  readonly #ctx: Workbench;
+  readonly #deps: Dependencies;
+  readonly #ctx: OperationContext;
   readonly #queue: Queue;
   readonly #backups: BackupSchedule;
   readonly #replication: Replication;
@@ -107,14 +119,14 @@ export class Controller {
   readonly #stop = new AbortController();
   /** Aborted by a second signal. It also cancels the running steps. */
   readonly #abort = new AbortController();
-  readonly #triggers: Nudges;
+  readonly #triggers: ReconcileTriggers;
   readonly #dependencyGate = new DependencyGate({
     isReady: (stack) =>
       this.#deps.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
-    isBusy: (stack) => this.#queue.busy(stack),
+    isBusy: (stack) => this.#queue.isBusy(stack),
     requeue: (stack, provider) => this.#queue.add(stack, `provider ${provider} is ready`),
   });
-  #snapshot: FleetAt | null = null;
+  #snapshot: FleetSnapshot | null = null;
   #fetching: Promise<void> | null = null;
   #fetchAgain = false;
   #resyncing: Promise<void> | null = null;
@@ -127,8 +139,8 @@ export class Controller {
   /** The unfinished restores, reloaded by each resync and reconcile. */
   #restoring: readonly RestoreRecord[] = [];
   /** The stacks whose first deploy must wait for an approved restore. */
-  #pendingRestores: Awaited = NONE_AWAITED;
-  #verified: Verification = { kind: 'disabled' };
+  #pendingRestores: PendingRestores = NO_PENDING_RESTORES;
+  #verified: RevisionVerification = { kind: 'disabled' };
   readonly #blockedAtResync = new Map<string, Fault>();
   /** For each stack, the external containers whose namespaces it shares, as of the last resync. */
   #externalContainers: ReadonlyMap<string, readonly string[]> = new Map();
@@ -141,7 +153,7 @@ export class Controller {
    * For each stack, the hook phase that a crash made fail. Its operation fails too, and is retried with the usual
    * backoff.
    */
-  readonly #interruptedHooks = new Map<string, TakenUp>();
+  readonly #interruptedHooks = new Map<string, ResumedHookRun>();
   /** The next retry time for each stack that a crashed process left quiesced. */
   readonly #unquiesceRetries = new Map<string, number>();
   /** Resolves after the first fetch, whether or not it succeeded. */
@@ -151,34 +163,34 @@ export class Controller {
 
   constructor(options: ControllerOptions) {
     this.#options = options;
-    this.#deps = options.house;
-    this.#ctx = new Workbench(options.house);
-    this.#ctx.makeArchive = archiveMaker(this.#ctx);
-    this.#slots = new WorkerSlots(options.house.settings.concurrency);
-    this.#triggers = new Nudges(options.house.store);
+    this.#deps = options.deps;
+    this.#ctx = new OperationContext(options.deps);
+    this.#ctx.createArchive = createBackupAction(this.#ctx);
+    this.#slots = new WorkerSlots(options.deps.settings.concurrency);
+    this.#triggers = new ReconcileTriggers(options.deps.store);
     this.#queue = new Queue({
-      clock: options.house.clock,
+      clock: options.deps.clock,
       concurrency: MAX_IN_FLIGHT,
       delayMs: backoffMs,
       work: async (key, triggers) => {
         // The stack is requeued when its recovery ends.
         if (this.#recovering.has(key)) return { kind: 'done' };
         const result = await this.#reconcile(key, triggers);
-        if (this.#snapshot && !this.#engineError) await this.#backups.take(this.#snapshot, key);
+        if (this.#snapshot && !this.#engineError) await this.#backups.runIfDue(this.#snapshot, key);
         return result;
       },
       onIdle: (key) => this.#dependencyGate.release(key),
       onError: (key, error) => this.#options.log(`error ${key}: ${this.#deps.redact(String(error))}`),
     });
     const scheduled: Omit<BackupScheduleOptions, 'hint'> = {
-      bench: this.#ctx,
-      say: (...args) => this.#emit(...args),
+      ctx: this.#ctx,
+      emit: (...args) => this.#emit(...args),
       log: options.log,
       signal: AbortSignal.any([this.#stop.signal, this.#abort.signal]),
     };
     this.#replication = new Replication({
-      house: options.house,
-      say: (...args) => this.#emit(FLEET, ...args),
+      deps: options.deps,
+      emit: (...args) => this.#emit(FLEET, ...args),
       log: options.log,
       signal: AbortSignal.any([this.#stop.signal, this.#abort.signal]),
     });
@@ -188,42 +200,42 @@ export class Controller {
 
   /** Starts the watches, and resolves after the first fetch and resync. */
   async start(): Promise<void> {
-    const { source, clock, runtime: engine, store } = this.#deps;
+    const { source, clock, engine, store } = this.#deps;
     // The resync picks these stacks up again, because their attempts are stored.
-    endRunsOfTheDead(this.#deps, (stack) => isHeld(this.#deps, stack));
-    disownDrills(this.#deps);
+    closeRunsAtStartup(this.#deps, (stack) => isLocked(this.#deps, stack));
+    abandonInterruptedDrills(this.#deps);
     await this.#removeStaleHelpers();
     this.#recoverAllStacks();
     await this.#resumeRestores();
-    await this.#drills.sweep();
-    const gitDir = source.spec.url.startsWith('/') ? gitDirOf(source.spec.url) : null;
+    await this.#drills.cleanUp();
+    const gitDir = source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
     if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.refresh('push')));
     const signal = this.#stop.signal;
     this.#loops.push(
       poll(clock, this.#options.pollMs, signal, () => this.refresh('poll')),
       poll(clock, this.#options.intervalMs, signal, async () => {
-        await this.sweep('schedule', true);
+        await this.resync('schedule', true);
         if (this.#engineError) return;
         await this.#removeExpiredJobs().catch((error) => this.#reportEngineError(error));
         await this.#removeExpiredData();
         await this.#resumeRestores();
       }),
-      watchRuntime(engine, clock, signal, {
-        look: (project, eventType, container) => {
+      watchEngine(engine, clock, signal, {
+        onEvent: (project, eventType, container) => {
           if (container && NAMESPACE_EVENTS.has(eventType))
             for (const dependent of this.#listNamespaceDependents(container)) this.#queue.hint(dependent, 'engine');
           if (project !== '' && this.#isManaged(project)) this.#queue.hint(project, 'engine');
-          else if (project === '' && this.#needsResync(eventType)) void this.sweep(eventType);
+          else if (project === '' && this.#needsResync(eventType)) void this.resync(eventType);
         },
-        lost: (error) => this.#reportEngineError(error),
-        connected: () => void this.sweep('engine connected', true),
+        onDisconnect: (error) => this.#reportEngineError(error),
+        onConnect: () => void this.resync('engine connected', true),
       }),
       this.#watchTriggers(signal),
-      poll(clock, BACKUP_LOOK_MS, signal, () => this.#backups.look(this.#engineError ? null : this.#snapshot)),
+      poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(this.#engineError ? null : this.#snapshot)),
       ...((this.#deps.archives?.replicas ?? []).length > 0
-        ? [poll(clock, REPLICA_LOOK_MS, signal, () => this.#replication.look())]
+        ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
-      poll(clock, BACKUP_LOOK_MS, signal, () => this.#drills.look(this.#engineError ? null : this.#snapshot)),
+      poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(this.#engineError ? null : this.#snapshot)),
     );
     const sinceMs = clock.nowMs();
     const writeHeartbeat = (): void =>
@@ -253,7 +265,7 @@ export class Controller {
     this.#deps.store.deleteValue('controller');
   }
 
-  hurry(): void {
+  abort(): void {
     this.#abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
   }
 
@@ -322,18 +334,18 @@ export class Controller {
     const accepted = store.value(acceptedKey(source.spec.name));
     let rejection: Fault | null = null;
     try {
-      rejection = await brokenLineage(this.#deps, tip);
+      rejection = await checkAncestry(this.#deps, tip);
       let snapshot = rejection ? null : await this.#ctx.reader.read(tip);
-      rejection ??= snapshot ? await unverified(this.#ctx, snapshot, this.#snapshot) : null;
-      this.#verified = verificationOf(this.#deps, rejection, tip);
+      rejection ??= snapshot ? await checkRevisionSignatures(this.#ctx, snapshot, this.#snapshot) : null;
+      this.#verified = getRevisionVerification(this.#deps, rejection, tip);
       if (rejection) {
         if (rejection.code === 'HISTORY_REWRITTEN') recordRewrittenTip(this.#deps, tip);
         this.#setSourceState({ kind: 'source-unreachable', fault: rejection });
         // The last accepted commit stays in effect. After a restart it is read from the state.
-        if (this.#snapshot) return void (rejection.code === 'NOT_VERIFIED' && (await this.sweep(trigger)));
+        if (this.#snapshot) return void (rejection.code === 'NOT_VERIFIED' && (await this.resync(trigger)));
         if (typeof accepted !== 'string') return;
         snapshot = await this.#ctx.reader.read(accepted);
-      } else await accept(this.#deps, tip);
+      } else await acceptRevision(this.#deps, tip);
       // This also runs when the tip is rejected, so that no stack with a pending restore is deployed without its data.
       if (snapshot) await this.#loadPendingRestores(snapshot.revision.commit);
       this.#snapshot = snapshot;
@@ -345,8 +357,8 @@ export class Controller {
     this.#isSourceCurrent = isFetched && rejection === null;
     if (rejection === null) this.#setSourceState({ kind: 'ok' });
     this.#supersedeSoon();
-    for (const name of this.#snapshot.fleet.stacks.keys()) this.#queue.forget(name);
-    await this.sweep(trigger);
+    for (const name of this.#snapshot.fleet.stacks.keys()) this.#queue.resetBackoff(name);
+    await this.resync(trigger);
   }
 
   /** An edited host file acts like a commit: it also ends the backoff of the stacks that use it. */
@@ -354,10 +366,10 @@ export class Controller {
     const trigger = 'host file changed';
     const stacks = await this.#ctx.resolver.hostWatch.takeChanged();
     for (const name of stacks) {
-      this.#queue.forget(name);
-      if (this.#queue.busy(name)) this.#queue.add(name, trigger);
+      this.#queue.resetBackoff(name);
+      if (this.#queue.isBusy(name)) this.#queue.add(name, trigger);
     }
-    if (stacks.length > 0) await this.sweep(trigger);
+    if (stacks.length > 0) await this.resync(trigger);
   }
 
   /**
@@ -376,7 +388,7 @@ export class Controller {
       if (before.stacks.size > 0 || before.unknown !== null) await this.#loadPendingRestores(tip);
       const { stacks, unknown } = this.#pendingRestores;
       const hasFewerPending = stacks.size < before.stacks.size || (before.unknown !== null && unknown === null);
-      if (ran.length > 0 || hasFewerPending) void this.sweep('request');
+      if (ran.length > 0 || hasFewerPending) void this.resync('request');
     } catch (error) {
       this.#options.log(`error requests: ${this.#deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     }
@@ -384,22 +396,22 @@ export class Controller {
 
   async #loadPendingRestores(tip: string): Promise<void> {
     if (!this.#deps.trust?.anchor) return;
-    const { awaitedStacks, settleAwaited } = await import('../operations/trust/awaited.ts');
-    this.#pendingRestores = await awaitedStacks(this.#deps, tip);
-    settleAwaited(this.#deps, this.#pendingRestores);
+    const { findPendingRestores, recordPendingRestores } = await import('../operations/trust/awaited.ts');
+    this.#pendingRestores = await findPendingRestores(this.#deps, tip);
+    recordPendingRestores(this.#deps, this.#pendingRestores);
   }
 
   #findHold(stack: LoadedStack): Hold | null {
-    const hold = awaitsArchive(this.#deps, this.#pendingRestores, stack.name);
+    const hold = findPendingRestoreHold(this.#deps, this.#pendingRestores, stack.name);
     if (hold !== null) return hold;
-    const current = holdNow(this.#deps, stack, this.#restoring);
-    return current !== null && isAgainstGit(current) && this.#isRequestStack(stack.name) ? null : current;
+    const current = findCurrentHold(this.#deps, stack, this.#restoring);
+    return current !== null && isRestoredHold(current) && this.#isRequestStack(stack.name) ? null : current;
   }
 
   /** Lists the stacks that a request created and git does not declare. */
   #listRequestStacks(): readonly string[] {
     const fleet = this.#snapshot?.fleet;
-    return fleet ? livesByRequest(this.#deps.store, fleet).map(({ stack }) => stack) : [];
+    return fleet ? listRequestStacks(this.#deps.store, fleet).map(({ stack }) => stack) : [];
   }
 
   /** Checks the applied record first, because that is cheap and unmanaged projects emit engine events too. */
@@ -411,7 +423,7 @@ export class Controller {
    * Evaluates all stacks against one observation and queues those that need work. `inspectAll` also inspects each of
    * their containers.
    */
-  sweep(trigger: string, inspectAll = false): Promise<void> {
+  resync(trigger: string, inspectAll = false): Promise<void> {
     if (this.#resyncing) {
       this.#pendingResync = trigger;
       return this.#resyncing;
@@ -438,20 +450,20 @@ export class Controller {
   async #resyncOnce(trigger: string, inspectAll: boolean): Promise<void> {
     const snapshot = this.#snapshot;
     if (!snapshot) return;
-    settleHolds(this.#deps, snapshot);
-    this.#restoring = unfinishedRestores(this.#deps);
-    let evaluations: readonly Surveyed[];
-    let handovers: readonly Succession[];
+    updateRestoreHolds(this.#deps, snapshot);
+    this.#restoring = listUnfinishedRestores(this.#deps);
+    let evaluations: readonly StackEvaluation[];
+    let handovers: readonly Handover[];
     try {
-      const requestStacks = livesByRequest(this.#deps.store, snapshot.fleet).map(({ stack }) => stack);
-      const index = await this.#ctx.look.fresh(
+      const requestStacks = listRequestStacks(this.#deps.store, snapshot.fleet).map(({ stack }) => stack);
+      const index = await this.#ctx.observer.observe(
         inspectAll ? [...snapshot.fleet.stacks.keys(), ...requestStacks] : 'known',
       );
       if (this.#engineError) this.#reportEngineRecovered();
       const outgoing = this.#listOutgoingStacks(snapshot);
       const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
-      evaluations = await this.#ctx.survey(names, snapshot, index, outgoing);
-      handovers = successionsOf(comingOf(evaluations), index, outgoing.now);
+      evaluations = await this.#ctx.evaluate(names, snapshot, index, outgoing);
+      handovers = findHandovers(listChangedStacks(evaluations), index, outgoing.pruned);
     } catch (error) {
       this.#reportEngineError(error);
       return;
@@ -460,7 +472,7 @@ export class Controller {
     this.#externalContainers = new Map(
       evaluations.flatMap((evaluation): [string, readonly string[]][] => {
         const evaluated =
-          evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
+          evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
         const desired = evaluated?.resolved.desired ?? this.#deps.store.applied(evaluation.name)?.desired;
         const names = desired?.services.flatMap(({ strangers = [] }) => strangers) ?? [];
         return names.length === 0 ? [] : [[evaluation.name, names]];
@@ -468,7 +480,7 @@ export class Controller {
     );
     for (const evaluation of evaluations) {
       if (this.#recovering.has(evaluation.name)) continue;
-      if (this.#queue.busy(evaluation.name)) {
+      if (this.#queue.isBusy(evaluation.name)) {
         // If the declaration changed during the deploy, record this trigger for the stack's next reconcile.
         const work = this.#deploying.get(evaluation.name);
         if (work && evaluation.kind === 'judged' && evaluation.stack.sourceDigest !== work.sourceDigest)
@@ -485,40 +497,40 @@ export class Controller {
         this.#queue.hint(evaluation.name, trigger);
       }
     }
-    forgetUndeclared(this.#deps.store, snapshot.fleet, (stack) => this.#isBusy(stack));
+    deleteUndeclaredStatus(this.#deps.store, snapshot.fleet, (stack) => this.#isBusy(stack));
     await this.#prune(snapshot, trigger, handovers);
   }
 
   /** Whether any operation is using the stack. This includes a restore, whose target may not be declared yet. */
   #isBusy(stack: string): boolean {
     const isRestored = this.#restoring.some(({ plan }) => plan.target === stack);
-    return isRestored || this.#queue.busy(stack) || this.#recovering.has(stack) || isHeld(this.#deps, stack);
+    return isRestored || this.#queue.isBusy(stack) || this.#recovering.has(stack) || isLocked(this.#deps, stack);
   }
 
   /** A held stack needs no reconcile: the resync updates its status. */
-  #isHeld(evaluated: Judged): boolean {
+  #isHeld(evaluated: EvaluatedStack): boolean {
     return this.#findHold(evaluated.stack) !== null;
   }
 
-  async #reconcile(name: string, triggers: ReadonlySet<string>): Promise<Answer> {
+  async #reconcile(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
     const snapshot = this.#snapshot;
     if (!snapshot || this.#stop.signal.aborted) return { kind: 'done' };
     const trigger = [...triggers].join(', ');
-    this.#restoring = unfinishedRestores(this.#deps);
-    let evaluation: Surveyed | undefined;
+    this.#restoring = listUnfinishedRestores(this.#deps);
+    let evaluation: StackEvaluation | undefined;
     let index: ObservedIndex;
-    const wasLocked = isShut(this.#deps, name);
+    const wasLocked = isLockedExclusively(this.#deps, name);
     try {
-      index = await this.#ctx.look.fresh([name]);
-      [evaluation] = await this.#ctx.survey([name], snapshot, index, this.#listOutgoingStacks(snapshot));
+      index = await this.#ctx.observer.observe([name]);
+      [evaluation] = await this.#ctx.evaluate([name], snapshot, index, this.#listOutgoingStacks(snapshot));
     } catch (error) {
       this.#reportEngineError(error);
       return { kind: 'done' };
     }
     if (!evaluation) return { kind: 'done' };
     // The observation is stale: a backup had quiesced the stack and has restarted it since.
-    if (wasLocked && !isShut(this.#deps, name)) return this.#reconcile(name, triggers);
-    const reportBlocked = (evaluated: Judged | null, outcome: Outcome) =>
+    if (wasLocked && !isLockedExclusively(this.#deps, name)) return this.#reconcile(name, triggers);
+    const reportBlocked = (evaluated: EvaluatedStack | null, outcome: Outcome) =>
       this.#reportBlocked(name, index, evaluated, outcome, trigger);
     if (evaluation.kind === 'invalid')
       return reportBlocked(null, { kind: 'invalid', diagnostics: evaluation.diagnostics });
@@ -528,10 +540,10 @@ export class Controller {
         if (this.#isRequestStack(name))
           return this.#updateStatus(name, null, { kind: 'failed', fault: evaluation.fault });
         // The stack was removed from git during its reconcile.
-        void this.sweep(trigger);
+        void this.resync(trigger);
         return { kind: 'done' };
       }
-      return reportBlocked(evaluation.judged, { kind: 'failed', fault: evaluation.fault });
+      return reportBlocked(evaluation.evaluated, { kind: 'failed', fault: evaluation.fault });
     }
     if (
       (conflict?.code === 'PORT_TAKEN' || conflict?.code === 'NAME_TAKEN') &&
@@ -547,17 +559,17 @@ export class Controller {
   async #reportBlocked(
     name: string,
     index: ObservedIndex,
-    evaluated: Judged | null,
+    evaluated: EvaluatedStack | null,
     outcome: Outcome,
     trigger: string,
-  ): Promise<Answer> {
-    const drifted = await this.#ctx.drifted(name, index);
+  ): Promise<ReconcileResult> {
+    const drifted = await this.#ctx.evaluateAppliedDrift(name, index);
     const healed = drifted && !this.#isHeld(drifted) ? await this.#reconcileEvaluated(drifted, trigger) : null;
     const result = this.#updateStatus(name, evaluated, outcome);
     return healed === null || healed.kind === 'done' ? result : healed;
   }
 
-  async #reconcileEvaluated(evaluated: Judged, trigger: string): Promise<Answer> {
+  async #reconcileEvaluated(evaluated: EvaluatedStack, trigger: string): Promise<ReconcileResult> {
     const { clock } = this.#deps;
     const nowMs = clock.nowMs();
     const interrupted = this.#takeInterruptedHookFault(
@@ -579,7 +591,7 @@ export class Controller {
       return this.#updateIdleStatus(evaluated);
     if (healing && evaluated.attempt === null) {
       // Repeated drift means that something is undoing the repairs, so each heal waits longer.
-      const healAtMs = nextHealMs(healsOf(this.#deps, evaluated.name), nowMs);
+      const healAtMs = nextHealMs(readHealTimes(this.#deps, evaluated.name), nowMs);
       if (healAtMs > nowMs)
         return this.#updateStatus(evaluated.name, evaluated, {
           kind: 'drift-found',
@@ -594,39 +606,39 @@ export class Controller {
     if (provider) return reportBlocked({ kind: 'waiting', provider });
     if (!healing) {
       const { windows } = evaluated.stack;
-      const window = inWindow(windows.length > 0 ? windows : this.#deps.settings.windows, nowMs);
+      const window = checkDeployWindows(windows.length > 0 ? windows : this.#deps.settings.windows, nowMs);
       if (!window.open) return reportBlocked({ kind: 'outside-window', nextOpenMs: window.nextOpenMs ?? 0 });
     }
     this.#updateStatus(evaluated.name, evaluated, { kind: 'progressing' });
     // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
     // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.
-    if (isShut(this.#deps, evaluated.name)) return { kind: 'after', ms: RETRY_MS };
+    if (isLockedExclusively(this.#deps, evaluated.name)) return { kind: 'after', ms: RETRY_MS };
     this.#options.log(
-      `${evaluated.name}: ${situation === 'drift' ? 'heal' : 'deploy'} ${evaluated.at.revision.commit.slice(0, 7)} (${trigger})`,
+      `${evaluated.name}: ${situation === 'drift' ? 'heal' : 'deploy'} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${trigger})`,
     );
     // Check the holds again just before the lease is taken, because a restore may have started.
-    this.#restoring = unfinishedRestores(this.#deps);
+    this.#restoring = listUnfinishedRestores(this.#deps);
     if (this.#isHeld(evaluated)) return this.#updateIdleStatus(evaluated);
     let fault: Fault | undefined;
     const superseded = new AbortController();
     // Track the declared revision, even when a rollback deploys an older one.
     this.#deploying.set(evaluated.name, {
-      sourceDigest: evaluated.insteadOf?.sourceDigest ?? evaluated.stack.sourceDigest,
+      sourceDigest: evaluated.rolledBackFrom?.sourceDigest ?? evaluated.stack.sourceDigest,
       superseded,
     });
     try {
       const outcome = await deploy({
-        bench: this.#ctx,
-        judged: [evaluated],
+        ctx: this.#ctx,
+        stacks: [evaluated],
         layers: [[evaluated.name]],
         trigger,
         stop: this.#stop.signal,
         signal: this.#abort.signal,
         worker: this.#slots,
         superseded: new Map([[evaluated.name, superseded.signal]]),
-        ...(interrupted ? { cut: new Map([[evaluated.name, interrupted]]) } : {}),
+        ...(interrupted ? { interruptedHooks: new Map([[evaluated.name, interrupted]]) } : {}),
         // Use the newest commit even for a rolled back stack, or stacks added since would look like prune candidates.
-        leaving: this.#snapshot ? this.#listOutgoingStacks(this.#snapshot).now : [],
+        outgoing: this.#snapshot ? this.#listOutgoingStacks(this.#snapshot).pruned : [],
         ...(this.#options.progress ? { progress: this.#options.progress(evaluated.name) } : {}),
       });
       fault = outcome.failures.get(evaluated.name);
@@ -653,7 +665,7 @@ export class Controller {
       if (
         evaluated.stack.onFailure === 'rollback' &&
         !healing &&
-        (await rollBack(this.#ctx, reevaluated ?? evaluated, fault))
+        (await recordAutomaticRollback(this.#ctx, reevaluated ?? evaluated, fault))
       ) {
         this.#queue.add(evaluated.name, 'rollback');
         return this.#updateStatus(evaluated.name, reevaluated, { kind: 'failed', fault });
@@ -670,33 +682,33 @@ export class Controller {
         ? { kind: 'healed', healsInARow: heals, changes: evaluated.diff.changes.length }
         : { kind: 'deployed' },
     );
-    for (const [name, stack] of evaluated.at.fleet.stacks)
-      if (declaredDependencies(stack).includes(evaluated.name))
+    for (const [name, stack] of evaluated.snapshot.fleet.stacks)
+      if (listDeclaredDependencies(stack).includes(evaluated.name))
         this.#queue.add(name, `provider ${evaluated.name} is ready`);
     return result;
   }
 
-  async #reevaluate(evaluated: Judged): Promise<Judged | null> {
+  async #reevaluate(evaluated: EvaluatedStack): Promise<EvaluatedStack | null> {
     try {
-      return await this.#ctx.surveyor.again(evaluated, await this.#ctx.look.fresh('known'));
+      return await this.#ctx.evaluator.reevaluate(evaluated, await this.#ctx.observer.observe('known'));
     } catch {
       return null;
     }
   }
 
-  #updateIdleStatus(evaluated: Judged): Answer {
-    return this.#updateStatus(evaluated.name, evaluated, untouchedOutcome(evaluated, this.#findHold(evaluated.stack)));
+  #updateIdleStatus(evaluated: EvaluatedStack): ReconcileResult {
+    return this.#updateStatus(evaluated.name, evaluated, getIdleOutcome(evaluated, this.#findHold(evaluated.stack)));
   }
 
   #countHeal(name: string, nowMs: number): number {
-    const heals = recentHeals([...healsOf(this.#deps, name), nowMs], nowMs);
+    const heals = recentHeals([...readHealTimes(this.#deps, name), nowMs], nowMs);
     this.#deps.store.putValue(`heals/${name}`, heals);
     return heals.length;
   }
 
-  #updateStatus(name: string, evaluated: Judged | null, outcome: Outcome): Answer {
-    const { comeBack: requeue, event } = settleStack(this.#deps, name, {
-      judged: evaluated,
+  #updateStatus(name: string, evaluated: EvaluatedStack | null, outcome: Outcome): ReconcileResult {
+    const { requeue, event } = updateStackStatus(this.#deps, name, {
+      evaluated,
       newest: this.#snapshot?.revision.commit ?? '',
       verified: this.#verified,
       outcome,
@@ -786,7 +798,7 @@ export class Controller {
    */
   #isOutageReported(name: string, fault: Fault): boolean {
     const { store } = this.#deps;
-    if (this.#snapshot?.fleet.broken.has(name) && !isOnRecord(store, name)) return true;
+    if (this.#snapshot?.fleet.broken.has(name) && !isInInventory(store, name)) return true;
     const ready = store.conditions(name).find((condition) => condition.type === 'Ready');
     return (
       ready?.status === 'Unknown' &&
@@ -809,7 +821,7 @@ export class Controller {
 
   /** Lists the stacks that share a namespace of this container. A Compose file may refer to it by name or by ID. */
   #listNamespaceDependents({ id, names }: Pick<EngineEvent, 'id' | 'names'>): readonly string[] {
-    const matches = (name: string): boolean => names.includes(name) || isIdOf(name, id);
+    const matches = (name: string): boolean => names.includes(name) || matchesContainerId(name, id);
     return [...this.#externalContainers].flatMap(([stack, containers]) => (containers.some(matches) ? [stack] : []));
   }
 
@@ -820,20 +832,23 @@ export class Controller {
     return /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import))/.test(eventType);
   }
 
-  #listOutgoingStacks(snapshot: FleetAt): Leaving {
+  #listOutgoingStacks(snapshot: FleetSnapshot): OutgoingStacks {
     const { store, settings } = this.#deps;
-    const inventory = everDeployed(store);
-    const prunePlan = goneOf(snapshot.fleet, inventory, settings.pruneLimit);
-    return { now: prunePlan.guard === null ? prunePlan.removable : [], all: leftOf(snapshot.fleet, inventory) };
+    const inventory = listInventory(store);
+    const prunePlan = planPrune(snapshot.fleet, inventory, settings.pruneLimit);
+    return {
+      pruned: prunePlan.guard === null ? prunePlan.removable : [],
+      undeclared: listUndeclared(snapshot.fleet, inventory),
+    };
   }
 
   #emitUninstalled(stack: string): void {
     this.#emit(stack, 'info', 'Uninstalled', 'the stack was removed from git; its volumes were kept');
   }
 
-  async #prune(snapshot: FleetAt, trigger: string, handovers: readonly Succession[]): Promise<void> {
+  async #prune(snapshot: FleetSnapshot, trigger: string, handovers: readonly Handover[]): Promise<void> {
     const { store, settings } = this.#deps;
-    const prunePlan = goneOf(snapshot.fleet, everDeployed(store), settings.pruneLimit);
+    const prunePlan = planPrune(snapshot.fleet, listInventory(store), settings.pruneLimit);
     if (prunePlan.removable.length === 0) return;
     if (prunePlan.guard !== null) {
       for (const applied of prunePlan.removable)
@@ -847,14 +862,14 @@ export class Controller {
       if (this.#stop.signal.aborted) return;
       // The stack that takes over the port or name uninstalls this one in its deploy. Until then this one keeps
       // running.
-      const handover = handovers.find(({ leaver: predecessor }) => predecessor.stack === applied.stack);
+      const handover = handovers.find(({ predecessor }) => predecessor.stack === applied.stack);
       if (handover) {
-        const ready = store.conditions(handover.by).find(({ type }) => type === 'Ready');
-        const message = `kept until stack ${handover.by}, which takes over its ${handover.what}, can be deployed; run \`windlass prune --confirm ${prunePlan.digest}\` to remove it now`;
+        const ready = store.conditions(handover.successor).find(({ type }) => type === 'Ready');
+        const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune --confirm ${prunePlan.digest}\` to remove it now`;
         if (ready?.status === 'False') this.#updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
         continue;
       }
-      if (!isOnRecord(store, applied.stack)) continue;
+      if (!isInInventory(store, applied.stack)) continue;
       // The reconcile that follows the recovery prunes the stack.
       if (this.#recovering.has(applied.stack)) continue;
       // The running deploy is superseded first. The reconcile that follows it prunes the stack.
@@ -900,16 +915,16 @@ export class Controller {
    * job delays no other stack. If a recovery fails, the next operation on the stack retries it.
    */
   #recoverAllStacks(): void {
-    for (const stack of stacksLeft(this.#ctx)) this.#startRecovery(stack);
+    for (const stack of listInterruptedStacks(this.#ctx)) this.#startRecovery(stack);
   }
 
   /** Marks the runs of crashed processes as interrupted and restarts the services they quiesced. */
   #recoverInterruptedWork(): void {
-    const isBusy = (stack: string): boolean => isHeld(this.#deps, stack) || this.#recovering.has(stack);
+    const isBusy = (stack: string): boolean => isLocked(this.#deps, stack) || this.#recovering.has(stack);
     try {
-      endRunsLeft(this.#deps, isBusy);
+      closeAbandonedRuns(this.#deps, isBusy);
       const nowMs = this.#deps.clock.nowMs();
-      const quiesced = this.#engineError ? [] : stacksAtRest(this.#ctx);
+      const quiesced = this.#engineError ? [] : listQuiescedStacks(this.#ctx);
       for (const stack of this.#unquiesceRetries.keys())
         if (!quiesced.includes(stack)) this.#unquiesceRetries.delete(stack);
       for (const stack of quiesced) {
@@ -929,7 +944,7 @@ export class Controller {
         this.#recovering.delete(stack);
         if (this.#stop.signal.aborted) return;
         this.#queue.add(stack, 'hooks finished');
-        if (unfinishedRestores(this.#deps).some(({ plan }) => plan.target === stack)) await this.#resumeRestores();
+        if (listUnfinishedRestores(this.#deps).some(({ plan }) => plan.target === stack)) await this.#resumeRestores();
       });
     this.#recovering.set(stack, finished);
   }
@@ -938,20 +953,20 @@ export class Controller {
   #takeInterruptedHookFault(stack: string, digest: string, operation: string): Fault | null {
     const interrupted = this.#interruptedHooks.get(stack);
     this.#interruptedHooks.delete(stack);
-    return interrupted ? cutOf(interrupted, digest, operation) : null;
+    return interrupted ? getUnreportedFault(interrupted, digest, operation) : null;
   }
 
   async #recoverStack(stack: string): Promise<void> {
     const note = (line: string): void => this.#options.log(`${stack}: ${line}`);
     try {
-      await takeUp(this.#ctx, stack, {
+      await resumeInterruptedWork(this.#ctx, stack, {
         signal: this.#stop.signal,
         note,
         // A newer revision can only be known after the first fetch.
         newest: () => this.#firstFetch.promise.then(() => this.#snapshot),
-        told: (resumed) => {
-          note(formatTakenUp(resumed));
-          if (resumed.isCut) this.#interruptedHooks.set(stack, resumed);
+        onResumed: (resumed) => {
+          note(formatResumedPhase(resumed));
+          if (resumed.isUnreportedFailure) this.#interruptedHooks.set(stack, resumed);
         },
       });
     } catch (error) {
@@ -965,16 +980,16 @@ export class Controller {
    * Resumes interrupted restores, so that nothing is deployed over a partial one. If that fails, the stack stays held.
    */
   async #resumeRestores(): Promise<void> {
-    const unfinished = unfinishedRestores(this.#deps);
+    const unfinished = listUnfinishedRestores(this.#deps);
     if (unfinished.length === 0) return;
-    const { restoreOptions } = await import('../operations/trust/request-work.ts');
+    const { buildRestoreOptions } = await import('../operations/trust/request-work.ts');
     const { signal } = this.#abort;
     for (const { id, plan } of unfinished.filter(
-      (restore) => !isRunningHere(this.#deps, restore.id) && !this.#recovering.has(restore.plan.target),
+      (restore) => !isRestoreRunning(this.#deps, restore.id) && !this.#recovering.has(restore.plan.target),
     ))
       try {
         this.#options.log(`${plan.target}: resuming the interrupted restore ${id}`);
-        await resumeRestore(this.#ctx, id, restoreOptions(this.#ctx, { signal }, `restore ${id}`));
+        await resumeRestore(this.#ctx, id, buildRestoreOptions(this.#ctx, { signal }, `restore ${id}`));
       } catch (error) {
         const fault = asFault(error, 'RESTORE_FAILED');
         this.#options.log(`error ${plan.target}: ${this.#deps.redact(fault.message)}`);
@@ -985,7 +1000,7 @@ export class Controller {
   async #removeStaleHelpers(): Promise<void> {
     const { payloads, settings } = this.#deps;
     try {
-      for (const name of (await payloads?.sweepHelpers(settings.hasEnded, this.#stop.signal)) ?? [])
+      for (const name of (await payloads?.removeStaleHelpers(settings.hasEnded, this.#stop.signal)) ?? [])
         this.#options.log(`removed the helper container ${name} of a crashed process`);
     } catch (error) {
       this.#logInternalError('removing helper containers', error);
@@ -994,7 +1009,7 @@ export class Controller {
 
   async #removeExpiredData(): Promise<void> {
     try {
-      for (const name of await sweepKept(this.#ctx, this.#stop.signal))
+      for (const name of await removeExpiredData(this.#ctx, this.#stop.signal))
         this.#emit(
           FLEET,
           'info',
@@ -1008,7 +1023,8 @@ export class Controller {
 
   async #removeExpiredJobs(): Promise<void> {
     const signal = this.#stop.signal;
-    for (const name of await sweepHookJobs(this.#ctx, signal)) this.#options.log(`removed the job container ${name}`);
+    for (const name of await removeExpiredHookJobs(this.#ctx, signal))
+      this.#options.log(`removed the job container ${name}`);
   }
 
   async #watchTriggers(signal: AbortSignal): Promise<void> {
@@ -1019,9 +1035,9 @@ export class Controller {
       } catch {
         return;
       }
-      let triggers: ReturnType<Nudges['take']> = [];
+      let triggers: ReturnType<ReconcileTriggers['listPending']> = [];
       try {
-        triggers = this.#triggers.take();
+        triggers = this.#triggers.listPending();
       } catch (error) {
         this.#logInternalError('reading reconcile triggers', error);
       }
@@ -1029,10 +1045,10 @@ export class Controller {
         if (trigger.fetch) await this.refresh('nudge');
         const declared = [...(this.#snapshot?.fleet.stacks.keys() ?? []), ...this.#listRequestStacks()];
         for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
-          this.#queue.forget(name);
+          this.#queue.resetBackoff(name);
           this.#queue.add(name, 'nudge');
         }
-        this.#triggers.done(trigger, clock.nowMs());
+        this.#triggers.acknowledge(trigger, clock.nowMs());
       }
     }
   }

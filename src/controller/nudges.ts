@@ -1,7 +1,7 @@
 // Reconcile triggers: other processes store them to ask the running controller to reconcile now.
 import type { Store } from '../ports/store.ts';
 
-export interface Nudge {
+export interface ReconcileTrigger {
   readonly id: string;
   /** The stack to reconcile, or '' for all stacks. */
   readonly stack: string;
@@ -9,7 +9,7 @@ export interface Nudge {
   readonly atMs: number;
 }
 
-export class Nudges {
+export class ReconcileTriggers {
   readonly #store: Store;
   #lastChangeCounter = -1;
 
@@ -17,25 +17,25 @@ export class Nudges {
     this.#store = store;
   }
 
-  add(trigger: Nudge): void {
+  add(trigger: ReconcileTrigger): void {
     this.#store.putValue(`nudge/${trigger.id}`, trigger);
   }
 
   /** Returns the pending triggers. It reads nothing unless another process has written since the last call. */
-  take(): readonly Nudge[] {
+  listPending(): readonly ReconcileTrigger[] {
     const counter = this.#store.changeCounter();
     if (counter === this.#lastChangeCounter) return [];
     this.#lastChangeCounter = counter;
-    return [...this.#store.values('nudge/').values()] as Nudge[];
+    return [...this.#store.values('nudge/').values()] as ReconcileTrigger[];
   }
 
   /** Deletes the trigger, which tells the waiting process that the controller received it. */
-  done(trigger: Nudge, atMs: number): void {
+  acknowledge(trigger: ReconcileTrigger, atMs: number): void {
     this.#store.deleteValue(`nudge/${trigger.id}`);
     this.#store.putValue(`nudged/${trigger.stack}`, { id: trigger.id, atMs });
   }
 
-  heard(trigger: Nudge): boolean {
+  isAcknowledged(trigger: ReconcileTrigger): boolean {
     return this.#store.value(`nudge/${trigger.id}`) === undefined;
   }
 }

@@ -2,7 +2,7 @@
 // The queue carries no payload: the worker reads the current state. Failed keys are retried with backoff.
 import type { Clock } from '../ports/clock.ts';
 
-export type Answer =
+export type ReconcileResult =
   /** Resets the key's failure count. */
   | { readonly kind: 'done' }
   /** Resets the failure count and requeues the key after `ms`. */
@@ -15,7 +15,7 @@ export interface QueueOptions {
   /** The most keys processed at once. */
   readonly concurrency: number;
   readonly delayMs: (failures: number, random: number) => number;
-  readonly work: (key: string, triggers: ReadonlySet<string>) => Promise<Answer>;
+  readonly work: (key: string, triggers: ReadonlySet<string>) => Promise<ReconcileResult>;
   readonly onError: (key: string, error: unknown) => void;
   /** Called when a key's work has ended and no more of it is queued. */
   readonly onIdle?: (key: string) => void;
@@ -76,7 +76,7 @@ export class Queue {
   }
 
   /** Resets the backoff, so that a manual trigger or a new revision is processed immediately. */
-  forget(key: string): void {
+  resetBackoff(key: string): void {
     this.#failures.delete(key);
   }
 
@@ -84,7 +84,7 @@ export class Queue {
     return this.#failures.get(key) ?? 0;
   }
 
-  busy(key: string): boolean {
+  isBusy(key: string): boolean {
     return this.#processing.has(key) || this.#dirty.has(key);
   }
 
@@ -114,7 +114,7 @@ export class Queue {
   }
 
   async #process(key: string, triggers: ReadonlySet<string>): Promise<void> {
-    let result: Answer;
+    let result: ReconcileResult;
     try {
       result = await this.#options.work(key, triggers);
     } catch (error) {
@@ -132,7 +132,7 @@ export class Queue {
       this.#failures.delete(key);
       if (result.kind === 'after' && !this.#dirty.has(key)) this.addAfter(key, result.ms, 'schedule');
     }
-    if (!this.busy(key)) this.#options.onIdle?.(key);
+    if (!this.isBusy(key)) this.#options.onIdle?.(key);
     this.#startWorkers();
     if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) {
       for (const resolve of this.#idleListeners) resolve();

@@ -1,17 +1,17 @@
 // Copies archives to the replicas in the background. Each replica has its own backoff and never delays or fails a
 // backup.
 import { asFault } from '../core/fault.ts';
-import { lacksAny, replicaStatuses, replicateOnRecord } from '../operations/archive/replicate.ts';
-import type { House } from '../operations/house.ts';
+import { isReplicaBehind, listReplicaStatuses, replicateAndRecord } from '../operations/archive/replicate.ts';
+import type { Dependencies } from '../operations/house.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
-export const REPLICA_LOOK_MS = 30_000;
+export const REPLICA_CHECK_MS = 30_000;
 /** How often each replica's actual contents are listed, even if the stored status says that it is complete. */
 const FULL_CHECK_MS = 6 * 3600_000;
 
 export interface ReplicationOptions {
-  readonly house: House;
-  readonly say: (level: 'info' | 'error', reason: string, message: string) => void;
+  readonly deps: Dependencies;
+  readonly emit: (level: 'info' | 'error', reason: string, message: string) => void;
   readonly log: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -24,18 +24,18 @@ export class Replication {
   }
 
   /** Replicates to each replica that is due. Never throws. */
-  async look(): Promise<void> {
-    const { house: deps, log, signal } = this.#options;
+  async runDue(): Promise<void> {
+    const { deps, log, signal } = this.#options;
     const replicas = deps.archives?.replicas ?? [];
     if (!deps.archives || replicas.length === 0 || signal.aborted) return;
     try {
       const listed = await deps.archives.store.list();
       const nowMs = deps.clock.nowMs();
-      for (const status of replicaStatuses(deps)) {
+      for (const status of listReplicaStatuses(deps)) {
         const replica = replicas.find((candidate) => candidate.name === status.name);
         const isDue =
           status.failing === null
-            ? lacksAny(status, listed) || nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
+            ? isReplicaBehind(status, listed) || nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
             : status.failing.nextMs <= nowMs;
         if (replica && isDue && !signal.aborted) await this.#replicate(replica);
       }
@@ -44,9 +44,9 @@ export class Replication {
     }
   }
 
-  async #replicate(replica: Parameters<typeof replicateOnRecord>[1]): Promise<void> {
-    const { house: deps, say: emit, log, signal } = this.#options;
-    const { done, fault, isNews } = await replicateOnRecord(deps, replica, { signal, note: log });
+  async #replicate(replica: Parameters<typeof replicateAndRecord>[1]): Promise<void> {
+    const { deps, emit, log, signal } = this.#options;
+    const { done, fault, shouldReport: isNews } = await replicateAndRecord(deps, replica, { signal, note: log });
     if (fault === null) {
       const count = done?.archives.length ?? 0;
       const message = `replica ${replica.name} is up to date${count > 0 ? `; archives copied: ${count}` : ''}`;

@@ -1,18 +1,18 @@
 // Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
 import type { HookAction } from '../core/hook/action.ts';
 import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';
-import { NotEnded, withDeadline } from './deadline.ts';
-import { outlast, pauseMs } from './engine-outage.ts';
+import { StillRunningError, withDeadline } from './deadline.ts';
+import { computeRetryDelayMs, retryDuringOutage } from './engine-outage.ts';
 import { mayStillBeRunning, recordLeftover, stopLeftover } from './leftovers.ts';
 import { ActionLog } from './log.ts';
-import { type ActionContext, cancelled, failed, halted, type Outcome, skipped } from './outcome.ts';
+import { type ActionContext, type ActionOutcome, cancelled, failed, halted, skipped } from './outcome.ts';
 import { runAction } from './registry.ts';
 import { reapplyCounts, scaleService } from './replica-counts.ts';
 import { resolveRef } from './resolve-ref.ts';
-import { INTERRUPTED, messageOf, type Session } from './session.ts';
+import { getErrorMessage, type HookSession, INTERRUPTED } from './session.ts';
 
 export class ActionRunner {
-  readonly #session: Session;
+  readonly #session: HookSession;
   /** The attempt that a crash interrupted. It can be repeated, counts as a failed attempt, or may still be running. */
   #interrupted: {
     readonly id: string;
@@ -23,12 +23,12 @@ export class ActionRunner {
   /** False after a crash, until the replica counts that the sequence had set are applied again. */
   #isReapplied = true;
 
-  constructor(session: Session) {
+  constructor(session: HookSession) {
     this.#session = session;
   }
 
   /** Runs an action with its retries. A finished action returns its stored result and never runs again. */
-  async perform(id: string): Promise<Outcome> {
+  async perform(id: string): Promise<ActionOutcome> {
     const action = this.#session.actions.get(id);
     if (!action) throw new Error(`hook action ${id} not found`);
     const stored = this.#session.state.records.find((record) => record.id === id);
@@ -45,7 +45,7 @@ export class ActionRunner {
         : null;
     if (onceMarker?.digest === this.#session.state.run.digest) {
       const message = 'already ran for this desired state';
-      const outcome: Outcome = { ...halted(message), result: onceMarker.halted ? 'halted' : 'skipped' };
+      const outcome: ActionOutcome = { ...halted(message), result: onceMarker.halted ? 'halted' : 'skipped' };
       return this.#finish(action, outcome, log, { attempt: 0, startedAtMs, outputs: onceMarker.outputs });
     }
     const interrupted = this.#interrupted?.id === id ? this.#interrupted : null;
@@ -77,12 +77,12 @@ export class ActionRunner {
         mayStillBeRunning(this.#session, action);
       if (isLastAttempt) return this.#finish(action, outcome, log, { attempt, startedAtMs });
       log.note(`(attempt ${attempt} failed: ${outcome.message})`);
-      const isCancelled = await this.#session.deps.clock.sleep(pauseMs(attempt), this.#session.signal).then(
+      const isCancelled = await this.#session.deps.clock.sleep(computeRetryDelayMs(attempt), this.#session.signal).then(
         () => false,
         () => true,
       );
       if (isCancelled) return this.#finish(action, cancelled(), log, { attempt, startedAtMs });
-      log.forgetSignals();
+      log.resetSignals();
       attempt++;
     }
   }
@@ -103,17 +103,17 @@ export class ActionRunner {
         graceMs: killMs,
         signal: new AbortController().signal,
         work: (signal) =>
-          outlast(this.#session, signal, () => stopLeftover(this.#session, action, current.attempt, signal)),
+          retryDuringOutage(this.#session, signal, () => stopLeftover(this.#session, action, current.attempt, signal)),
       });
       this.#interrupted = { ...interrupted, status: isConsumed ? 'consumed' : 'repeatable', message: INTERRUPTED };
     } catch (error) {
-      const message = `${INTERRUPTED} and could not be stopped: ${this.#session.deps.redact(messageOf(error))}`;
+      const message = `${INTERRUPTED} and could not be stopped: ${this.#session.deps.redact(getErrorMessage(error))}`;
       this.#interrupted = { ...interrupted, status: 'maybe-running', message };
       recordLeftover(this.#session, action, current.attempt);
     }
   }
 
-  async #runAttempt(action: HookAction, attempt: number, log: ActionLog): Promise<Outcome> {
+  async #runAttempt(action: HookAction, attempt: number, log: ActionLog): Promise<ActionOutcome> {
     const { ports, clock } = this.#session.deps;
     try {
       return await withDeadline({
@@ -144,8 +144,8 @@ export class ActionRunner {
         },
       });
     } catch (error) {
-      if (error instanceof NotEnded) recordLeftover(this.#session, action, attempt);
-      const message = this.#session.deps.redact(messageOf(error));
+      if (error instanceof StillRunningError) recordLeftover(this.#session, action, attempt);
+      const message = this.#session.deps.redact(getErrorMessage(error));
       return this.#session.signal.aborted ? cancelled(message) : failed(message);
     }
   }
@@ -155,14 +155,14 @@ export class ActionRunner {
    */
   async #finish(
     action: HookAction,
-    outcome: Outcome,
+    outcome: ActionOutcome,
     log: ActionLog,
     details: {
       readonly attempt: number;
       readonly startedAtMs: number;
       readonly outputs?: Readonly<Record<string, string>>;
     },
-  ): Promise<Outcome> {
+  ): Promise<ActionOutcome> {
     const { journal, clock } = this.#session.deps;
     const { run } = this.#session.state;
     const outputs = isSuccessful(outcome.result) ? (details.outputs ?? log.outputs) : {};
@@ -201,7 +201,7 @@ export class ActionRunner {
     this.#session.deps.afterAction?.();
     // Even with `on_failure: continue`, the next action must not start while this one may still be running.
     if (outcome.result === 'failed' && mayStillBeRunning(this.#session, action))
-      throw new NotEnded(`${action.name}: ${outcome.message}`);
+      throw new StillRunningError(`${action.name}: ${outcome.message}`);
     return outcome;
   }
 
@@ -222,7 +222,7 @@ export class ActionRunner {
       graceMs: killMs,
       signal: new AbortController().signal,
       work: (signal) => ports.removeJob(name, signal),
-    }).catch((error: unknown) => this.#session.note(`cannot remove job container ${name}: ${messageOf(error)}`));
+    }).catch((error: unknown) => this.#session.note(`cannot remove job container ${name}: ${getErrorMessage(error)}`));
   }
 }
 

@@ -1,15 +1,15 @@
 // Runs hook work under a deadline. On timeout the work is aborted and awaited, so it is not left running unnoticed.
 import { Fault } from '../core/fault.ts';
 import type { Clock } from '../ports/clock.ts';
-import { isOutage } from './engine-outage.ts';
+import { isEngineOutage } from './engine-outage.ts';
 
 /** The abort reason when a deadline expires. */
-export class TimeOver extends Error {
+export class HookTimeoutError extends Error {
   override readonly name = 'TimeoutError';
 }
 
 /** The work was asked to stop but may still be running, so no other action may start. */
-export class NotEnded extends Fault {
+export class StillRunningError extends Fault {
   constructor(summary: string, cause?: unknown) {
     super('HOOK_FAILED', summary, cause === undefined ? {} : { cause });
   }
@@ -37,13 +37,13 @@ export async function withDeadline<T>(input: DeadlineInput<T>): Promise<T> {
   const onAbort = () => workController.abort(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
   clock.sleep(input.ms, timerController.signal).then(
-    () => workController.abort(new TimeOver(`timed out after ${formatMs(input.ms)}`)),
+    () => workController.abort(new HookTimeoutError(`timed out after ${formatMs(input.ms)}`)),
     () => {},
   );
   const stuck = new Promise<never>((_resolve, reject) => {
     workController.signal.addEventListener('abort', () => {
       clock.sleep(graceMs, timerController.signal).then(
-        () => reject(new NotEnded(`the action did not stop within ${formatMs(graceMs)} of being aborted`)),
+        () => reject(new StillRunningError(`the action did not stop within ${formatMs(graceMs)} of being aborted`)),
         () => {},
       );
     });
@@ -53,11 +53,11 @@ export async function withDeadline<T>(input: DeadlineInput<T>): Promise<T> {
     return await Promise.race([input.work(workController.signal), stuck]);
   } catch (error) {
     // Aborted work throws all kinds of errors, so report the abort reason instead, unless the work failed to stop.
-    if (!workController.signal.aborted || error instanceof NotEnded) throw error;
+    if (!workController.signal.aborted || error instanceof StillRunningError) throw error;
     const reason: unknown = workController.signal.reason;
-    if (!(reason instanceof TimeOver)) throw reason;
-    throw isOutage(error) && error.code === 'ENGINE_UNREACHABLE'
-      ? new TimeOver(`${reason.message}: ${error.message}`)
+    if (!(reason instanceof HookTimeoutError)) throw reason;
+    throw isEngineOutage(error) && error.code === 'ENGINE_UNREACHABLE'
+      ? new HookTimeoutError(`${reason.message}: ${error.message}`)
       : reason;
   } finally {
     signal.removeEventListener('abort', onAbort);

@@ -6,14 +6,14 @@ const INITIAL_RETRY_DELAY_MS = 500;
 const MAX_RETRY_DELAY_MS = 10_000;
 
 /** Returns the exponential backoff delay before the next attempt. */
-export const pauseMs = (tries: number): number =>
+export const computeRetryDelayMs = (tries: number): number =>
   Math.min(INITIAL_RETRY_DELAY_MS * 2 ** Math.min(tries, 10), MAX_RETRY_DELAY_MS);
 
-export const isOutage = (error: unknown): error is Fault =>
+export const isEngineOutage = (error: unknown): error is Fault =>
   error instanceof Fault && (error.code === 'ENGINE_UNREACHABLE' || error.code === 'ENGINE_TIMEOUT');
 
 /** Logs the start and the end of an engine outage once each, however many calls fail during it. */
-export class Outages {
+export class OutageTracker {
   readonly #note: (line: string) => void;
   #isUnreachable = false;
 
@@ -21,41 +21,41 @@ export class Outages {
     this.#note = note;
   }
 
-  get isAway(): boolean {
+  get isUnreachable(): boolean {
     return this.#isUnreachable;
   }
 
-  away(error: Fault): void {
+  markUnreachable(error: Fault): void {
     if (!this.#isUnreachable) this.#note(`the engine is unreachable, waiting for it: ${error.message}`);
     this.#isUnreachable = true;
   }
 
-  back(): void {
+  markReachable(): void {
     if (this.#isUnreachable) this.#note('the engine is reachable again');
     this.#isUnreachable = false;
   }
 }
 
-export interface Patience {
+export interface OutageContext {
   readonly clock: Clock;
-  readonly outages: Outages;
+  readonly outages: OutageTracker;
 }
 
 /** Retries an idempotent call during an engine outage. If the signal aborts, it throws the last outage error. */
-export async function outlast<T>(
-  { clock, outages }: Patience,
+export async function retryDuringOutage<T>(
+  { clock, outages }: OutageContext,
   signal: AbortSignal,
   call: () => Promise<T>,
 ): Promise<T> {
   for (let tries = 0; ; tries++) {
     try {
       const result = await call();
-      outages.back();
+      outages.markReachable();
       return result;
     } catch (error) {
-      if (isOutage(error)) outages.away(error);
-      if (!isOutage(error) || signal.aborted) throw error;
-      await clock.sleep(pauseMs(tries), signal).catch(() => {
+      if (isEngineOutage(error)) outages.markUnreachable(error);
+      if (!isEngineOutage(error) || signal.aborted) throw error;
+      await clock.sleep(computeRetryDelayMs(tries), signal).catch(() => {
         throw error;
       });
     }

@@ -1,10 +1,10 @@
 // Enforces the `ttl` of finished job containers.
 import type { Clock } from '../ports/clock.ts';
-import type { HookWorld } from './on-runtime.ts';
+import type { HookAdapters } from './on-runtime.ts';
 
 /** Removes the finished job containers whose TTL has expired, for projects under `home`. Call it periodically. */
-export async function sweepJobs(
-  { oneShots, clock }: Pick<HookWorld, 'oneShots'> & { readonly clock: Pick<Clock, 'nowMs'> },
+export async function removeExpiredJobs(
+  { jobs: oneShots, clock }: Pick<HookAdapters, 'jobs'> & { readonly clock: Pick<Clock, 'nowMs'> },
   home: string,
   signal: AbortSignal,
 ): Promise<readonly string[]> {

@@ -3,11 +3,11 @@ import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/token.ts';
 import type { LogLine } from '../ports/runtime.ts';
-import { NotEnded, withDeadline } from './deadline.ts';
-import { isOutage, outlast } from './engine-outage.ts';
-import { type ActionContext, done, failed, type Outcome, ofCommand } from './outcome.ts';
+import { StillRunningError, withDeadline } from './deadline.ts';
+import { isEngineOutage, retryDuringOutage } from './engine-outage.ts';
+import { type ActionContext, type ActionOutcome, done, failed, toCommandOutcome } from './outcome.ts';
 
-export function runJob(ctx: ActionContext, job: JobSpec): Promise<Outcome> {
+export function runJob(ctx: ActionContext, job: JobSpec): Promise<ActionOutcome> {
   switch (job.context) {
     case 'container':
       return runContainer(ctx, job);
@@ -18,7 +18,7 @@ export function runJob(ctx: ActionContext, job: JobSpec): Promise<Outcome> {
   }
 }
 
-async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Outcome> {
+async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<ActionOutcome> {
   const { ports, clock, signal, log, run } = ctx;
   const name = jobContainerName(run, ctx.action, ctx.attempt);
   const owner = jobOwner(run.stack, run.phase, job.name);
@@ -29,31 +29,31 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Outc
   const onLine = (line: LogLine): void => {
     if (isRereading) log.note('(reconnected to the engine: reading the output again from the start)');
     isRereading = false;
-    log.take(line);
+    log.appendOutput(line);
   };
   try {
     const request = { name, owner, job: { ...job, environment } };
-    await outlast(ctx, signal, () => ports.startJob(request, signal));
+    await retryDuringOutage(ctx, signal, () => ports.startJob(request, signal));
     let hasWatched = false;
-    watched = outlast(ctx, signal, async () => {
+    watched = retryDuringOutage(ctx, signal, async () => {
       if (hasWatched) {
         // The next log line may take a long time, so use a quick call to detect that the outage is over.
         await ports.findJob(name, signal);
-        ctx.outages.back();
+        ctx.outages.markReachable();
         isRereading = true;
       }
       hasWatched = true;
-      log.forgetSignals();
+      log.resetSignals();
       return ports.watchJob(name, onLine, logStream.signal);
     });
-    return ofCommand(await raceAbort(watched, signal), log);
+    return toCommandOutcome(await raceAbort(watched, signal), log);
   } catch (error) {
     let watchError: unknown = null;
     watched?.catch((reason: unknown) => {
       if (!logStream.signal.aborted) watchError = reason;
     });
     // The job may have finished in time during the outage. In that case its exit code decides the result.
-    let mayHaveExited = watched !== null && ctx.outages.isAway;
+    let mayHaveExited = watched !== null && ctx.outages.isUnreachable;
     let hasEnded = false;
     try {
       await stopJob(ctx, async (stopSignal) => {
@@ -69,17 +69,17 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Outc
       // Ignore the error from aborting the log stream, because the job's own error is already known.
       await watched?.catch(() => {});
     }
-    if (!hasEnded) throw isOutage(watchError) ? watchError : error;
+    if (!hasEnded) throw isEngineOutage(watchError) ? watchError : error;
     isRereading = true;
-    log.forgetSignals();
+    log.resetSignals();
     const exitCode = await withDeadline({
       clock,
       ms: LOG_DRAIN_MS,
       graceMs: LOG_DRAIN_MS,
       signal: new AbortController().signal,
-      work: (drainSignal) => outlast(ctx, drainSignal, () => ports.watchJob(name, onLine, drainSignal)),
+      work: (drainSignal) => retryDuringOutage(ctx, drainSignal, () => ports.watchJob(name, onLine, drainSignal)),
     });
-    return ofCommand(exitCode, log);
+    return toCommandOutcome(exitCode, log);
   }
 }
 
@@ -118,11 +118,11 @@ async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promis
       ms: killMs,
       graceMs: killMs / 4,
       signal: new AbortController().signal,
-      work: (signal) => outlast(ctx, signal, () => kill(signal)),
+      work: (signal) => retryDuringOutage(ctx, signal, () => kill(signal)),
     });
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw new NotEnded(`the job could not be stopped and may still be running: ${reason}`, error);
+    throw new StillRunningError(`the job could not be stopped and may still be running: ${reason}`, error);
   }
 }
 
@@ -134,22 +134,29 @@ interface Command {
 }
 
 /** An engine outage does not trigger an automatic retry, because the command may already have run. */
-export async function runExec(ctx: ActionContext, { service, command, user, environment }: Command): Promise<Outcome> {
+export async function runExec(
+  ctx: ActionContext,
+  { service, command, user, environment }: Command,
+): Promise<ActionOutcome> {
   const { ports, signal, log } = ctx;
   const mark = jobContainerName(ctx.run, ctx.action, ctx.attempt);
   const resolved = await resolveAll(ctx, environment, service);
-  log.forgetSignals();
+  log.resetSignals();
   try {
-    const exitCode = await ports.exec({ service, command, user, environment: resolved, mark }, log.take, signal);
-    return ofCommand(exitCode, log);
+    const exitCode = await ports.exec(
+      { service, command, user, environment: resolved, mark },
+      log.appendOutput,
+      signal,
+    );
+    return toCommandOutcome(exitCode, log);
   } catch (error) {
     // The adapter kills the command on abort, but a lost connection leaves it running.
-    if (isOutage(error)) await stopJob(ctx, (stopSignal) => ports.endExec({ service, mark }, stopSignal));
+    if (isEngineOutage(error)) await stopJob(ctx, (stopSignal) => ports.endExec({ service, mark }, stopSignal));
     throw error;
   }
 }
 
-export async function runHttp(ctx: ActionContext, call: HttpCall): Promise<Outcome> {
+export async function runHttp(ctx: ActionContext, call: HttpCall): Promise<ActionOutcome> {
   const { status, body } = await ctx.ports.http(call, ctx.signal);
   ctx.log.note(`${call.method} ${replaceTokens(call.url, (ref) => ref)}: status ${status}`);
   for (const line of body.split('\n')) if (line !== '') ctx.log.note(line);

@@ -2,20 +2,20 @@
 import type { HookAction } from '../core/hook/action.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { withDeadline } from './deadline.ts';
-import { pauseMs } from './engine-outage.ts';
-import { leftoverOf } from './registry.ts';
-import { messageOf, type Session } from './session.ts';
+import { computeRetryDelayMs } from './engine-outage.ts';
+import { classifyLeftover } from './registry.ts';
+import { getErrorMessage, type HookSession } from './session.ts';
 
-export function recordLeftover(session: Session, action: HookAction, attempt: number): void {
+export function recordLeftover(session: HookSession, action: HookAction, attempt: number): void {
   session.update({ leftovers: [...session.state.leftovers, { actionId: action.id, attempt }] });
 }
 
-export function mayStillBeRunning(session: Session, action: HookAction): boolean {
+export function mayStillBeRunning(session: HookSession, action: HookAction): boolean {
   return session.state.leftovers.some((leftover) => leftover.actionId === action.id);
 }
 
 /** Tries again to stop work that did not stop earlier. Returns false if any may still be running. Never throws. */
-export async function stopLeftovers(session: Session): Promise<boolean> {
+export async function stopLeftovers(session: HookSession): Promise<boolean> {
   const { clock } = session.deps;
   for (const leftover of session.state.leftovers) {
     const action = session.actions.get(leftover.actionId);
@@ -31,7 +31,7 @@ export async function stopLeftovers(session: Session): Promise<boolean> {
             try {
               return await stopLeftover(session, action, leftover.attempt, signal);
             } catch (error) {
-              await clock.sleep(pauseMs(tries), signal).catch(() => {
+              await clock.sleep(computeRetryDelayMs(tries), signal).catch(() => {
                 throw error;
               });
             }
@@ -40,7 +40,9 @@ export async function stopLeftovers(session: Session): Promise<boolean> {
       session.update({ leftovers: session.state.leftovers.filter((other) => other !== leftover) });
       session.trySave();
     } catch (error) {
-      session.note(`${action.id} ${action.name} could not be stopped and may still be running: ${messageOf(error)}`);
+      session.note(
+        `${action.id} ${action.name} could not be stopped and may still be running: ${getErrorMessage(error)}`,
+      );
     }
   }
   return session.state.leftovers.length === 0;
@@ -48,14 +50,14 @@ export async function stopLeftovers(session: Session): Promise<boolean> {
 
 /** Returns true if the attempt counts against `retries`, or false if it can safely be repeated or resumed. */
 export async function stopLeftover(
-  session: Session,
+  session: HookSession,
   action: HookAction,
   attempt: number,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { ports } = session.deps;
   const name = jobContainerName(session.state.run, action, attempt);
-  switch (leftoverOf(action)) {
+  switch (classifyLeftover(action)) {
     case 'nothing':
       return false;
     case 'unknown':

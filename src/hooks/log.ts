@@ -27,7 +27,7 @@ export class ActionLog {
   }
 
   /** Appends a line of the job's output and handles any signal on it. */
-  readonly take = (line: LogLine): void => {
+  readonly appendOutput = (line: LogLine): void => {
     const signal = readSignal(line.text);
     this.note(line.text);
     if (signal?.kind === 'halt') this.#halted = true;
@@ -49,7 +49,7 @@ export class ActionLog {
   }
 
   /** Discards the signals seen so far, before a retry or before the output is read again from the start. */
-  forgetSignals(): void {
+  resetSignals(): void {
     this.#outputs.clear();
     this.#halted = false;
     this.#outputError = null;
@@ -64,7 +64,7 @@ export class ActionLog {
   }
 
   /** The reason why the job's outputs were rejected, or null if they are valid. */
-  get refusal(): string | null {
+  get outputError(): string | null {
     return this.#outputError;
   }
 

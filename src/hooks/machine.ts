@@ -5,28 +5,28 @@ import { ACTION_KINDS } from '../core/hook/action.ts';
 import { type Ending, OUTCOMES } from '../core/hook/chart.ts';
 import type { HookState } from '../core/hook/run-state.ts';
 import type { ActionRunner } from './action-runner.ts';
-import type { Outcome } from './outcome.ts';
-import { restoreServices } from './restore.ts';
-import type { Session } from './session.ts';
+import type { ActionOutcome } from './outcome.ts';
+import { restoreReplicaCounts } from './restore.ts';
+import type { HookSession } from './session.ts';
 
 /**
  * Runs the machine from its stored snapshot, if any. Finished actions return their stored result and do not run again.
  */
 export function runMachine(
-  session: Session,
+  session: HookSession,
   runner: ActionRunner,
   onReady: (send: (event: 'CANCEL' | 'SUPERSEDE') => void) => void,
 ): Promise<HookState> {
   // Most commands run no hook, so load XState on first use. A synchronous load keeps the start of a run in one tick.
   const { assign, createActor, createMachine, fromPromise }: typeof XState = createRequire(import.meta.url)('xstate');
   const { chart, snapshot } = session.state;
-  const perform = fromPromise<Outcome, { readonly id: string }>(({ input }) =>
+  const perform = fromPromise<ActionOutcome, { readonly id: string }>(({ input }) =>
     runner.perform(input.id).catch((error: unknown) => {
-      session.break(error);
+      session.recordFatalError(error);
       throw error;
     }),
   );
-  const restore = fromPromise(async () => restoreServices(session, false));
+  const restore = fromPromise(async () => restoreReplicaCounts(session, false));
   const actors: Record<string, XState.AnyActorLogic> = { restore };
   for (const kind of ACTION_KINDS) actors[kind] = perform;
   const machine = createMachine(chart as unknown as Parameters<typeof createMachine>[0]).provide({
@@ -62,7 +62,7 @@ export function runMachine(
       complete: () => finish(String(actor.getSnapshot().value)),
       error: reject,
     });
-    session.watch(() => actor.getPersistedSnapshot());
+    session.trackSnapshot(() => actor.getPersistedSnapshot());
     const send = (type: 'CANCEL' | 'SUPERSEDE') => actor.send({ type });
     actor.start();
     if (session.state.stop !== '') send(session.state.stop === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
@@ -75,5 +75,5 @@ interface Context {
   readonly ending: string;
 }
 
-const getOutput = (event: unknown): Outcome => (event as { readonly output: Outcome }).output;
+const getOutput = (event: unknown): ActionOutcome => (event as { readonly output: ActionOutcome }).output;
 const getExpected = (params: unknown): string => (params as { readonly is: string }).is;

@@ -1,20 +1,20 @@
 // Overrides the replica count of one service in a Compose model.
 import { Fault } from '../core/fault.ts';
-import { fieldOf, type RawEntry, type RawValue, readRaw, writeRaw } from '../core/render/raw-json.ts';
+import { getRawField, parseRawJson, type RawEntry, type RawValue, stringifyRawJson } from '../core/render/raw-json.ts';
 import type { Model } from '../core/state/desired.ts';
 
 /** Edits the raw text, because Compose's config hash depends on how values are written. It excludes replica counts. */
 export function withReplicas(model: Model, service: string, count: number): Model {
   const raw: RawValue = { kind: 'scalar', raw: String(count) };
-  const root = readRaw(model.text);
-  const definition = fieldOf(fieldOf(root, 'services'), service);
+  const root = parseRawJson(model.text);
+  const definition = getRawField(getRawField(root, 'services'), service);
   if (definition === undefined) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`);
   const scaled =
-    fieldOf(definition, 'deploy') === undefined
+    getRawField(definition, 'deploy') === undefined
       ? withField(definition, 'scale', raw)
-      : withField(definition, 'deploy', withField(fieldOf(definition, 'deploy')!, 'replicas', raw));
-  const services = withField(fieldOf(root, 'services')!, service, scaled);
-  return { ...model, text: writeRaw(withField(root, 'services', services)) };
+      : withField(definition, 'deploy', withField(getRawField(definition, 'deploy')!, 'replicas', raw));
+  const services = withField(getRawField(root, 'services')!, service, scaled);
+  return { ...model, text: stringifyRawJson(withField(root, 'services', services)) };
 }
 
 function withField(value: RawValue, key: string, field: RawValue): RawValue {

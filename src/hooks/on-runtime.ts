@@ -4,15 +4,15 @@ import type { HttpCall } from '../core/hook/job.ts';
 import { jobVolumesKey } from '../core/render/decrypted-mounts.ts';
 import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
-import type { HookPorts, HttpAnswer } from '../ports/hooks.ts';
-import type { OneShots } from '../ports/one-shots.ts';
-import type { Runtime } from '../ports/runtime.ts';
+import type { HookPorts, HttpResponse } from '../ports/hooks.ts';
+import type { JobRunner } from '../ports/one-shots.ts';
+import type { ContainerEngine } from '../ports/runtime.ts';
 import { withReplicas } from './model-replicas.ts';
 
-export interface HookWorld {
-  readonly runtime: Runtime;
-  readonly oneShots: OneShots;
-  http(call: HttpCall, signal: AbortSignal): Promise<HttpAnswer>;
+export interface HookAdapters {
+  readonly engine: ContainerEngine;
+  readonly jobs: JobRunner;
+  http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
 }
 
 export interface HookStack {
@@ -27,17 +27,17 @@ export interface HookStack {
   /** Returns whether the service runs once and exits, or null if that is unknown. */
   isOneShot?(service: string): boolean | null;
   /** Further valid service names, whose definitions are unavailable. */
-  readonly others?: readonly string[];
+  readonly extraServices?: readonly string[];
   /** Replaces the secret placeholders in the values with the secrets. */
-  open(values: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>>>;
+  resolveSecrets(values: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>>>;
   backup?(reason: string, signal: AbortSignal): Promise<void>;
 }
 
 const EXEC_MARKER_VARIABLE = 'WINDLASS_HOOK';
 const ALIVE = new Set(['running', 'restarting', 'paused']);
 
-export function hookPortsOn(adapters: HookWorld, stack: HookStack): HookPorts {
-  const { runtime, oneShots } = adapters;
+export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookPorts {
+  const { engine: runtime, jobs: oneShots } = adapters;
   const { desired } = stack;
 
   async function listContainers(service: string | null, signal: AbortSignal): Promise<readonly ObservedContainer[]> {
@@ -73,7 +73,7 @@ export function hookPortsOn(adapters: HookWorld, stack: HookStack): HookPorts {
   function assertServiceExists(service: string): void {
     if ([desired, stack.jobs.desired].some(({ services }) => services.some((candidate) => candidate.name === service)))
       return;
-    if (stack.others?.includes(service)) return;
+    if (stack.extraServices?.includes(service)) return;
     throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
   }
 
@@ -161,7 +161,7 @@ export function hookPortsOn(adapters: HookWorld, stack: HookStack): HookPorts {
         command: job.command,
         user: job.user,
         workingDir: job.workingDir,
-        environment: await stack.open(job.environment),
+        environment: await stack.resolveSecrets(job.environment),
         networks: job.networks,
         volumes: stack.jobs.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes,
         ttlMs: job.ttlMs,
@@ -185,7 +185,7 @@ export function hookPortsOn(adapters: HookWorld, stack: HookStack): HookPorts {
       const { exitCode, timedOut } = await runtime.exec(id, {
         command,
         ...(user === null ? {} : { user }),
-        environment: { ...(await stack.open(environment)), [EXEC_MARKER_VARIABLE]: mark },
+        environment: { ...(await stack.resolveSecrets(environment)), [EXEC_MARKER_VARIABLE]: mark },
         signal,
         onLine,
       });
@@ -198,8 +198,8 @@ export function hookPortsOn(adapters: HookWorld, stack: HookStack): HookPorts {
     },
 
     async http(call, signal) {
-      const { url = call.url, body = '' } = await stack.open({ url: call.url, body: call.body ?? '' });
-      const headers = await stack.open(call.headers);
+      const { url = call.url, body = '' } = await stack.resolveSecrets({ url: call.url, body: call.body ?? '' });
+      const headers = await stack.resolveSecrets(call.headers);
       return adapters.http({ ...call, url, headers, body: call.body === null ? null : body }, signal);
     },
     backup(reason, signal) {

@@ -3,33 +3,33 @@ import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
 import type { ActionResult, HookRun } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookPorts } from '../ports/hooks.ts';
-import type { Outages } from './engine-outage.ts';
+import type { OutageTracker } from './engine-outage.ts';
 import type { ActionLog } from './log.ts';
 
-export interface Outcome {
+export interface ActionOutcome {
   readonly result: ActionResult;
   readonly message: string;
   readonly exitCode: number | null;
   readonly branch: 'yes' | 'no' | null;
 }
 
-const createOutcome = (result: ActionResult, message = ''): Outcome => ({
+const createOutcome = (result: ActionResult, message = ''): ActionOutcome => ({
   result,
   message,
   exitCode: null,
   branch: null,
 });
 
-export const done = (message = ''): Outcome => createOutcome('done', message);
-export const halted = (message = ''): Outcome => createOutcome('halted', message);
-export const failed = (message: string): Outcome => createOutcome('failed', message);
-export const skipped = (): Outcome => createOutcome('skipped');
-export const cancelled = (message = 'cancelled'): Outcome => createOutcome('cancelled', message);
+export const done = (message = ''): ActionOutcome => createOutcome('done', message);
+export const halted = (message = ''): ActionOutcome => createOutcome('halted', message);
+export const failed = (message: string): ActionOutcome => createOutcome('failed', message);
+export const skipped = (): ActionOutcome => createOutcome('skipped');
+export const cancelled = (message = 'cancelled'): ActionOutcome => createOutcome('cancelled', message);
 
 /** Derives a command's outcome from its exit code and the signals that it printed. */
-export function ofCommand(exitCode: number, log: ActionLog): Outcome {
+export function toCommandOutcome(exitCode: number, log: ActionLog): ActionOutcome {
   if (exitCode !== 0) return { ...failed(`exit code ${exitCode}`), exitCode };
-  if (log.refusal !== null) return { ...failed(log.refusal), exitCode };
+  if (log.outputError !== null) return { ...failed(log.outputError), exitCode };
   return { ...(log.isHalted ? halted('requested by the job') : done()), exitCode };
 }
 
@@ -40,7 +40,7 @@ export interface ActionContext {
   readonly attempt: number;
   readonly ports: HookPorts;
   readonly clock: Clock;
-  readonly outages: Outages;
+  readonly outages: OutageTracker;
   /** Aborts on timeout or cancellation. The action must stop its work before it returns or throws. */
   readonly signal: AbortSignal;
   readonly log: ActionLog;

@@ -9,9 +9,9 @@ import { job } from './actions/job.ts';
 import { scale } from './actions/scale.ts';
 import { sleep } from './actions/sleep.ts';
 import { waitHealthy } from './actions/wait-healthy.ts';
-import type { ActionContext, Outcome } from './outcome.ts';
+import type { ActionContext, ActionOutcome } from './outcome.ts';
 
-type ActionHandler<Kind extends ActionKind> = (ctx: ActionContext, action: ActionOf<Kind>) => Promise<Outcome>;
+type ActionHandler<Kind extends ActionKind> = (ctx: ActionContext, action: ActionOf<Kind>) => Promise<ActionOutcome>;
 
 const HANDLERS: { readonly [Kind in ActionKind]: ActionHandler<Kind> } = {
   job,
@@ -28,14 +28,14 @@ const HANDLERS: { readonly [Kind in ActionKind]: ActionHandler<Kind> } = {
 /** The actor names that a compiled sequence may use. */
 export const ACTORS: readonly string[] = ACTION_KINDS;
 
-export function runAction(ctx: ActionContext, action: HookAction): Promise<Outcome> {
+export function runAction(ctx: ActionContext, action: HookAction): Promise<ActionOutcome> {
   return (HANDLERS[action.kind] as ActionHandler<ActionKind>)(ctx, action as ActionOf<ActionKind>);
 }
 
 /** The work that an interrupted attempt may have left running, which determines whether it is safe to repeat. */
 export type LeftoverKind = 'nothing' | 'container' | 'exec' | 'unknown';
 
-export function leftoverOf(action: HookAction): LeftoverKind {
+export function classifyLeftover(action: HookAction): LeftoverKind {
   const kind = action.kind === 'job' ? action.job.context : action.kind;
   switch (kind) {
     case 'container':

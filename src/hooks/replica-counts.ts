@@ -1,22 +1,22 @@
 // Scales services for a hook run, tracking their original counts and any external changes.
 import { Fault } from '../core/fault.ts';
 import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
-import { type Captured, type ChangedCount, describeChanged } from '../core/hook/run-state.ts';
-import { outlast } from './engine-outage.ts';
+import { type CapturedReplicas, type ChangedCount, describeChangedCount } from '../core/hook/run-state.ts';
+import { retryDuringOutage } from './engine-outage.ts';
 import { getOwn, resolveRef } from './resolve-ref.ts';
-import type { Session } from './session.ts';
+import type { HookSession } from './session.ts';
 
 const MAX_REPLICAS = 10_000;
 const PREVIOUS = 'ref+hook://previous';
 
 export async function scaleService(
-  session: Session,
+  session: HookSession,
   service: string,
   target: ScaleTarget,
   signal: AbortSignal,
 ): Promise<void> {
   const { ports } = session.deps;
-  const found = await outlast(session, signal, () => ports.replicas(service, signal));
+  const found = await retryDuringOutage(session, signal, () => ports.replicas(service, signal));
   if (!getOwn(session.state.captured, service)) {
     setCaptured(session, service, { count: found, aim: found, ours: [found, found], isReleased: false });
     session.save();
@@ -29,7 +29,11 @@ export async function scaleService(
   }
   // A one-shot service may be restarted if this sequence stopped it.
   const wasAlreadyStopped = found === 0 && getCaptured(session, service).count === 0;
-  if (count > 0 && wasAlreadyStopped && (await outlast(session, signal, () => ports.hasFinished(service, signal))))
+  if (
+    count > 0 &&
+    wasAlreadyStopped &&
+    (await retryDuringOutage(session, signal, () => ports.hasFinished(service, signal)))
+  )
     throw new Fault(
       'HOOK_FAILED',
       `cannot scale ${service} to ${count}: it is a completed one-shot service and would run again`,
@@ -42,7 +46,7 @@ export async function scaleService(
 
 /** `isRevert` means that the target is `ref+hook://previous`, which never overwrites an external change. */
 async function setCount(
-  session: Session,
+  session: HookSession,
   service: string,
   count: number,
   found: number,
@@ -60,7 +64,8 @@ async function setCount(
     return;
   }
   const kept =
-    before.kept ?? (count > found ? await outlast(session, signal, () => ports.numbers(service, signal)) : null);
+    before.kept ??
+    (count > found ? await retryDuringOutage(session, signal, () => ports.numbers(service, signal)) : null);
   setCaptured(session, service, {
     ...before,
     ...(kept === null ? {} : { kept }),
@@ -68,40 +73,45 @@ async function setCount(
     ours: [Math.min(found, count), Math.max(found, count)],
   });
   session.save();
-  await outlast(session, signal, () => ports.scale(service, count, signal));
+  await retryDuringOutage(session, signal, () => ports.scale(service, count, signal));
   setCaptured(session, service, { ...getCaptured(session, service), aim: count, ours: [count, count] });
 }
 
 /**
  * Crash recovery restores the original counts, so the sequence's own counts are applied again before it continues.
  */
-export async function reapplyCounts(session: Session, action: HookAction, signal: AbortSignal): Promise<void> {
+export async function reapplyCounts(session: HookSession, action: HookAction, signal: AbortSignal): Promise<void> {
   const { ports } = session.deps;
   for (const [service, { aim, ours, isReleased }] of Object.entries(session.state.captured)) {
     if (isReleased || (ours[0] === aim && ours[1] === aim)) continue;
     if (action.kind === 'scale' && Object.hasOwn(action.targets, service)) continue;
-    const found = await outlast(session, signal, () => ports.replicas(service, signal));
+    const found = await retryDuringOutage(session, signal, () => ports.replicas(service, signal));
     session.note(`scaling ${service} back to ${aim}, as it was before the interruption`);
     await setCount(session, service, aim, found, false, signal);
   }
 }
 
-function getCaptured(session: Session, service: string): Captured {
+function getCaptured(session: HookSession, service: string): CapturedReplicas {
   const captured = getOwn(session.state.captured, service);
   if (!captured) throw new Error(`the original replica count of ${service} was not recorded`);
   return captured;
 }
 
-export function setCaptured(session: Session, service: string, captured: Captured): void {
+export function setCaptured(session: HookSession, service: string, captured: CapturedReplicas): void {
   session.update({ captured: { ...session.state.captured, [service]: captured } });
 }
 
 /** Records and logs an external change to a replica count, whether or not the run overwrites it. */
-export function reportExternalChange(session: Session, service: string, found: number, isOverwritten: boolean): void {
+export function reportExternalChange(
+  session: HookSession,
+  service: string,
+  found: number,
+  isOverwritten: boolean,
+): void {
   const { count, ours } = getCaptured(session, service);
   const changed: ChangedCount = { service, captured: count, expected: ours[1], found, isOverwritten };
   session.update({ changed: [...session.state.changed, changed] });
-  session.note(describeChanged(changed));
+  session.note(describeChangedCount(changed));
 }
 
 export function isWithin(count: number, [low, high]: readonly [number, number]): boolean {

@@ -1,8 +1,8 @@
 // Resolves runtime refs against the replica counts and outputs of a hook run.
 import type { RefContext } from '../refs/registry.ts';
-import type { Session } from './session.ts';
+import type { HookSession } from './session.ts';
 
-export function resolveRef(session: Session, text: string, service: string | null): Promise<string> {
+export function resolveRef(session: HookSession, text: string, service: string | null): Promise<string> {
   const context: RefContext = {
     stack: session.state.run.stack,
     service,

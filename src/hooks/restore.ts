@@ -1,24 +1,24 @@
 // Restores the replica counts that a hook run changed. Counts that were changed externally are reported and kept.
 import { Fault } from '../core/fault.ts';
-import type { Unrestored } from '../core/hook/run-state.ts';
+import type { UnrestoredService } from '../core/hook/run-state.ts';
 import { withDeadline } from './deadline.ts';
-import { isOutage, pauseMs } from './engine-outage.ts';
+import { computeRetryDelayMs, isEngineOutage } from './engine-outage.ts';
 import { stopLeftovers } from './leftovers.ts';
 import { isWithin, reportExternalChange, setCaptured } from './replica-counts.ts';
-import { messageOf, type Session } from './session.ts';
+import { getErrorMessage, type HookSession } from './session.ts';
 
 /**
  * Returns false if a service could not be restored or a job could not be stopped. The session state has the details.
  * Each service is retried under its own deadline. Never throws.
  */
-export async function restoreServices(session: Session, afterCrash: boolean): Promise<boolean> {
+export async function restoreReplicaCounts(session: HookSession, afterCrash: boolean): Promise<boolean> {
   const names = Object.keys(session.state.captured);
   session.update({ unrestored: [] });
   session.trySave();
   // Stop leftover jobs first, because they may rely on a service being down.
   const areJobsStopped = await stopLeftovers(session);
   const results = await Promise.all(names.map((service) => restoreService(session, service, afterCrash)));
-  const unrestored = results.filter((result): result is Unrestored => result !== null);
+  const unrestored = results.filter((result): result is UnrestoredService => result !== null);
   session.update({ unrestored });
   for (const failure of unrestored)
     session.note(
@@ -32,7 +32,7 @@ const MAX_REMOVE_ATTEMPTS = 3;
 
 /** Removes the stopped containers that the hook added. A refused removal is only logged, as the count is correct. */
 async function removeAddedContainers(
-  session: Session,
+  session: HookSession,
   service: string,
   kept: readonly number[],
   signal: AbortSignal,
@@ -42,14 +42,20 @@ async function removeAddedContainers(
     try {
       return await ports.removeOthers(service, kept, signal);
     } catch (error) {
-      if (!(error instanceof Fault) || isOutage(error) || signal.aborted) throw error;
+      if (!(error instanceof Fault) || isEngineOutage(error) || signal.aborted) throw error;
       if (tries === MAX_REMOVE_ATTEMPTS)
-        return session.note(`cannot remove the containers that the hook added to ${service}: ${messageOf(error)}`);
-      await clock.sleep(pauseMs(tries), signal);
+        return session.note(
+          `cannot remove the containers that the hook added to ${service}: ${getErrorMessage(error)}`,
+        );
+      await clock.sleep(computeRetryDelayMs(tries), signal);
     }
 }
 
-async function restoreService(session: Session, service: string, afterCrash: boolean): Promise<Unrestored | null> {
+async function restoreService(
+  session: HookSession,
+  service: string,
+  afterCrash: boolean,
+): Promise<UnrestoredService | null> {
   const { clock, ports } = session.deps;
   const captured = session.state.captured[service];
   if (!captured || captured.isReleased) return null;
@@ -60,7 +66,7 @@ async function restoreService(session: Session, service: string, afterCrash: boo
   /** Returns true if the service needs no further scaling. */
   const reconcileCount = async (signal: AbortSignal): Promise<boolean> => {
     found = await ports.replicas(service, signal);
-    session.outages.back();
+    session.outages.markReachable();
     const before = session.state.captured[service] ?? captured;
     if (found === count) {
       if (before.kept) await removeAddedContainers(session, service, before.kept, signal);
@@ -98,16 +104,16 @@ async function restoreService(session: Session, service: string, afterCrash: boo
             if (await reconcileCount(signal)) return;
             failure = new Error(`the replica count does not stay at ${count}`);
           } catch (error) {
-            if (isOutage(error)) session.outages.away(error);
+            if (isEngineOutage(error)) session.outages.markUnreachable(error);
             if (signal.aborted) throw error;
             failure = error;
           }
-          await clock.sleep(pauseMs(tries), signal);
+          await clock.sleep(computeRetryDelayMs(tries), signal);
         }
       },
     });
     return null;
   } catch (error) {
-    return { service, captured: count, found, message: session.deps.redact(messageOf(failure ?? error)) };
+    return { service, captured: count, found, message: session.deps.redact(getErrorMessage(failure ?? error)) };
   }
 }

@@ -6,16 +6,16 @@ import { type HookState, runKey } from '../core/hook/run-state.ts';
 export interface HookResult {
   readonly outcome: HookOutcome;
   /** True if the phase succeeded or halted, so that the operation can continue. */
-  readonly isGood: boolean;
+  readonly isSuccessful: boolean;
   readonly state: HookState;
   /** The error to throw if the phase was not successful. */
   readonly fault: Fault | null;
 }
 
-export function resultOf(state: HookState): HookResult {
+export function toHookResult(state: HookState): HookResult {
   if (!state.ended) throw new Error(`hook run ${runKey(state.run)} has not finished`);
   const { outcome } = state.ended;
-  return { outcome, isGood: outcome === 'succeeded' || outcome === 'halted', state, fault: toFault(state) };
+  return { outcome, isSuccessful: outcome === 'succeeded' || outcome === 'halted', state, fault: toFault(state) };
 }
 
 /** How many log lines of the failed action the error includes. The stored log has the rest. */

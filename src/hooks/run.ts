@@ -1,15 +1,15 @@
 // Starts the run of a hook phase, and resumes runs that a crash interrupted.
 import type { HookAction } from '../core/hook/action.ts';
-import { compile } from '../core/hook/compile.ts';
-import { isPre } from '../core/hook/phase.ts';
+import { compileHookChart } from '../core/hook/compile.ts';
+import { isPrePhase } from '../core/hook/phase.ts';
 import { type HookRun, type HookState, runKey } from '../core/hook/run-state.ts';
 import type { HookJournal } from '../ports/hooks.ts';
 import { ActionRunner } from './action-runner.ts';
 import { runMachine } from './machine.ts';
 import { ACTORS } from './registry.ts';
-import { restoreServices } from './restore.ts';
-import { type HookResult, resultOf } from './result.ts';
-import { type HookDeps, Session } from './session.ts';
+import { restoreReplicaCounts } from './restore.ts';
+import { type HookResult, toHookResult } from './result.ts';
+import { type HookDeps, HookSession } from './session.ts';
 
 export type { HookDeps, HookLimits } from './session.ts';
 
@@ -46,7 +46,7 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
     run,
     revision: input.revision,
     actions,
-    chart: compile({ stack: run.stack, phase: run.phase, actions, actors: ACTORS }),
+    chart: compileHookChart({ stack: run.stack, phase: run.phase, actions, actors: ACTORS }),
     snapshot: null,
     startedAtMs: deps.clock.nowMs(),
     resumes: 0,
@@ -61,7 +61,7 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
     unrestored: [],
     ended: null,
   };
-  const session = new Session(deps, state, input.signal ?? new AbortController().signal);
+  const session = new HookSession(deps, state, input.signal ?? new AbortController().signal);
   return createHandle(session, async (machine) => {
     // Clear the old logs before saving, so that a stored run never shows the logs of an earlier one.
     deps.journal.clearLogs(run);
@@ -76,13 +76,13 @@ export interface ResumeOptions {
    * Called for an unfinished sequence after replica counts are restored. The sequence continues if this is omitted or
    * returns null.
    */
-  readonly decide?: (state: HookState) => Verdict | null | Promise<Verdict | null>;
+  readonly decide?: (state: HookState) => StopDecision | null | Promise<StopDecision | null>;
 }
 
 /** The reason for not continuing an interrupted sequence. */
-export interface Verdict {
+export interface StopDecision {
   readonly ending: 'failed' | 'superseded';
-  readonly why: string;
+  readonly message: string;
 }
 
 /**
@@ -90,14 +90,14 @@ export interface Verdict {
  * action. A finished run returns its stored result, except that a failed restore is retried.
  */
 export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {}): HookHandle {
-  const session = new Session(deps, state, options.signal ?? new AbortController().signal);
+  const session = new HookSession(deps, state, options.signal ?? new AbortController().signal);
   if (state.ended && state.ended.outcome !== 'restoreFailed')
-    return { result: Promise.resolve(resultOf(state)), supersede: () => false, cancel() {} };
+    return { result: Promise.resolve(toHookResult(state)), supersede: () => false, cancel() {} };
   return createHandle(session, async (machine, runner) => {
     session.update({ resumes: state.resumes + 1, ended: null });
     session.save();
     await runner.stopInterrupted();
-    const isRestored = await restoreServices(session, true);
+    const isRestored = await restoreReplicaCounts(session, true);
     // Mark the sequence as failed so that it does not continue when a later restore succeeds.
     if (!isRestored && session.state.ending === null) session.update({ ending: 'failed' });
     if (!isRestored) return session.end('restoreFailed');
@@ -106,7 +106,7 @@ export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOpti
     const decision = (await options.decide?.(session.state)) ?? null;
     if (decision) {
       session.update({ ending: decision.ending });
-      return session.end(decision.ending, decision.why);
+      return session.end(decision.ending, decision.message);
     }
     return machine();
   });
@@ -137,7 +137,7 @@ export async function resumeHooks(
 }
 
 function createHandle(
-  session: Session,
+  session: HookSession,
   work: (machine: () => Promise<HookState>, runner: ActionRunner) => Promise<HookState>,
 ): HookHandle {
   let sendEvent: ((event: 'CANCEL' | 'SUPERSEDE') => void) | null = null;
@@ -156,9 +156,9 @@ function createHandle(
     runner,
   );
   return {
-    result: result.then(resultOf),
+    result: result.then(toHookResult),
     supersede(reason) {
-      if (!isPre(session.state.run.phase)) return false;
+      if (!isPrePhase(session.state.run.phase)) return false;
       stop('superseded', reason);
       return true;
     },

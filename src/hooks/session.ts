@@ -1,11 +1,11 @@
 // Holds the state of one hook run and writes it to the journal.
-import { flattened, type HookAction } from '../core/hook/action.ts';
+import { flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
 import { type HookState, runKey } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookJournal, HookPorts } from '../ports/hooks.ts';
 import type { Refs } from '../refs/registry.ts';
-import { Outages } from './engine-outage.ts';
+import { OutageTracker } from './engine-outage.ts';
 
 export interface HookLimits {
   /** The time limit for restoring the replica count of one service, including retries. */
@@ -32,11 +32,11 @@ export interface HookDeps {
   readonly limits?: Partial<HookLimits>;
 }
 
-export class Session {
+export class HookSession {
   readonly deps: HookDeps;
   readonly limits: HookLimits;
   readonly clock: Clock;
-  readonly outages = new Outages((line) => this.note(line));
+  readonly outages = new OutageTracker((line) => this.note(line));
   readonly key: string;
   readonly actions: ReadonlyMap<string, HookAction>;
   readonly signal: AbortSignal;
@@ -51,7 +51,7 @@ export class Session {
     this.clock = deps.clock;
     this.limits = { ...DEFAULT_LIMITS, ...deps.limits };
     this.key = runKey(state.run);
-    this.actions = new Map(flattened(state.actions).map((action) => [action.id, action]));
+    this.actions = new Map(flattenActions(state.actions).map((action) => [action.id, action]));
     this.signal = signal;
     this.#state = state;
   }
@@ -60,7 +60,7 @@ export class Session {
     return this.#state;
   }
 
-  watch(readSnapshot: () => unknown): void {
+  trackSnapshot(readSnapshot: () => unknown): void {
     this.#readSnapshot = readSnapshot;
   }
 
@@ -79,7 +79,7 @@ export class Session {
     try {
       this.save();
     } catch (error) {
-      this.note(`cannot write the hook journal: ${messageOf(error)}`);
+      this.note(`cannot write the hook journal: ${getErrorMessage(error)}`);
     }
   }
 
@@ -87,8 +87,8 @@ export class Session {
     this.deps.note?.(this.deps.redact(line));
   }
 
-  break(error: unknown): void {
-    this.#fatalError ??= this.deps.redact(messageOf(error));
+  recordFatalError(error: unknown): void {
+    this.#fatalError ??= this.deps.redact(getErrorMessage(error));
   }
 
   end(outcome: HookOutcome, message = this.#describeOutcome(outcome)): HookState {
@@ -123,6 +123,6 @@ export class Session {
   }
 }
 
-export function messageOf(error: unknown): string {
+export function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

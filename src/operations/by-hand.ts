@@ -1,24 +1,24 @@
 // Starts, stops or restarts a whole stack on the operator's command. No Windlass hooks run, and the lease keeps the
 // controller out.
 
-import { hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
+import { hasComposeHooks, listProjectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
-import { neverDeployed } from '../core/spec/unknown-stack.ts';
+import { stackNotDeployedFault } from '../core/spec/unknown-stack.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
-import { inStartOrder } from '../core/state/start-order.ts';
+import { sortByStartOrder } from '../core/state/start-order.ts';
 import type { UpInput } from '../ports/runtime.ts';
-import { throughRest, wake } from './archive/quiesce.ts';
-import { unfinishedRestores } from './archive/restore-record.ts';
-import { takeUpHooks } from './hooks/resume-interrupted.ts';
-import { isOnRecord } from './inventory.ts';
-import { holdLeases } from './leases.ts';
-import { withCounts } from './with-counts.ts';
-import type { Workbench } from './workbench.ts';
+import { unquiesceStack, withQuiesceRecord } from './archive/quiesce.ts';
+import { listUnfinishedRestores } from './archive/restore-record.ts';
+import { resumeInterruptedHooks } from './hooks/resume-interrupted.ts';
+import { isInInventory } from './inventory.ts';
+import { acquireLeases } from './leases.ts';
+import { withReplicaCounts } from './with-counts.ts';
+import type { OperationContext } from './workbench.ts';
 
-export type ByHand = 'start' | 'stop' | 'restart';
+export type LifecycleAction = 'start' | 'stop' | 'restart';
 
-export interface DoneByHand {
+export interface LifecycleResult {
   /** The names of the affected containers. */
   readonly containers: readonly string[];
   /** Why Compose's `post_start` and `pre_stop` hooks were skipped. Null if they ran or none are declared. */
@@ -30,19 +30,24 @@ export interface DoneByHand {
  * The `stopped` hold is stored before the first container stops, so that nothing heals the stack, and is deleted once
  * all containers have started.
  */
-export async function byHand(ctx: Workbench, stack: string, action: ByHand, signal: AbortSignal): Promise<DoneByHand> {
-  const { house: deps, look: observer } = ctx;
-  const restoring = unfinishedRestores(deps).find(({ plan }) => plan.target === stack);
+export async function runLifecycleAction(
+  ctx: OperationContext,
+  stack: string,
+  action: LifecycleAction,
+  signal: AbortSignal,
+): Promise<LifecycleResult> {
+  const { deps, observer } = ctx;
+  const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack);
   if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
   // A Compose project of this name may exist without being managed by Windlass.
-  if (!isOnRecord(deps.store, stack)) throw neverDeployed(stack);
-  const leases = holdLeases(deps, [stack], undefined, { first: true });
+  if (!isInInventory(deps.store, stack)) throw stackNotDeployedFault(stack);
+  const leases = acquireLeases(deps, [stack], undefined, { outermost: true });
   try {
-    await takeUpHooks(ctx, [stack], { signal });
-    await wake(ctx, stack, signal);
+    await resumeInterruptedHooks(ctx, [stack], { signal });
+    await unquiesceStack(ctx, stack, signal);
     const applied = deps.store.applied(stack);
-    const index = await observer.fresh('known');
-    const containers = orderContainers(projectContainers(index, applied?.project ?? stack), applied, action);
+    const index = await observer.observe('known');
+    const containers = orderContainers(listProjectContainers(index, applied?.project ?? stack), applied, action);
     if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
     const compose = await loadComposeHookInput(ctx, applied, signal);
     if (action === 'stop')
@@ -59,22 +64,22 @@ export async function byHand(ctx: Workbench, stack: string, action: ByHand, sign
       if (!isAffected(action, container, applied?.roles[container.service] === 'completed')) continue;
       signal.throwIfAborted();
       if (compose.up === null || !compose.hooked.has(container.service))
-        await deps.runtime[action](container.id, signal);
+        await deps.engine[action](container.id, signal);
       else if (!handledByCompose.has(container.service)) {
         handledByCompose.add(container.service);
         // Compose does not count containers that it did not create.
         const replicas = containers.filter(
           ({ service, configHash }) => service === container.service && configHash !== '',
         );
-        const model = withCounts(compose.up.model, new Map([[container.service, replicas.length]]));
+        const model = withReplicaCounts(compose.up.model, new Map([[container.service, replicas.length]]));
         const up = { ...compose.up, model, services: [container.service] };
-        const start = () => deps.runtime.up({ ...up, forceRecreate: false, noRecreate: true });
-        const restart = () => deps.runtime.stopServices(up).then(start);
-        if (action === 'stop') await deps.runtime.stopServices(up);
+        const start = () => deps.engine.up({ ...up, forceRecreate: false, noRecreate: true });
+        const restart = () => deps.engine.stopServices(up).then(start);
+        if (action === 'stop') await deps.engine.stopServices(up);
         else if (action === 'start') await start();
         else {
           const running = replicas.filter((replica) => isAffected(action, replica, false)).map(({ id }) => id);
-          await throughRest(ctx, stack, running, restart);
+          await withQuiesceRecord(ctx, stack, running, restart);
         }
       }
       affected.push(container.name);
@@ -93,9 +98,9 @@ export async function byHand(ctx: Workbench, stack: string, action: ByHand, sign
 function orderContainers(
   containers: readonly ObservedContainer[],
   applied: Applied | null,
-  action: ByHand,
+  action: LifecycleAction,
 ): readonly ObservedContainer[] {
-  const names = inStartOrder(applied?.desired.services ?? []).map((service) => service.name);
+  const names = sortByStartOrder(applied?.desired.services ?? []).map((service) => service.name);
   const sorted = [...containers].sort((a, b) => names.indexOf(a.service) - names.indexOf(b.service));
   return action === 'stop' ? sorted.reverse() : sorted;
 }
@@ -110,7 +115,7 @@ interface ComposeHookInput {
 }
 
 async function loadComposeHookInput(
-  ctx: Workbench,
+  ctx: OperationContext,
   applied: Applied | null,
   signal: AbortSignal,
 ): Promise<ComposeHookInput> {
@@ -131,12 +136,12 @@ async function loadComposeHookInput(
     return { hooked, up: { project, projectDir, model: await resolved.model(signal), signal }, loadError: null };
   } catch (error) {
     signal.throwIfAborted();
-    const message = ctx.house.redact(asFault(error, 'COMPOSE_FAILED').message);
+    const message = ctx.deps.redact(asFault(error, 'COMPOSE_FAILED').message);
     return skipHooks(`cannot load the deployed revision: ${message}`);
   }
 }
 
-function isAffected(action: ByHand, container: ObservedContainer, completed: boolean): boolean {
+function isAffected(action: LifecycleAction, container: ObservedContainer, completed: boolean): boolean {
   if (action === 'start') return (container.state === 'exited' || container.state === 'created') && !completed;
   return container.state === 'running' || container.state === 'restarting';
 }

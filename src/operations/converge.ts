@@ -1,11 +1,16 @@
 // Applies the changes of a diff to the engine, each with the smallest call that repairs it.
 // Obstacles are removed first, then Compose creates containers, and then stopped containers are started.
 import { CAUSES, type Cause, type Change } from '../core/diff/change.ts';
-import { anonymousMounts, containerName, hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
+import {
+  getContainerName,
+  hasComposeHooks,
+  listAnonymousMounts,
+  listProjectContainers,
+} from '../core/diff/containers.ts';
 import { Fault, type FaultCode } from '../core/fault.ts';
 import type { DesiredService } from '../core/state/desired.ts';
-import type { Judged } from './evaluated-stack.ts';
-import type { House } from './house.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { Dependencies } from './house.ts';
 
 export interface ConvergeContext {
   readonly signal: AbortSignal;
@@ -39,7 +44,7 @@ const SINGLE_REPLICA_CAUSES = new Set<Cause>(['resources-changed', 'volume-missi
 /**
  * Returns the error for the first change that Windlass refuses to make. Callers check this before they change anything.
  */
-export function forbidden(evaluated: Judged): Fault | null {
+export function findForbiddenChange(evaluated: EvaluatedStack): Fault | null {
   for (const change of evaluated.diff.changes) {
     if (change.repair !== 'refuse') continue;
     const detail = change.detail ? `: ${change.detail}` : '';
@@ -50,14 +55,14 @@ export function forbidden(evaluated: Judged): Fault | null {
   return null;
 }
 
-function assertChangesAllowed(evaluated: Judged): void {
-  const fault = forbidden(evaluated);
+function assertChangesAllowed(evaluated: EvaluatedStack): void {
+  const fault = findForbiddenChange(evaluated);
   if (fault) throw fault;
 }
 
-export async function converge(deps: House, evaluated: Judged, ctx: ConvergeContext): Promise<void> {
+export async function converge(deps: Dependencies, evaluated: EvaluatedStack, ctx: ConvergeContext): Promise<void> {
   assertChangesAllowed(evaluated);
-  const { runtime: engine } = deps;
+  const { engine } = deps;
   const { desired } = evaluated.resolved;
   const { changes } = evaluated.diff;
   const { signal } = ctx;
@@ -162,7 +167,7 @@ export async function converge(deps: House, evaluated: Judged, ctx: ConvergeCont
 }
 
 async function prepareComposeUp(
-  evaluated: Judged,
+  evaluated: EvaluatedStack,
   ctx: ConvergeContext,
   remove: (id: string) => Promise<void>,
   logChange: (change: Change) => void,
@@ -211,16 +216,16 @@ async function prepareComposeUp(
 }
 
 /** An anonymous volume is carried over only when Compose itself replaces the container. */
-const hasAnonymousVolume = ({ index, resolved: { desired } }: Judged, id: string): boolean =>
-  projectContainers(index, desired.project).some(
-    (container) => container.id === id && anonymousMounts(container).length > 0,
+const hasAnonymousVolume = ({ index, resolved: { desired } }: EvaluatedStack, id: string): boolean =>
+  listProjectContainers(index, desired.project).some(
+    (container) => container.id === id && listAnonymousMounts(container).length > 0,
   );
 
 /**
  * Lists the stopped services that must start in dependency order. Compose starts them, because it can wait for health
  * and completion.
  */
-function listOrderedStarts(evaluated: Judged, byName: ReadonlyMap<string, DesiredService>): string[] {
+function listOrderedStarts(evaluated: EvaluatedStack, byName: ReadonlyMap<string, DesiredService>): string[] {
   const pending = new Set(
     evaluated.diff.changes
       .filter((change) => change.repair === 'start' || change.repair === 'create' || change.repair === 'recreate')
@@ -232,14 +237,14 @@ function listOrderedStarts(evaluated: Judged, byName: ReadonlyMap<string, Desire
   return [...new Set([...waiting, ...needed.filter((name) => starting.includes(name))])];
 }
 
-const isCreated = (evaluated: Judged, service: string): boolean =>
+const isCreated = (evaluated: EvaluatedStack, service: string): boolean =>
   evaluated.diff.changes.some(
     (change) => change.service === service && (change.repair === 'create' || change.repair === 'recreate'),
   );
 
 /** Finds the services that must restart because Compose updates one of their dependencies, and those dependencies. */
 function findRestartDependents(
-  { diff, resolved }: Judged,
+  { diff, resolved }: EvaluatedStack,
   updated: ReadonlySet<string>,
 ): { dependents: readonly Change[]; awaited: ReadonlySet<string> } {
   const awaited = new Set<string>();
@@ -254,11 +259,11 @@ function findRestartDependents(
 }
 
 /** Gives a container a temporary name when another container of the same stack needs its current one. */
-async function freeContainerNames(deps: House, evaluated: Judged, ctx: ConvergeContext): Promise<void> {
+async function freeContainerNames(deps: Dependencies, evaluated: EvaluatedStack, ctx: ConvergeContext): Promise<void> {
   const { desired } = evaluated.resolved;
   const { changes } = evaluated.diff;
   const removed = new Set(changes.filter((change) => change.repair === 'remove').map((change) => change.id));
-  const remaining = projectContainers(evaluated.index, desired.project).filter(
+  const remaining = listProjectContainers(evaluated.index, desired.project).filter(
     (container) => !removed.has(container.id),
   );
   const renamed = new Set<string>();
@@ -269,7 +274,7 @@ async function freeContainerNames(deps: House, evaluated: Judged, ctx: ConvergeC
       change.repair === 'rename'
         ? change.argument
         : change.repair === 'recreate' && service && changed
-          ? containerName(desired, service, changed.number)
+          ? getContainerName(desired, service, changed.number)
           : change.repair === 'create'
             ? change.name
             : null;
@@ -283,20 +288,20 @@ async function freeContainerNames(deps: House, evaluated: Judged, ctx: ConvergeC
     ctx.note(
       `rename ${holder.name}: another container of the stack needs its name (${holder.name} → ${temporaryName})`,
     );
-    await deps.runtime.rename(holder.id, temporaryName, ctx.signal);
+    await deps.engine.rename(holder.id, temporaryName, ctx.signal);
   }
 }
 
-type BaseUpInput = Omit<Parameters<House['runtime']['up']>[0], 'services' | 'forceRecreate'>;
+type BaseUpInput = Omit<Parameters<Dependencies['engine']['up']>[0], 'services' | 'forceRecreate'>;
 
 /** Applies the declared owner and mode to each volume once, before its first use. */
 async function applyVolumeOwners(
-  deps: House,
-  evaluated: Judged,
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
   services: ReadonlySet<string>,
   up: BaseUpInput,
 ): Promise<void> {
-  const { store, runtime: engine } = deps;
+  const { store, engine } = deps;
   const { desired } = evaluated.resolved;
   for (const owner of desired.owners) {
     const key = `owned/${owner.volume}`;

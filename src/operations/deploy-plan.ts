@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { planDigest } from '../engine/digest.ts';
 import type { PlanData } from '../engine/plan.ts';
 import type { DeployTarget } from './deploy-run.ts';
-import type { Judged } from './evaluated-stack.ts';
-import { actionsOf, dueOf } from './hooks-of.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import { findDuePhases, renderPhaseActions } from './hooks-of.ts';
 
 export interface DeployPlan {
   readonly data: PlanData<DeployTarget>;
@@ -29,7 +29,7 @@ export const DEPLOY_STEPS = [
 
 /** Builds a plan with one target per stack and one phase per non-empty dependency layer. It has no side effects. */
 export function planDeploy(
-  stacks: readonly Judged[],
+  stacks: readonly EvaluatedStack[],
   layers: readonly (readonly string[])[],
   concurrency: number,
 ): DeployPlan {
@@ -47,7 +47,7 @@ export function planDeploy(
           id: name,
           payload: {
             stack: name,
-            revision: evaluated.at.revision.commit,
+            revision: evaluated.snapshot.revision.commit,
             desired: evaluated.resolved.planDigest,
             observed: evaluated.diff.observedDigest,
             ...digestHooks(evaluated),
@@ -68,9 +68,12 @@ export function planDeploy(
 }
 
 /** Hooks are not part of the desired state, but they change what a plan does, so its digest covers them. */
-function digestHooks(evaluated: Judged): { hooks?: string } {
-  const { before, after } = dueOf(evaluated, evaluated.attempt);
-  const hooks = [...before, ...after].map((phase) => [phase, actionsOf(evaluated.stack, evaluated.at, phase).actions]);
+function digestHooks(evaluated: EvaluatedStack): { hooks?: string } {
+  const { before, after } = findDuePhases(evaluated, evaluated.attempt);
+  const hooks = [...before, ...after].map((phase) => [
+    phase,
+    renderPhaseActions(evaluated.stack, evaluated.snapshot, phase).actions,
+  ]);
   if (hooks.every(([, actions]) => actions?.length === 0)) return {};
   return { hooks: createHash('sha256').update(JSON.stringify(hooks)).digest('hex') };
 }

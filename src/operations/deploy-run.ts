@@ -4,9 +4,9 @@ import { Fault } from '../core/fault.ts';
 import type { HookRecord } from '../core/status/event.ts';
 import { planKey } from '../engine/cache.ts';
 import type { StepContext } from '../engine/step.ts';
-import type { Judged } from './evaluated-stack.ts';
-import type { House } from './house.ts';
-import type { Workbench } from './workbench.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { Dependencies } from './house.ts';
+import type { OperationContext } from './workbench.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
 export interface DeployTarget {
@@ -20,10 +20,10 @@ export interface DeployTarget {
 
 export interface DeployRun {
   readonly id: string;
-  readonly house: House;
-  readonly bench: Workbench;
+  readonly deps: Dependencies;
+  readonly ctx: OperationContext;
   /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
-  readonly judged: Map<string, Judged>;
+  readonly stacks: Map<string, EvaluatedStack>;
   /**
    * A stack holds a slot while it changes the engine but not while it settles, so that waiting never blocks another
    * stack.
@@ -35,41 +35,44 @@ export interface DeployRun {
    * For each stack, the error of a hook of this deploy that a crash interrupted. The deploy fails with it before
    * changing anything.
    */
-  readonly cut?: ReadonlyMap<string, Fault>;
+  readonly interruptedHooks?: ReadonlyMap<string, Fault>;
   /**
    * Uninstalls the pruned stacks whose port or container name this stack takes over, just before its containers are
    * created.
    */
-  readonly makeRoom?: (evaluated: Judged, ctx: Pick<StepContext, 'signal' | 'note'>) => Promise<void>;
+  readonly uninstallPredecessors?: (
+    evaluated: EvaluatedStack,
+    ctx: Pick<StepContext, 'signal' | 'note'>,
+  ) => Promise<void>;
   /** Adds a finished hook phase, successful or not, to the run's record. */
-  hookEnded(stack: string, hook: HookRecord): void;
+  recordHook(stack: string, hook: HookRecord): void;
 }
 
 /** The error of a run that was superseded by a newer revision or stopped by the operator. */
-export const supersededFault = (message = 'superseded by a newer revision'): Fault =>
+export const createSupersededFault = (message = 'superseded by a newer revision'): Fault =>
   new Fault('CANCELLED', message, { data: { outcome: 'superseded' } });
 
-const evaluationKey = planKey<Judged>('judged');
+const evaluationKey = planKey<EvaluatedStack>('judged');
 
 /** Replaces the stack's evaluation for the rest of the run. */
-export function setJudged(run: DeployRun, ctx: Pick<StepContext, 'cache'>, evaluated: Judged): void {
-  run.judged.set(evaluated.name, evaluated);
+export function setEvaluation(run: DeployRun, ctx: Pick<StepContext, 'cache'>, evaluated: EvaluatedStack): void {
+  run.stacks.set(evaluated.name, evaluated);
   ctx.cache.set(evaluationKey.at(evaluated.name), evaluated);
 }
 
 /** Returns the stack's latest evaluation in this run. With `ctx.fresh` it observes the engine again. */
-export async function judgedOf(
+export async function getEvaluation(
   run: DeployRun,
   ctx: Pick<StepContext, 'cache' | 'fresh'>,
   stack: string,
-): Promise<Judged> {
-  const planned = run.judged.get(stack);
+): Promise<EvaluatedStack> {
+  const planned = run.stacks.get(stack);
   if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
   const key = evaluationKey.at(stack);
   if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
-  const evaluated = await run.bench.surveyor.again(
+  const evaluated = await run.ctx.evaluator.reevaluate(
     planned,
-    await run.bench.look.fresh([planned.resolved.desired.project]),
+    await run.ctx.observer.observe([planned.resolved.desired.project]),
   );
   ctx.cache.set(key, evaluated);
   return evaluated;

@@ -1,7 +1,7 @@
 // Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
 import { asFault, Fault } from '../core/fault.ts';
-import { requiredStacks } from '../core/plan/dependencies.ts';
+import { listRequiredStacks } from '../core/plan/dependencies.ts';
 import { formatChange } from '../core/plan/format.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { RunRecord } from '../core/status/event.ts';
@@ -11,22 +11,22 @@ import { multiplex, type Observer } from '../engine/observer.ts';
 import { DeclinedError, execWithConfirm } from '../engine/pipeline.ts';
 import { Plan } from '../engine/plan.ts';
 import { planDeploy } from './deploy-plan.ts';
-import { type DeployRun, supersededFault } from './deploy-run.ts';
-import type { Judged } from './evaluated-stack.ts';
-import { successionsOf } from './handover.ts';
-import { operationOf } from './hooks-of.ts';
-import { isOnRecord, noteInstalling } from './inventory.ts';
-import { holdLeases } from './leases.ts';
-import { putFilesBack } from './put-back.ts';
-import { appliedOf } from './steps/record.ts';
+import { createSupersededFault, type DeployRun } from './deploy-run.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import { findHandovers } from './handover.ts';
+import { determineDeployOperation } from './hooks-of.ts';
+import { isInInventory, markInstalling } from './inventory.ts';
+import { acquireLeases } from './leases.ts';
+import { revertProjectFiles } from './put-back.ts';
+import { buildAppliedRecord } from './steps/record.ts';
 import { deploySteps } from './steps/registry.ts';
 import { uninstall } from './uninstall.ts';
-import { putEnd } from './unwritten-ends.ts';
-import type { Workbench } from './workbench.ts';
+import { saveRunResult } from './unwritten-ends.ts';
+import type { OperationContext } from './workbench.ts';
 
 export interface DeployOptions {
-  readonly bench: Workbench;
-  readonly judged: readonly Judged[];
+  readonly ctx: OperationContext;
+  readonly stacks: readonly EvaluatedStack[];
   readonly layers: readonly (readonly string[])[];
   /** What started the deploy, for the run history: `cli`, `push`, `schedule` and so on. */
   readonly trigger: string;
@@ -44,9 +44,9 @@ export interface DeployOptions {
   readonly dryRun?: boolean;
   readonly worker?: DeployRun['worker'];
   readonly superseded?: DeployRun['superseded'];
-  readonly cut?: DeployRun['cut'];
+  readonly interruptedHooks?: DeployRun['interruptedHooks'];
   /** The stacks to be pruned. One whose port or name is taken over is uninstalled just before its successor starts. */
-  readonly leaving?: readonly Applied[];
+  readonly outgoing?: readonly Applied[];
 }
 
 export interface DeployOutcome {
@@ -55,15 +55,15 @@ export interface DeployOutcome {
   /** The error of each stack that failed. */
   readonly failures: ReadonlyMap<string, Fault>;
   /** The stacks that were skipped after a stop or a failure in an earlier layer. */
-  readonly notBegun: readonly string[];
+  readonly notStarted: readonly string[];
   /** The uninstalls that freed a port or container name for this deploy. */
   readonly removed: readonly RunRecord[];
 }
 
 /** Throws DeclinedError or LOCK_HELD. Failures and cancellations of single stacks are returned in the outcome. */
 export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
-  const { bench: ctx, judged: stacks } = options;
-  const { house: deps } = ctx;
+  const { ctx, stacks } = options;
+  const { deps } = ctx;
   const { store, clock } = deps;
   const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
   const removed: RunRecord[] = [];
@@ -71,17 +71,21 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const id = clock.id();
   const run: DeployRun = {
     id,
-    house: deps,
-    bench: ctx,
-    judged: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
+    deps,
+    ctx,
+    stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
     worker: options.worker ?? null,
     ...(options.superseded ? { superseded: options.superseded } : {}),
-    ...(options.cut ? { cut: options.cut } : {}),
-    async makeRoom(evaluated, step) {
+    ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
+    async uninstallPredecessors(evaluated, step) {
       // Several stacks may take over from the same one, which must be uninstalled only once.
-      for (const { leaver: predecessor, what } of successionsOf([evaluated], evaluated.index, options.leaving ?? [])) {
+      for (const { predecessor, resource: what } of findHandovers(
+        [evaluated],
+        evaluated.index,
+        options.outgoing ?? [],
+      )) {
         let removal = removing.get(predecessor.stack);
-        if (!removal && isOnRecord(store, predecessor.stack)) {
+        if (!removal && isInInventory(store, predecessor.stack)) {
           step.note(`uninstall ${predecessor.stack}: it was removed from git and still uses ${what}`);
           removal = uninstall(ctx, predecessor, options.trigger, step.signal).then(
             (record) => void removed.push(record),
@@ -91,7 +95,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
         await removal;
       }
     },
-    hookEnded(stack, hook) {
+    recordHook(stack, hook) {
       const record = store.runs({ stack, limit: 1 })[0] ?? runs.get(stack);
       if (!record) return;
       const after = { ...record, hooks: [...(record.hooks ?? []), hook] };
@@ -104,10 +108,10 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const finish = (stack: string, outcome: RunRecord['outcome'], message: string): void => {
     const before = runs.get(stack);
     if (before?.endedAtMs !== 0) return;
-    const digest = run.judged.get(stack)?.resolved.desired.digest ?? before.digest;
+    const digest = run.stacks.get(stack)?.resolved.desired.digest ?? before.digest;
     const after = { ...before, digest, endedAtMs: clock.nowMs(), outcome, message };
     runs.set(stack, after);
-    putEnd(store, after);
+    saveRunResult(store, after);
   };
   const ended = new Set<string>();
   let wasCancelled = false;
@@ -122,7 +126,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
         superseded || options.signal?.aborted || options.stop?.aborted || error instanceof CancelledError;
       const fault = cancelled
         ? superseded
-          ? supersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
+          ? createSupersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
           : new Fault('CANCELLED', 'cancelled before the deploy finished', { cause: error })
         : failed;
       failures.set(stack, fault);
@@ -138,12 +142,12 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   };
   const leases = options.dryRun
     ? null
-    : holdLeases(
+    : acquireLeases(
         deps,
         stacks.map((evaluated) => evaluated.name),
         undefined,
         // Only a restore deploys under a lease that it already holds.
-        { first: options.operation !== 'restore' },
+        { outermost: options.operation !== 'restore' },
       );
   try {
     await execWithConfirm(Plan.fromData(plan.data, { steps: deploySteps(run) }), {
@@ -157,7 +161,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
       journal: {
         record: (entry) => {
           // Store the attempt and the run before the stack's first step changes anything.
-          const evaluated = run.judged.get(entry.target);
+          const evaluated = run.stacks.get(entry.target);
           if (evaluated && !runs.has(entry.target)) runs.set(entry.target, recordStart(run, evaluated, options));
           store.journal({
             run: id,
@@ -179,7 +183,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
     try {
       // A restore uses other folders and does its own rollback.
       const keepsFiles = options.dryRun || options.operation === 'restore';
-      if (!keepsFiles) for (const stack of failures.keys()) await putFilesBack(run, stack);
+      if (!keepsFiles) for (const stack of failures.keys()) await revertProjectFiles(run, stack);
     } finally {
       leases?.release();
     }
@@ -187,7 +191,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const notBegun = options.dryRun ? [] : stacks.map((evaluated) => evaluated.name).filter((name) => !ended.has(name));
   if (wasCancelled)
     for (const name of notBegun) failures.set(name, new Fault('CANCELLED', 'cancelled before the deploy started'));
-  return { digest: plan.digest, runs: [...runs.values()], failures, notBegun, removed };
+  return { digest: plan.digest, runs: [...runs.values()], failures, notStarted: notBegun, removed };
 }
 
 /** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
@@ -201,15 +205,15 @@ function toDeployFault(error: unknown): Fault {
  * Like `deploy`, but skips only the stacks that depend on a failed one. A failed layer ends its plan, so the
  * independent stacks of later layers are deployed in a new plan.
  */
-export async function deployWhatCan(options: DeployOptions): Promise<DeployOutcome> {
+export async function deployUnblocked(options: DeployOptions): Promise<DeployOutcome> {
   let combined = await deploy(options);
   for (;;) {
-    const unblocked = combined.failures.size === 0 ? [] : listUnblocked(options.judged, combined);
+    const unblocked = combined.failures.size === 0 ? [] : listUnblocked(options.stacks, combined);
     if (unblocked.length === 0 || options.stop?.aborted || options.signal?.aborted) return combined;
     const names = new Set(unblocked.map((evaluated) => evaluated.name));
     let next: DeployOutcome;
     try {
-      next = await deploy({ ...options, judged: unblocked });
+      next = await deploy({ ...options, stacks: unblocked });
     } catch (error) {
       // Still report the deploys that have completed.
       const fault = toDeployFault(error);
@@ -222,39 +226,42 @@ export async function deployWhatCan(options: DeployOptions): Promise<DeployOutco
       digest: combined.digest,
       runs: [...combined.runs, ...next.runs],
       failures: new Map([...combined.failures, ...next.failures]),
-      notBegun: [...combined.notBegun.filter((name) => !names.has(name)), ...next.notBegun],
+      notStarted: [...combined.notStarted.filter((name) => !names.has(name)), ...next.notStarted],
       removed: [...combined.removed, ...next.removed],
     };
   }
 }
 
 /** Lists the skipped stacks that do not depend, directly or indirectly, on a failed stack. */
-function listUnblocked(stacks: readonly Judged[], { failures, notBegun }: DeployOutcome): readonly Judged[] {
+function listUnblocked(
+  stacks: readonly EvaluatedStack[],
+  { failures, notStarted: notBegun }: DeployOutcome,
+): readonly EvaluatedStack[] {
   const blocked = new Set(failures.keys());
   const waiting = stacks.filter((evaluated) => notBegun.includes(evaluated.name) && !blocked.has(evaluated.name));
   // A dependency chain is no longer than the list, so this many rounds reach all of it.
   for (const _round of waiting)
     for (const evaluated of waiting)
-      if (requiredStacks(evaluated.dependencies).some((name) => blocked.has(name))) blocked.add(evaluated.name);
+      if (listRequiredStacks(evaluated.dependencies).some((name) => blocked.has(name))) blocked.add(evaluated.name);
   return waiting.filter((evaluated) => !blocked.has(evaluated.name));
 }
 
 /** Stores the attempt and the run record, so that the intent is on disk before the first mutation. */
 function recordStart(
   run: DeployRun,
-  evaluated: Judged,
+  evaluated: EvaluatedStack,
   options: Pick<DeployOptions, 'trigger' | 'operation'>,
 ): RunRecord {
-  const { store, clock } = run.house;
+  const { store, clock } = run.deps;
   const digest = evaluated.resolved.desired.digest;
   const before = store.attempt(evaluated.name);
   const isRetry = before?.digest === digest;
-  const operation = operationOf(evaluated, before);
-  if (evaluated.applied === null) noteInstalling(store, appliedOf(run, evaluated, {}));
+  const operation = determineDeployOperation(evaluated, before);
+  if (evaluated.applied === null) markInstalling(store, buildAppliedRecord(run, evaluated, {}));
   store.putAttempt({
     stack: evaluated.name,
     digest,
-    revision: evaluated.at.revision.commit,
+    revision: evaluated.snapshot.revision.commit,
     count: isRetry ? before.count + 1 : 1,
     startedAtMs: isRetry ? before.startedAtMs : clock.nowMs(),
     operation,
@@ -270,13 +277,13 @@ function recordStart(
       options.operation ??
       (operation === 'rollback' ? 'rollback' : evaluated.diff.situation === 'drift' ? 'heal' : 'deploy'),
     trigger: options.trigger,
-    revision: evaluated.at.revision.commit,
+    revision: evaluated.snapshot.revision.commit,
     digest,
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     outcome: 'running',
     message: '',
-    changes: evaluated.diff.changes.map((change) => run.house.redact(formatChange(change))),
+    changes: evaluated.diff.changes.map((change) => run.deps.redact(formatChange(change))),
   };
   store.putRun(record);
   return record;

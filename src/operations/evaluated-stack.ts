@@ -7,14 +7,14 @@ import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../core/state/applied.ts';
 import type { Health } from '../core/status/health.ts';
-import type { FleetAt } from './fleet-at.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
 import type { Resolved } from './resolve.ts';
 
-export interface Judged {
+export interface EvaluatedStack {
   readonly kind: 'judged';
   readonly name: string;
   readonly stack: LoadedStack;
-  readonly at: FleetAt;
+  readonly snapshot: FleetSnapshot;
   readonly resolved: Resolved;
   readonly index: ObservedIndex;
   readonly diff: StackDiff;
@@ -24,24 +24,24 @@ export interface Judged {
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
   /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
-  readonly insteadOf: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
+  readonly rolledBackFrom: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
 }
 
-export type Surveyed =
-  | Judged
+export type StackEvaluation =
+  | EvaluatedStack
   | { readonly kind: 'invalid'; readonly name: string; readonly diagnostics: readonly Diagnostic[] }
   | {
       readonly kind: 'refused';
       readonly name: string;
       readonly stack: LoadedStack | null;
       readonly fault: Fault;
-      readonly judged: Judged | null;
+      readonly evaluated: EvaluatedStack | null;
     };
 
 /** Lists the stacks that have changes, including those whose deploy is currently blocked. */
-export const comingOf = (evaluations: readonly Surveyed[]): readonly Judged[] =>
+export const listChangedStacks = (evaluations: readonly StackEvaluation[]): readonly EvaluatedStack[] =>
   evaluations.flatMap((evaluation) => {
     const evaluated =
-      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.judged : null;
+      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
     return evaluated && evaluated.diff.changes.length > 0 ? [evaluated] : [];
   });

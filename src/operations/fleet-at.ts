@@ -3,48 +3,48 @@ import { type LoadCache, load } from '../core/spec/load.ts';
 import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../core/spec/loaded.ts';
 import type { Listing } from '../core/state/listing.ts';
 import type { Revision } from '../core/state/revision.ts';
-import type { House } from './house.ts';
+import type { Dependencies } from './house.ts';
 import { ComposeQueries } from './load/compose-queries.ts';
 import { RequestReader } from './load/request-reader.ts';
-import { listDeployedStacks, readNameRecords, repositoryNameOf, storeNameRecords } from './load/stack-names.ts';
+import { getRepositoryName, listDeployedStacks, readNameRecords, storeNameRecords } from './load/stack-names.ts';
 
 /** The size limit for a declaration file. */
-export const SPEC_BYTES = 1024 * 1024;
+export const MAX_SPEC_BYTES = 1024 * 1024;
 
 const MAX_CACHED_SNAPSHOTS = 3;
 
-export interface FleetAt {
+export interface FleetSnapshot {
   readonly revision: Revision;
   readonly listing: Listing;
   readonly fleet: LoadedFleet;
 }
 
 export class FleetReader {
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #compose: ComposeQueries;
   readonly #cache: LoadCache = new Map();
-  readonly #snapshots = new Map<string, FleetAt>();
-  readonly #readers = new WeakMap<FleetAt, RequestReader>();
+  readonly #snapshots = new Map<string, FleetSnapshot>();
+  readonly #readers = new WeakMap<FleetSnapshot, RequestReader>();
 
-  constructor(deps: House) {
+  constructor(deps: Dependencies) {
     this.#deps = deps;
     this.#compose = new ComposeQueries(deps);
   }
 
-  async read(commit: string): Promise<FleetAt> {
+  async read(commit: string): Promise<FleetSnapshot> {
     const cached = this.#snapshots.get(commit);
     return cached && (await this.#readers.get(cached)?.isCurrent()) ? cached : this.#load(commit);
   }
 
   /** Whether the same commit now declares something else, for example because an untracked `.env` selects other profiles. */
-  async hasChanged(snapshot: FleetAt): Promise<boolean> {
+  async hasChanged(snapshot: FleetSnapshot): Promise<boolean> {
     if (await this.#readers.get(snapshot)?.isCurrent()) return false;
     // A failure counts as a change, so that the caller reads again and reports it.
     const current = await this.read(snapshot.revision.commit).catch(() => null);
     return current === null || summarize(current.fleet) !== summarize(snapshot.fleet);
   }
 
-  async #load(commit: string): Promise<FleetAt> {
+  async #load(commit: string): Promise<FleetSnapshot> {
     const { source, store, settings, hostFiles } = this.#deps;
     const facts = await source.commit(commit);
     const listing = await source.list(commit);
@@ -52,7 +52,7 @@ export class FleetReader {
     const input: LoadInput = {
       listing,
       bundled: settings.bundled,
-      repositoryName: repositoryNameOf(source.spec.url),
+      repositoryName: getRepositoryName(source.spec.url),
       // An archive may come from a machine with an overlay.
       hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
       deployed: listDeployedStacks(store),
@@ -66,7 +66,7 @@ export class FleetReader {
       step = loading.next(texts);
     }
     storeNameRecords(store, step.value);
-    const snapshot: FleetAt = {
+    const snapshot: FleetSnapshot = {
       revision: {
         source: source.spec.name,
         ref: source.spec.ref.startsWith('refs/') ? source.spec.ref : `refs/heads/${source.spec.ref}`,

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto';
 import { Fault } from '../core/fault.ts';
 import type { LoadedFleet } from '../core/spec/loaded.ts';
 import type { Applied } from '../core/state/applied.ts';
-import { leftOf } from './inventory.ts';
+import { listUndeclared } from './inventory.ts';
 
-export interface Gone {
+export interface PrunePlan {
   /** The stacks whose containers and networks are to be removed. Volumes are never pruned. */
   readonly removable: readonly Applied[];
   /** The stacks that are kept because they set `prune: false`. */
@@ -17,8 +17,8 @@ export interface Gone {
 }
 
 /** The guard blocks the prune if too many stacks disappear at once, or if the fleet has a load error. */
-export function goneOf(fleet: LoadedFleet, applied: readonly Applied[], pruneLimit: number): Gone {
-  const undeclared = leftOf(fleet, applied);
+export function planPrune(fleet: LoadedFleet, applied: readonly Applied[], pruneLimit: number): PrunePlan {
+  const undeclared = listUndeclared(fleet, applied);
   const removable = undeclared.filter((record) => record.prune);
   const kept = undeclared.filter((record) => !record.prune);
   const allowed = Math.max(1, Math.floor(applied.length * pruneLimit));
@@ -35,8 +35,8 @@ export function goneOf(fleet: LoadedFleet, applied: readonly Applied[], pruneLim
  * Plans to prune the named stacks, even with `prune: false`. Throws USAGE for a declared stack and NOT_FOUND for an
  * unknown one.
  */
-export function goneNamed(fleet: LoadedFleet, applied: readonly Applied[], names: readonly string[]): Gone {
-  const undeclared = leftOf(fleet, applied);
+export function planNamedPrune(fleet: LoadedFleet, applied: readonly Applied[], names: readonly string[]): PrunePlan {
+  const undeclared = listUndeclared(fleet, applied);
   const removable = [...new Set(names)].sort().map((name) => {
     const found = undeclared.find((record) => record.stack === name);
     if (found) return found;

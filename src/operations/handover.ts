@@ -10,26 +10,26 @@ import {
   listDeclaredPorts,
 } from './claims.ts';
 
-export interface Succession {
+export interface Handover {
   /** The stack that is being pruned. */
-  readonly leaver: Applied;
+  readonly predecessor: Applied;
   /** The resource that the successor takes over, such as `port 8080/tcp` or `container name proxy`. */
-  readonly what: string;
-  readonly by: string;
+  readonly resource: string;
+  readonly successor: string;
 }
 
 /**
  * Finds the pruned stacks whose port or container name one of `stacks` needs. Each is removed just before its successor
  * starts, and keeps running if the successor cannot be deployed.
  */
-export function successionsOf(
+export function findHandovers(
   stacks: readonly Claimant[],
   index: ObservedIndex,
   outgoing: readonly Applied[],
-): readonly Succession[] {
+): readonly Handover[] {
   if (outgoing.length === 0) return [];
   const taken = indexPortClaims(index, (project) => project);
-  return outgoing.flatMap((predecessor): Succession[] => {
+  return outgoing.flatMap((predecessor): Handover[] => {
     const names = new Set((index.containers.get(predecessor.project) ?? []).map((container) => container.name));
     for (const { name, resolved } of stacks) {
       for (const { port } of listDeclaredPorts(resolved.desired)) {
@@ -37,10 +37,10 @@ export function successionsOf(
         if (
           claims.some((claim) => claim.project === predecessor.project && addressesOverlap(claim.hostIp, port.hostIp))
         )
-          return [{ leaver: predecessor, what: `port ${formatPort(port)}`, by: name }];
+          return [{ predecessor, resource: `port ${formatPort(port)}`, successor: name }];
       }
       const wanted = listDeclaredNames(resolved.desired).find((entry) => names.has(entry.name));
-      if (wanted) return [{ leaver: predecessor, what: `container name ${wanted.name}`, by: name }];
+      if (wanted) return [{ predecessor, resource: `container name ${wanted.name}`, successor: name }];
     }
     return [];
   });

@@ -1,19 +1,19 @@
 // Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
-import { holdOf, isInTime } from './active-holds.ts';
-import { type RestoreRecord, unfinishedRestores } from './archive/restore-record.ts';
-import { wasMade } from './by-request.ts';
-import type { FleetAt } from './fleet-at.ts';
-import type { House } from './house.ts';
+import { isUnexpired, selectActiveHold } from './active-holds.ts';
+import { listUnfinishedRestores, type RestoreRecord } from './archive/restore-record.ts';
+import { isCreatedByRequest } from './by-request.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import type { Dependencies } from './house.ts';
 import { acceptedKey } from './lineage.ts';
-import { isAgainstGit, unrestoredHold } from './request-holds.ts';
+import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';
 
 /** A caller that checks many stacks can load `unfinished` once and pass it in. */
-export function holdNow(
-  deps: House,
+export function findCurrentHold(
+  deps: Dependencies,
   stack: LoadedStack,
-  unfinished: readonly RestoreRecord[] = unfinishedRestores(deps),
+  unfinished: readonly RestoreRecord[] = listUnfinishedRestores(deps),
 ): Hold | null {
   const { store, clock } = deps;
   const restoring = unfinished.find(({ plan }) => plan.target === stack.name);
@@ -25,7 +25,7 @@ export function holdNow(
       untilMs: 0,
       service: '',
     };
-  return holdOf(stack, store.holds(stack.name), clock.nowMs());
+  return selectActiveHold(stack, store.holds(stack.name), clock.nowMs());
 }
 
 /**
@@ -33,7 +33,7 @@ export function holdNow(
  * was undeclared when it was restored, its hold is bound to its first declaration, so that declaring it does not deploy
  * over the restored data.
  */
-export function settleHolds({ store, source }: House, { fleet, revision }: FleetAt): void {
+export function updateRestoreHolds({ store, source }: Dependencies, { fleet, revision }: FleetSnapshot): void {
   // Only the accepted commit may bind or end a hold.
   if (store.value(acceptedKey(source.spec.name)) !== revision.commit) return;
   for (const [name, holds] of store.allHolds()) {
@@ -41,7 +41,7 @@ export function settleHolds({ store, source }: House, { fleet, revision }: Fleet
     if (declared === undefined) continue;
     for (const hold of holds)
       if (hold.whileDeclared === undefined) {
-        if (!isAgainstGit(hold)) continue;
+        if (!isRestoredHold(hold)) continue;
         const reason = `${hold.reason}; to deploy the version in git, commit a change to the stack or run \`windlass resume ${name}\``;
         store.putHold(name, { ...hold, reason, whileDeclared: declared });
       } else if (hold.whileDeclared !== declared) store.deleteHold(name, hold.kind, hold.service);
@@ -49,39 +49,48 @@ export function settleHolds({ store, source }: House, { fleet, revision }: Fleet
 }
 
 /** Lists the holds that are in effect, using only the stored state. */
-export function holdsShown({ store, clock }: House, stack: string): readonly Hold[] {
+export function listVisibleHolds({ store, clock }: Dependencies, stack: string): readonly Hold[] {
   const applied = store.applied(stack);
   return store.holds(stack).filter(
     (hold) =>
-      isInTime(hold, clock.nowMs()) &&
+      isUnexpired(hold, clock.nowMs()) &&
       // A restore hold has no effect on a stack that git does not declare.
-      !(hold.whileDeclared === undefined && isAgainstGit(hold) && applied !== null && wasMade(store, applied)),
+      !(
+        hold.whileDeclared === undefined &&
+        isRestoredHold(hold) &&
+        applied !== null &&
+        isCreatedByRequest(store, applied)
+      ),
   );
 }
 
 /** The stacks that approved requests are about to restore from an archive. */
-export interface Awaited {
+export interface PendingRestores {
   /** For each stack, the ID of the request that is queued, scheduled or running. */
   readonly stacks: ReadonlyMap<string, string>;
   /**
    * For each stack, the ID of a request that will no longer restore it: it expired or was rejected, withdrawn, changed
    * or deleted.
    */
-  readonly lost: ReadonlyMap<string, string>;
+  readonly abandoned: ReadonlyMap<string, string>;
   /** Why the pending restores could not be determined, or null if they could. */
   readonly unknown: string | null;
 }
 
-export const NONE_AWAITED: Awaited = { stacks: new Map(), lost: new Map(), unknown: null };
+export const NO_PENDING_RESTORES: PendingRestores = { stacks: new Map(), abandoned: new Map(), unknown: null };
 
 /** Returns the hold that delays a stack's first deploy until its data is restored, or null if it may be deployed. */
-export function awaitsArchive({ store, clock }: House, { stacks, lost, unknown }: Awaited, stack: string): Hold | null {
+export function findPendingRestoreHold(
+  { store, clock }: Dependencies,
+  { stacks, abandoned: lost, unknown }: PendingRestores,
+  stack: string,
+): Hold | null {
   if (store.applied(stack) !== null || store.attempt(stack) !== null) return null;
   const request = stacks.get(stack);
   const abandonedRequest = lost.get(stack);
   if (request === undefined && abandonedRequest === undefined && unknown === null) return null;
   if (request === undefined && abandonedRequest !== undefined)
-    return unrestoredHold(abandonedRequest, stack, clock.nowMs());
+    return createUnrestoredHold(abandonedRequest, stack, clock.nowMs());
   const reason =
     request !== undefined
       ? `waiting for request ${request} to restore the stack from an archive`

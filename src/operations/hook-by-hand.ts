@@ -2,46 +2,46 @@
 import { asFault, Fault } from '../core/fault.ts';
 import type { HookPhase } from '../core/hook/phase.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import { neverDeployed, unknownStack } from '../core/spec/unknown-stack.ts';
+import { stackNotDeployedFault, unknownStackFault } from '../core/spec/unknown-stack.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
-import { unfinishedRestores } from './archive/restore-record.ts';
-import type { FleetAt } from './fleet-at.ts';
-import { deployedOrLost, type HookSubject } from './hook-subject.ts';
-import { hooksDigestOf } from './hooks/hooks-digest.ts';
-import { takeUpHooks } from './hooks/resume-interrupted.ts';
-import { forget, recordOf } from './hooks/run-history.ts';
+import { listUnfinishedRestores } from './archive/restore-record.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import { type HookSubject, tryLoadDeployedSubject } from './hook-subject.ts';
+import { computeHooksDigest } from './hooks/hooks-digest.ts';
+import { resumeInterruptedHooks } from './hooks/resume-interrupted.ts';
+import { clearHookRun, toHookRecord } from './hooks/run-history.ts';
 import { type PhaseOptions, runPhase } from './hooks/run-phase.ts';
-import { isOnRecord } from './inventory.ts';
-import { holdLeases } from './leases.ts';
+import { isInInventory } from './inventory.ts';
+import { acquireLeases } from './leases.ts';
 import { InvalidStack } from './resolve/invalid-stack.ts';
-import type { Workbench } from './workbench.ts';
+import type { OperationContext } from './workbench.ts';
 
 /**
  * Uses the deployed revision, or `snapshot` if the first deploy failed. Returns null if the phase has no actions.
  * Throws NOT_FOUND if no deploy was ever started, because the actions would have nothing to work on.
  */
-export async function runByHand(
-  ctx: Workbench,
-  snapshot: FleetAt,
+export async function runHookManually(
+  ctx: OperationContext,
+  snapshot: FleetSnapshot,
   name: string,
   phase: HookPhase,
   options: PhaseOptions,
 ): Promise<HookRecord | null> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   const { store, clock } = deps;
   const applied = store.applied(name);
   const declared = snapshot.fleet.stacks.get(name);
   if (!applied && !declared) {
     const broken = snapshot.fleet.broken.get(name);
-    throw broken ? new InvalidStack(broken) : unknownStack(name, snapshot.fleet, snapshot.revision);
+    throw broken ? new InvalidStack(broken) : unknownStackFault(name, snapshot.fleet, snapshot.revision);
   }
-  if (!isOnRecord(store, name)) throw neverDeployed(name);
-  const restoring = unfinishedRestores(deps).find(({ plan }) => plan.target === name);
+  if (!isInInventory(store, name)) throw stackNotDeployedFault(name);
+  const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === name);
   if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
-  const leases = holdLeases(deps, [name]);
+  const leases = acquireLeases(deps, [name]);
   try {
-    await takeUpHooks(ctx, [name], options);
+    await resumeInterruptedHooks(ctx, [name], options);
     const subject = applied
       ? await loadSubject(ctx, applied, snapshot, options.signal)
       : await resolveDeclaredSubject(ctx, declared!, snapshot, options.signal, true);
@@ -50,7 +50,7 @@ export async function runByHand(
       stack: name,
       operation: phase === 'test' ? 'test' : 'hook',
       trigger: 'cli',
-      revision: subject.at.revision.commit,
+      revision: subject.snapshot.revision.commit,
       digest: subject.resolved.desired.digest,
       startedAtMs: clock.nowMs(),
       endedAtMs: 0,
@@ -64,7 +64,7 @@ export async function runByHand(
     let result: Awaited<ReturnType<typeof runPhase>>;
     try {
       const identity = { operation: 'by-hand', phase, attempt: run.startedAtMs };
-      result = await runPhase(ctx, { ...subject, runs: 'this' }, identity, options);
+      result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, options);
     } catch (error) {
       finishRun('failed', asFault(error, 'HOOK_FAILED').message, []);
       throw error;
@@ -73,10 +73,10 @@ export async function runByHand(
       finishRun('succeeded', 'the phase has no actions', []);
       return null;
     }
-    const record = recordOf(result.state);
+    const record = toHookRecord(result.state);
     const outcome = result.fault ? (result.fault.code === 'CANCELLED' ? 'cancelled' : 'failed') : 'succeeded';
     finishRun(outcome, result.fault?.message ?? '', [record]);
-    forget(ctx, result);
+    clearHookRun(ctx, result);
     if (result.fault) throw result.fault;
     return record;
   } finally {
@@ -88,18 +88,18 @@ export async function runByHand(
  * Loads the deployed revision. If its commit is lost, the current declaration is used, provided that it is identical.
  */
 async function loadSubject(
-  ctx: Workbench,
+  ctx: OperationContext,
   applied: Applied,
-  snapshot: FleetAt,
+  snapshot: FleetSnapshot,
   signal: AbortSignal,
 ): Promise<HookSubject> {
-  const subject = await deployedOrLost(ctx, applied, signal);
+  const subject = await tryLoadDeployedSubject(ctx, applied, signal);
   if (!('lost' in subject)) return subject;
   const stack = snapshot.fleet.stacks.get(applied.stack);
   if (stack) {
     const declared = await resolveDeclaredSubject(ctx, stack, snapshot, signal, false);
     const isSame =
-      declared.resolved.desired.digest === applied.desired.digest && hooksDigestOf(stack) === applied.hooks;
+      declared.resolved.desired.digest === applied.desired.digest && computeHooksDigest(stack) === applied.hooks;
     if (isSame) return declared;
   }
   const help =
@@ -112,11 +112,16 @@ async function loadSubject(
 }
 
 async function resolveDeclaredSubject(
-  ctx: Workbench,
+  ctx: OperationContext,
   stack: LoadedStack,
-  snapshot: FleetAt,
+  snapshot: FleetSnapshot,
   signal: AbortSignal,
   mint: boolean,
 ): Promise<HookSubject> {
-  return { stack, at: snapshot, resolved: await ctx.resolver.resolve(stack, snapshot, signal, { mint }), runs: 'this' };
+  return {
+    stack,
+    snapshot,
+    resolved: await ctx.resolver.resolve(stack, snapshot, signal, { mint }),
+    runningRevision: 'this',
+  };
 }

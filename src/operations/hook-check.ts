@@ -1,18 +1,18 @@
 // Validates the services, networks and volumes that hooks and jobs refer to against the resolved Compose project.
-import { flattened, type HookAction } from '../core/hook/action.ts';
+import { flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { ContainerJob } from '../core/hook/job.ts';
-import { mountOf } from '../core/hook/mount.ts';
-import { type HookPhase, isPre } from '../core/hook/phase.ts';
-import { renderHooks, renderMistakes } from '../core/render/hooks.ts';
-import { unknownService } from '../core/spec/check-hooks.ts';
-import { type Diagnostic, sorted } from '../core/spec/diagnostic.ts';
+import { parseJobMount } from '../core/hook/mount.ts';
+import { type HookPhase, isPrePhase } from '../core/hook/phase.ts';
+import { checkRenderedHooks, renderHooks } from '../core/render/hooks.ts';
+import { unknownServiceDiagnostic } from '../core/spec/check-hooks.ts';
+import { type Diagnostic, sortDiagnostics } from '../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import { didYouMean, listed } from '../core/spec/suggest.ts';
+import { didYouMean, formatNameList } from '../core/spec/suggest.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Desired } from '../core/state/desired.ts';
-import type { FleetAt } from './fleet-at.ts';
-import { placeOf, type Spot } from './hook-place.ts';
-import type { House } from './house.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import { type HookField, locateHookField } from './hook-place.ts';
+import type { Dependencies } from './house.ts';
 
 const cache = new WeakMap<
   Desired,
@@ -20,13 +20,13 @@ const cache = new WeakMap<
 >();
 
 /** A diagnostic whose file position has not been looked up yet. */
-type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly spot: Spot };
+type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly spot: HookField };
 
 /** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
-export async function hookDiagnostics(
-  deps: House,
+export async function validateHooks(
+  deps: Dependencies,
   stack: LoadedStack,
-  snapshot: FleetAt,
+  snapshot: FleetSnapshot,
   desired: Desired,
 ): Promise<readonly Diagnostic[]> {
   if (Object.keys(stack.hooks).length === 0) return [];
@@ -35,8 +35,8 @@ export async function hookDiagnostics(
   const atMs = applied?.atMs ?? 0;
   if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
   const diagnostics = [
-    ...renderMistakes(stack, snapshot.fleet.stacks),
-    ...(await unfitNames(deps, stack, snapshot, desired, { applied })),
+    ...checkRenderedHooks(stack, snapshot.fleet.stacks),
+    ...(await validateHookReferences(deps, stack, snapshot, desired, { applied })),
   ];
   cache.set(desired, { stack, atMs, diagnostics });
   return diagnostics;
@@ -46,29 +46,29 @@ export async function hookDiagnostics(
  * Reports invalid references, but not template errors. If `deployed` is null, the deployed state is unknown. An unknown
  * service in a pre phase is then only a warning, because the deployed revision may still have it.
  */
-export async function unfitNames(
-  deps: Pick<House, 'source' | 'settings'>,
+export async function validateHookReferences(
+  deps: Pick<Dependencies, 'source' | 'settings'>,
   stack: LoadedStack,
-  snapshot: FleetAt,
+  snapshot: FleetSnapshot,
   desired: Desired,
   deployed: { readonly applied: Applied | null } | null,
 ): Promise<readonly Diagnostic[]> {
   const applied = deployed?.applied ?? null;
   const diagnostics = (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) =>
-    flattened(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
-      validateAction(phase, action, desired, applied, deployed === null && isPre(phase) ? 'warning' : 'error').map(
+    flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
+      validateAction(phase, action, desired, applied, deployed === null && isPrePhase(phase) ? 'warning' : 'error').map(
         (diagnostic) => ({ ...diagnostic, where: `${phase}, action ${action.id} (${action.name})` }),
       ),
     ),
   );
   const located = diagnostics.map(async ({ spot, where, ...diagnostic }): Promise<Diagnostic> => {
-    const place = await placeOf(deps, stack, snapshot, spot);
+    const place = await locateHookField(deps, stack, snapshot, spot);
     return place === null
       ? { ...diagnostic, summary: `${where}: ${diagnostic.summary}`, place: stack.place, stack: stack.name }
       : { ...diagnostic, place, stack: stack.name };
   });
   // Sorting also removes duplicates, so a job used in several phases is reported once.
-  return sorted(await Promise.all(located));
+  return sortDiagnostics(await Promise.all(located));
 }
 
 function validateAction(
@@ -83,13 +83,13 @@ function validateAction(
   const checkService = (
     service: string,
     validNames: readonly string[],
-    spot: Spot,
+    spot: HookField,
     level: Diagnostic['severity'],
   ): void => {
     if (!validNames.includes(service))
-      diagnostics.push({ ...unknownService(service, validNames, undefined, level), spot });
+      diagnostics.push({ ...unknownServiceDiagnostic(service, validNames, undefined, level), spot });
   };
-  const locateInAction = (path: Spot['path'], of: Spot['of'] = 'value'): Spot => ({
+  const locateInAction = (path: HookField['path'], of: HookField['of'] = 'value'): HookField => ({
     in: 'action',
     phase,
     id: action.id,
@@ -97,7 +97,7 @@ function validateAction(
     of,
   });
   // A pre phase runs while the previously deployed services still exist.
-  const deployed = isPre(phase) ? (applied?.desired.services.map((service) => service.name) ?? []) : [];
+  const deployed = isPrePhase(phase) ? (applied?.desired.services.map((service) => service.name) ?? []) : [];
   const allServices = [...new Set([...services, ...deployed])];
   switch (action.kind) {
     case 'scale':
@@ -125,7 +125,7 @@ function validateAction(
       break;
     case 'job': {
       const { job } = action;
-      const spot: Spot = { in: 'job', job: job.name, path: ['service'], of: 'value' };
+      const spot: HookField = { in: 'job', job: job.name, path: ['service'], of: 'value' };
       if (job.context === 'exec') checkService(job.service, allServices, spot, severity);
       // A job container is created from the new revision, so its service must exist there.
       if (job.context === 'container') {
@@ -160,7 +160,7 @@ function validateJobResources(job: ContainerJob, desired: Desired): readonly Unl
       severity: 'error',
       code: kind === 'network' ? 'NETWORK_UNKNOWN' : 'VOLUME_UNKNOWN',
       summary: `unknown ${kind} \`${name}\``,
-      detail: declared.length > 0 ? `expected one of ${listed(declared)}` : `the project declares no ${kind}s`,
+      detail: declared.length > 0 ? `expected one of ${formatNameList(declared)}` : `the project declares no ${kind}s`,
       ...didYouMean(name, declared),
       spot: { in: 'job', job: job.name, path: [`${kind}s`, index], of: 'value' },
     });
@@ -169,7 +169,7 @@ function validateJobResources(job: ContainerJob, desired: Desired): readonly Unl
   for (const [index, network] of (job.networks ?? []).entries()) checkResource('network', network, networks, index);
   const volumes = desired.volumes.map((volume) => volume.key);
   for (const [index, text] of (job.volumes ?? []).entries()) {
-    const mount = mountOf(text);
+    const mount = parseJobMount(text);
     if (mount?.kind === 'volume' && mount.source !== '') checkResource('volume', mount.source, volumes, index);
   }
   return diagnostics;

@@ -1,33 +1,33 @@
 // Loads the stack revision that a hook phase runs against, and detects when its commit is permanently lost.
 import { Fault } from '../core/fault.ts';
-import { operationPhases } from '../core/hook/situation.ts';
+import { selectOperationPhases } from '../core/hook/situation.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Model } from '../core/state/desired.ts';
-import type { FleetAt } from './fleet-at.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
 import { type HookPreview, previewPhases } from './hooks-of.ts';
-import { isMissing } from './lineage.ts';
+import { isObjectMissing } from './lineage.ts';
 import { InvalidStack } from './resolve/invalid-stack.ts';
 import type { Resolved } from './resolve.ts';
-import type { Workbench } from './workbench.ts';
+import type { OperationContext } from './workbench.ts';
 
 /** The stack, at a specific commit, that a phase runs against. */
 export interface HookSubject {
   readonly stack: LoadedStack;
-  readonly at: FleetAt;
+  readonly snapshot: FleetSnapshot;
   readonly resolved: Resolved;
   /**
    * Whose containers are running: the previously deployed revision's (before a change) or this revision's (after it).
    */
-  readonly runs: 'deployed' | 'this';
+  readonly runningRevision: 'deployed' | 'this';
 }
 
 /** Throws NOT_FOUND if the commit has no valid stack of that name. */
-export async function stackAt(
-  ctx: Workbench,
+export async function loadStackAtRevision(
+  ctx: OperationContext,
   revision: string,
   name: string,
-): Promise<{ readonly at: FleetAt; readonly stack: LoadedStack }> {
+): Promise<{ readonly at: FleetSnapshot; readonly stack: LoadedStack }> {
   const snapshot = await ctx.reader.read(revision);
   const stack = snapshot.fleet.stacks.get(name);
   if (!stack) throw new Fault('NOT_FOUND', `stack ${name} is missing or invalid in commit ${revision.slice(0, 12)}`);
@@ -35,9 +35,18 @@ export async function stackAt(
 }
 
 /** Loads the stack as it was last deployed, which also works when git no longer declares it. */
-export async function deployedSubject(ctx: Workbench, applied: Applied, signal: AbortSignal): Promise<HookSubject> {
-  const { at: snapshot, stack } = await stackAt(ctx, applied.revision, applied.stack);
-  return { stack, at: snapshot, resolved: await ctx.resolver.resolve(stack, snapshot, signal), runs: 'deployed' };
+export async function loadDeployedSubject(
+  ctx: OperationContext,
+  applied: Applied,
+  signal: AbortSignal,
+): Promise<HookSubject> {
+  const { at: snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
+  return {
+    stack,
+    snapshot,
+    resolved: await ctx.resolver.resolve(stack, snapshot, signal),
+    runningRevision: 'deployed',
+  };
 }
 
 const RETRY_DELAY_MS = 1_000;
@@ -46,10 +55,10 @@ const RETRY_DELAY_MS = 1_000;
  * contents. A subprocess failure proves nothing, and a Compose error cannot be distinguished from one. Missing or
  * corrupt objects within an existing commit do not count either, because they can be fetched again.
  */
-export const isLost = (error: unknown, commit: string): error is Error =>
+export const isCommitLost = (error: unknown, commit: string): error is Error =>
   error instanceof InvalidStack
     ? !isComposeError(error)
-    : (error instanceof Fault && error.code === 'NOT_FOUND') || isMissing(error, commit);
+    : (error instanceof Fault && error.code === 'NOT_FOUND') || isObjectMissing(error, commit);
 
 const isComposeError = ({ diagnostics }: InvalidStack): boolean =>
   diagnostics.some(({ code }) => code.startsWith('COMPOSE_'));
@@ -59,26 +68,26 @@ const isUnreadable = (error: unknown): boolean =>
   (error instanceof Fault && (error.code === 'GIT_OBJECT_MISSING' || error.code === 'NOT_FOUND'));
 
 /** Loads the stack as it was last deployed, or returns the reason why that declaration is lost. */
-export async function deployedOrLost(
-  ctx: Workbench,
+export async function tryLoadDeployedSubject(
+  ctx: OperationContext,
   applied: Applied,
   signal: AbortSignal,
 ): Promise<HookSubject | { readonly lost: string }> {
   for (let tries = 1; ; tries++)
     try {
-      return await deployedSubject(ctx, applied, signal);
+      return await loadDeployedSubject(ctx, applied, signal);
     } catch (error) {
       if (!isUnreadable(error)) throw error;
       if (tries > 1) {
-        if (isLost(error, applied.revision)) return { lost: describeLoss(ctx, applied, error) };
+        if (isCommitLost(error, applied.revision)) return { lost: describeLoss(ctx, applied, error) };
         throw error instanceof InvalidStack ? createResolveFault(ctx, applied, error) : error;
       }
       // Retry once before treating the commit as lost, because most such errors are transient.
-      await ctx.house.clock.sleep(RETRY_DELAY_MS, signal);
+      await ctx.deps.clock.sleep(RETRY_DELAY_MS, signal);
     }
 }
 
-const createResolveFault = ({ house: deps }: Workbench, { stack, revision }: Applied, error: InvalidStack): Fault =>
+const createResolveFault = ({ deps }: OperationContext, { stack, revision }: Applied, error: InvalidStack): Fault =>
   new Fault(
     'COMPOSE_FAILED',
     `cannot prepare the hooks of ${stack} at commit ${revision.slice(0, 12)}: ${deps.redact(error.message)}`,
@@ -90,28 +99,33 @@ const createResolveFault = ({ house: deps }: Workbench, { stack, revision }: App
     },
   );
 
-const describeLoss = ({ house: deps }: Workbench, { revision }: Applied, error: Error): string =>
+const describeLoss = ({ deps }: OperationContext, { revision }: Applied, error: Error): string =>
   `the deployed commit ${revision.slice(0, 12)} ${error instanceof InvalidStack ? 'can no longer be read' : 'is lost'}: ${deps.redact(error.message)}`;
 
 /**
  * Lists the hooks that an uninstall would run, from the declaration alone. If they cannot run, `lost` gives the reason.
  */
 export async function previewUninstall(
-  ctx: Workbench,
+  ctx: OperationContext,
   applied: Applied,
 ): Promise<{ readonly hooks: readonly HookPreview[]; readonly lost: string | null }> {
   if (!applied.hooks) return { hooks: [], lost: null };
   try {
-    const { at: snapshot, stack } = await stackAt(ctx, applied.revision, applied.stack);
-    return { hooks: previewPhases(stack, snapshot, operationPhases('uninstall')), lost: null };
+    const { at: snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
+    return { hooks: previewPhases(stack, snapshot, selectOperationPhases('uninstall')), lost: null };
   } catch (error) {
-    if (isLost(error, applied.revision)) return { hooks: [], lost: describeLoss(ctx, applied, error) };
+    if (isCommitLost(error, applied.revision)) return { hooks: [], lost: describeLoss(ctx, applied, error) };
     throw error;
   }
 }
 
 /** Loads the stack's Compose model at a commit. */
-export async function modelAt(ctx: Workbench, revision: string, name: string, signal: AbortSignal): Promise<Model> {
-  const { at: snapshot, stack } = await stackAt(ctx, revision, name);
+export async function loadModelAtRevision(
+  ctx: OperationContext,
+  revision: string,
+  name: string,
+  signal: AbortSignal,
+): Promise<Model> {
+  const { at: snapshot, stack } = await loadStackAtRevision(ctx, revision, name);
   return (await ctx.resolver.resolve(stack, snapshot, signal)).model(signal);
 }

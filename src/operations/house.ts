@@ -1,18 +1,18 @@
 // The ports and settings that every operation receives. They are created once, at startup.
-import type { Window } from '../core/status/window.ts';
-import type { ArchiveHouse } from '../ports/archive-house.ts';
+import type { DeployWindow } from '../core/status/window.ts';
+import type { ArchiveBackend } from '../ports/archive-house.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Files } from '../ports/files.ts';
 import type { HostFiles } from '../ports/host-files.ts';
 import type { Net } from '../ports/net.ts';
-import type { OneShots } from '../ports/one-shots.ts';
+import type { JobRunner } from '../ports/one-shots.ts';
 import type { Payloads } from '../ports/payloads.ts';
 import type { PlaintextFiles } from '../ports/plaintext-files.ts';
-import type { Runtime } from '../ports/runtime.ts';
+import type { ContainerEngine } from '../ports/runtime.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
 import type { Store } from '../ports/store.ts';
-import type { TrustHouse } from '../ports/trust-house.ts';
+import type { TrustConfig } from '../ports/trust-house.ts';
 import type { Envelope, Vault } from '../ports/vault.ts';
 
 export interface Settings {
@@ -27,7 +27,7 @@ export interface Settings {
   /** The deploy timeout for stacks that set none. */
   readonly timeoutMs: number;
   /** The deploy windows for stacks that declare none. An empty list allows deploys at any time. */
-  readonly windows: readonly Window[];
+  readonly windows: readonly DeployWindow[];
   /** The Windlass version. */
   readonly version: string;
   /** The nodes by name. `local` is always present. */
@@ -43,20 +43,20 @@ export interface Settings {
 /** The properties of a node that runtime references can read. */
 export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'internal-ip' | 'hostname', string>>>;
 
-export interface House {
+export interface Dependencies {
   readonly clock: Clock;
   readonly files: Files;
   readonly plaintextFiles: PlaintextFiles;
   readonly hostFiles: HostFiles;
-  readonly runtime: Runtime;
+  readonly engine: ContainerEngine;
   /** Runs the job containers of hooks. */
-  readonly oneShots: OneShots;
+  readonly jobs: JobRunner;
   readonly net: Net;
   readonly store: Store;
   /** Reads and writes volumes as streams. Null if volumes are not accessible. */
   readonly payloads: Payloads | null;
-  readonly archives: ArchiveHouse | null;
-  readonly trust: TrustHouse | null;
+  readonly archives: ArchiveBackend | null;
+  readonly trust: TrustConfig | null;
   readonly vault: Vault | null;
   /** Resolve the secret references that do not point to the vault. */
   readonly providers?: SecretProviders;

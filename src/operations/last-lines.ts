@@ -1,13 +1,13 @@
 // Reads the end of a container's log for an error report. The lines are truncated and redacted.
-import type { House } from './house.ts';
+import type { Dependencies } from './house.ts';
 
 const MAX_LINES = 20;
 const MAX_LINE_LENGTH = 500;
 
-export async function lastLines(deps: Pick<House, 'runtime' | 'redact'>, id: string): Promise<string[]> {
+export async function readLogTail(deps: Pick<Dependencies, 'engine' | 'redact'>, id: string): Promise<string[]> {
   const lines: string[] = [];
   try {
-    for await (const line of deps.runtime.logs(id, { tail: MAX_LINES, signal: AbortSignal.timeout(5_000) })) {
+    for await (const line of deps.engine.logs(id, { tail: MAX_LINES, signal: AbortSignal.timeout(5_000) })) {
       lines.push(deps.redact(line.text).slice(0, MAX_LINE_LENGTH));
       if (lines.length >= MAX_LINES) break;
     }

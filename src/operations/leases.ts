@@ -1,8 +1,8 @@
 // Leases allow one writer per stack. A heartbeat renews them during an operation, and they expire after a crash.
 import { Fault } from '../core/fault.ts';
 import type { Store } from '../ports/store.ts';
-import type { House } from './house.ts';
-import { endRunsUnderLease } from './interrupted-runs.ts';
+import type { Dependencies } from './house.ts';
+import { closeRunsUnderLease } from './interrupted-runs.ts';
 
 export const LEASE_MS = 30_000;
 
@@ -16,16 +16,16 @@ export interface HeldLeases {
 const localLeases = new WeakMap<Store, Map<string, { holders: number; readonly isExclusive: boolean }>>();
 
 /** Whether a process that may still be running holds the stack's lease. */
-export function isHeld({ store, clock, settings }: House, stack: string): boolean {
+export function isLocked({ store, clock, settings }: Dependencies, stack: string): boolean {
   if (localLeases.get(store)?.has(stack)) return true;
   const lease = store.leases().find((candidate) => candidate.name === leaseName(stack));
   return lease !== undefined && lease.expiresAtMs > clock.nowMs() && !settings.hasEnded(lease.owner);
 }
 
 /** Whether even a nested operation of this process would be refused the lease. */
-export function isShut(deps: House, stack: string): boolean {
+export function isLockedExclusively(deps: Dependencies, stack: string): boolean {
   const local = localLeases.get(deps.store)?.get(stack);
-  return local ? local.isExclusive : isHeld(deps, stack);
+  return local ? local.isExclusive : isLocked(deps, stack);
 }
 
 /**
@@ -35,14 +35,14 @@ export function isShut(deps: House, stack: string): boolean {
  * Nested operations share a lease, which is released when the last one ends. With `outermost`, the call does not join a
  * lease that this process holds. With `exclusive`, no later call can join this one either.
  */
-export function holdLeases(
-  deps: House,
+export function acquireLeases(
+  deps: Dependencies,
   stacks: readonly string[],
   onLost: (stack: string) => void = () => {},
-  options: { readonly alone?: boolean; readonly first?: boolean } = {},
+  options: { readonly exclusive?: boolean; readonly outermost?: boolean } = {},
 ): HeldLeases {
   const { store, clock, settings } = deps;
-  const { alone: isExclusive = false, first: isOutermost = false } = options;
+  const { exclusive: isExclusive = false, outermost: isOutermost = false } = options;
   const local = localLeases.get(store) ?? new Map<string, { holders: number; readonly isExclusive: boolean }>();
   localLeases.set(store, local);
   const held: string[] = [];
@@ -90,7 +90,7 @@ export function holdLeases(
       if (existing) existing.holders++;
       else {
         local.set(stack, { holders: 1, isExclusive });
-        endRunsUnderLease(deps, stack);
+        closeRunsUnderLease(deps, stack);
       }
     }
   } catch (error) {

@@ -2,15 +2,15 @@
 // The checks are read-only: moving data is left to the operator.
 
 import { join, relative, resolve } from 'node:path';
-import { projectContainers } from '../core/diff/containers.ts';
+import { listProjectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { listMountSources } from '../core/render/mount-sources.ts';
-import { generationOf } from './archive/generations.ts';
-import type { Judged } from './evaluated-stack.ts';
-import type { House } from './house.ts';
+import { getGeneration } from './archive/generations.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { Dependencies } from './house.ts';
 import { checkAdoption } from './overlay/adoption.ts';
 import { findLocalData, listWrittenFiles } from './overlay/local-data.ts';
-import { treeDirOf } from './resolve/paths.ts';
+import { getTreeDir } from './resolve/paths.ts';
 
 const MAX_FILES_SHOWN = 5;
 
@@ -22,9 +22,9 @@ const isBelow = (path: string, folder: string): boolean => `${path}/`.startsWith
 /**
  * Returns the error that blocks the deploy, or null. It never throws: a check that cannot run blocks the deploy too.
  */
-export async function leftBehind(deps: House, evaluated: Judged): Promise<Fault | null> {
+export async function checkStrandedData(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
   // A stack restored from an archive brings its own data and secrets.
-  if (evaluated.diff.changes.length === 0 || deps.source.variant?.(evaluated.at.revision.commit)) return null;
+  if (evaluated.diff.changes.length === 0 || deps.source.variant?.(evaluated.snapshot.revision.commit)) return null;
   try {
     return (
       checkLostSecrets(deps, evaluated) ??
@@ -38,11 +38,14 @@ export async function leftBehind(deps: House, evaluated: Judged): Promise<Fault 
 }
 
 /** A database keeps the password that it was created with, and its container may hold the last copy of it. */
-function checkLostSecrets({ store }: House, { name, applied, attempt, resolved, index }: Judged): Fault | null {
+function checkLostSecrets(
+  { store }: Dependencies,
+  { name, applied, attempt, resolved, index }: EvaluatedStack,
+): Fault | null {
   const { desired, unminted } = resolved;
   if (applied || attempt || unminted.length === 0) return null;
   const [existing] = [
-    ...projectContainers(index, desired.project).map((container) => `container ${container.name}`),
+    ...listProjectContainers(index, desired.project).map((container) => `container ${container.name}`),
     ...desired.volumes
       .filter((volume) => index.volumes.get(volume.name)?.project === desired.project)
       // A recorded uninstall leaves the stack's secrets in the vault, so the missing ones must be new.
@@ -60,22 +63,22 @@ function checkLostSecrets({ store }: House, { name, applied, attempt, resolved, 
 
 /** When a stack's folder moves in git, the untracked files that its services wrote stay at the old path. */
 async function checkMovedFolder(
-  { files, settings, store }: House,
-  { name, applied, resolved }: Judged,
+  { files, settings, store }: Dependencies,
+  { name, applied, resolved }: EvaluatedStack,
 ): Promise<Fault | null> {
-  const directory = treeDirOf(settings.stateDir, name);
+  const directory = getTreeDir(settings.stateDir, name);
   const [from, to] = [applied?.desired.projectDir ?? '', resolved.desired.projectDir];
   if (from === to || !isBelow(from, directory)) return null;
-  const restored = Object.entries(generationOf(store, name)?.folders ?? {})
+  const restored = Object.entries(getGeneration(store, name)?.folders ?? {})
     .filter(([path]) => `${directory}/${path}`.startsWith(`${from}/`))
     .map(([, path]) => `${directory}/${path}`);
   for (const folder of [from, ...restored]) {
-    const stranded = await files.others({
+    const stranded = await files.listUntracked({
       directory,
       written: store.written(name),
       folder,
       except: to,
-      most: MAX_FILES_SHOWN,
+      limit: MAX_FILES_SHOWN,
     });
     if (stranded.length > 0)
       return new Fault(
@@ -88,12 +91,15 @@ async function checkMovedFolder(
 }
 
 /** When a stack's folder moves in git, its data in the overlay stays at the old path. */
-async function checkMovedOverlayData(deps: House, { name, applied, resolved }: Judged): Promise<Fault | null> {
+async function checkMovedOverlayData(
+  deps: Dependencies,
+  { name, applied, resolved }: EvaluatedStack,
+): Promise<Fault | null> {
   const { desired } = resolved;
   if (!applied?.desired.overlay || applied.desired.projectDir === desired.projectDir) return null;
   const { directory, paths } = applied.desired.overlay;
-  const tree = treeDirOf(deps.settings.stateDir, name);
-  const mounted = new Set(listMountSources(await resolved.shown()).map(({ path }) => resolve(path)));
+  const tree = getTreeDir(deps.settings.stateDir, name);
+  const mounted = new Set(listMountSources(await resolved.modelText()).map(({ path }) => resolve(path)));
   for (const path of paths) {
     const from = join(directory, path);
     if (mounted.has(from)) continue;

@@ -1,21 +1,21 @@
 // Merges concurrent observations of the engine into one. A caller never gets an observation that started before its
 // call.
 import { indexObserved, type ObservedIndex } from '../core/diff/index-observed.ts';
-import type { Runtime } from '../ports/runtime.ts';
+import type { ContainerEngine } from '../ports/runtime.ts';
 
-export type Inspect = 'known' | 'all' | readonly string[];
+export type InspectScope = 'known' | 'all' | readonly string[];
 
-export class Look {
-  readonly #engine: Runtime;
+export class EngineObserver {
+  readonly #engine: ContainerEngine;
   /** The observation that has not started yet. Later callers join it. */
   #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor(engine: Runtime) {
+  constructor(engine: ContainerEngine) {
     this.#engine = engine;
   }
 
-  fresh(inspect: Inspect): Promise<ObservedIndex> {
+  observe(inspect: InspectScope): Promise<ObservedIndex> {
     if (this.#next) {
       this.#next.inspect = mergeScopes(this.#next.inspect, inspect);
       return this.#next.promise;
@@ -32,7 +32,7 @@ export class Look {
   }
 }
 
-function mergeScopes(before: Set<string> | 'all' | 'known', more: Inspect): Set<string> | 'all' | 'known' {
+function mergeScopes(before: Set<string> | 'all' | 'known', more: InspectScope): Set<string> | 'all' | 'known' {
   if (before === 'all' || more === 'all') return 'all';
   if (more === 'known') return before;
   return new Set([...(before instanceof Set ? before : []), ...more]);

@@ -1,9 +1,9 @@
 // Detects conflicts over published ports and container names before a deploy changes anything.
 // A stack that the same plan prunes frees both its ports and its names. A quiesced stack frees only its ports.
-import { containerName } from '../core/diff/containers.ts';
+import { getContainerName } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { Fault } from '../core/fault.ts';
-import { requiredStacks } from '../core/plan/dependencies.ts';
+import { listRequiredStacks } from '../core/plan/dependencies.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Desired, PublishedPort as Port } from '../core/state/desired.ts';
 import type { ObservedContainer } from '../core/state/observed.ts';
@@ -19,17 +19,17 @@ import {
 /**
  * The deployed stacks that git no longer declares (`undeclared`), and those of them that this plan removes (`pruned`).
  */
-export interface Leaving {
-  readonly now: readonly Applied[];
-  readonly all: readonly Applied[];
+export interface OutgoingStacks {
+  readonly pruned: readonly Applied[];
+  readonly undeclared: readonly Applied[];
   /** The stacks whose containers exist but are stopped during this deploy. */
-  readonly resting?: readonly Applied[];
+  readonly quiesced?: readonly Applied[];
 }
 
-export const NONE_LEAVING: Leaving = { now: [], all: [] };
+export const NO_OUTGOING_STACKS: OutgoingStacks = { pruned: [], undeclared: [] };
 
 /** Finds a conflict within one stack: a fixed port for several replicas, or the same port for two services. */
-export function ownClash({ name, resolved: { desired } }: Claimant): Fault | null {
+export function findInternalPortConflict({ name, resolved: { desired } }: Claimant): Fault | null {
   const taken: { readonly key: string; readonly hostIp: string; readonly service: string }[] = [];
   for (const { name: service, ports, replicas, networks, oneShot } of desired.services) {
     // A service on the host's or another container's network publishes nothing, and a one-shot frees its port on exit.
@@ -57,7 +57,7 @@ export function ownClash({ name, resolved: { desired } }: Claimant): Fault | nul
 const listGeneratedNames = (desired: Desired): readonly string[] =>
   desired.services.flatMap((service) =>
     service.containerName === null
-      ? Array.from({ length: service.replicas }, (_, index) => containerName(desired, service, index + 1))
+      ? Array.from({ length: service.replicas }, (_, index) => getContainerName(desired, service, index + 1))
       : [],
   );
 
@@ -65,7 +65,7 @@ const listGeneratedNames = (desired: Desired): readonly string[] =>
 function keepsName(desired: Desired, { name, service, number, project }: ObservedContainer, index: ObservedIndex) {
   if (listDeclaredNames(desired).some((entry) => entry.name === name)) return true;
   const spec = desired.services.find((candidate) => candidate.name === service);
-  if (!spec || containerName(desired, spec, number) !== name) return false;
+  if (!spec || getContainerName(desired, spec, number) !== name) return false;
   const replicas = (index.containers.get(project) ?? []).filter(
     (container) => container.service === service && !container.oneOff,
   );
@@ -93,12 +93,12 @@ interface NameConflict extends Conflict {
 function findNameConflicts(
   stacks: readonly Claimant[],
   index: ObservedIndex,
-  outgoing: Leaving,
+  outgoing: OutgoingStacks,
 ): Map<string, NameConflict> {
   if (stacks.every((stack) => listDeclaredNames(stack.resolved.desired).length === 0)) return new Map();
   const byProject = new Map(stacks.map((stack) => [stack.resolved.desired.project, stack]));
-  const known = new Set([...outgoing.all, ...(outgoing.resting ?? [])].map((applied) => applied.project));
-  const released = new Set(outgoing.now.map((applied) => applied.project));
+  const known = new Set([...outgoing.undeclared, ...(outgoing.quiesced ?? [])].map((applied) => applied.project));
+  const released = new Set(outgoing.pruned.map((applied) => applied.project));
   const holders = new Map<string, Conflict>();
   for (const container of index.observed.containers) {
     const { name, project } = container;
@@ -142,11 +142,11 @@ interface PortConflict extends Conflict {
 function findPortConflicts(
   stacks: readonly Claimant[],
   index: ObservedIndex,
-  outgoing: Leaving,
+  outgoing: OutgoingStacks,
 ): Map<string, PortConflict> {
   const byProject = new Map(stacks.map((stack) => [stack.resolved.desired.project, stack]));
-  const known = new Set([...outgoing.all, ...(outgoing.resting ?? [])].map((applied) => applied.project));
-  const released = new Set([...outgoing.now, ...(outgoing.resting ?? [])].map((applied) => applied.project));
+  const known = new Set([...outgoing.undeclared, ...(outgoing.quiesced ?? [])].map((applied) => applied.project));
+  const released = new Set([...outgoing.pruned, ...(outgoing.quiesced ?? [])].map((applied) => applied.project));
   const taken = indexPortClaims(index, (project, container) =>
     byProject.has(project) || known.has(project) ? `stack ${project}` : describeExternalContainer(container, project),
   );
@@ -186,20 +186,20 @@ function waitsFor(from: string, to: string, next: (stack: string) => readonly st
 }
 
 /** Returns, for each stack with a conflict, an error that names both parties. */
-export function clashesOf(
+export function findClaimConflicts(
   stacks: readonly Claimant[],
   index: ObservedIndex,
-  outgoing: Leaving = NONE_LEAVING,
+  outgoing: OutgoingStacks = NO_OUTGOING_STACKS,
 ): ReadonlyMap<string, Fault> {
   const names = findNameConflicts(stacks, index, outgoing);
   const ports = findPortConflicts(stacks, index, outgoing);
-  const undeclared = new Set(outgoing.all.map((applied) => applied.project));
-  const quiesced = new Set(outgoing.resting?.map((applied) => applied.project));
+  const undeclared = new Set(outgoing.undeclared.map((applied) => applied.project));
+  const quiesced = new Set(outgoing.quiesced?.map((applied) => applied.project));
   const byName = new Map(stacks.map((stack) => [stack.name, stack]));
   const listReleasers = (stack: string): readonly string[] =>
     [names.get(stack)?.releasedBy, ports.get(stack)?.releasedBy].filter((name) => typeof name === 'string');
   const listProviders = (stack: string): readonly string[] =>
-    requiredStacks(byName.get(stack)?.dependencies ?? []).filter((name) => byName.has(name));
+    listRequiredStacks(byName.get(stack)?.dependencies ?? []).filter((name) => byName.has(name));
   const isSwap = (owner: string, stack: string): boolean => waitsFor(owner, stack, listReleasers);
   const isDeadlocked = (owner: string, stack: string): boolean =>
     waitsFor(owner, stack, (name) => [...listReleasers(name), ...listProviders(name)]);
@@ -236,14 +236,14 @@ export function clashesOf(
     faults.set(stack, new Fault('NAME_TAKEN', message, { data: { name, service, holder } }));
   }
   for (const stack of stacks) {
-    const fault = ownClash(stack);
+    const fault = findInternalPortConflict(stack);
     if (fault) faults.set(stack.name, fault);
   }
   return faults;
 }
 
 /** A stack that is quiesced for a backup publishes no ports, but needs them again when it restarts. */
-export function restingClash({ name, resolved }: Claimant, quiesced: readonly Claimant[]): Fault | null {
+export function findQuiescedPortConflict({ name, resolved }: Claimant, quiesced: readonly Claimant[]): Fault | null {
   for (const { port, service } of listDeclaredPorts(resolved.desired))
     for (const { name: holder, resolved: other } of quiesced)
       for (const { port: otherPort } of holder === name ? [] : listDeclaredPorts(other.desired))

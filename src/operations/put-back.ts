@@ -2,16 +2,16 @@
 // Otherwise the old containers would see the failed revision's files through their bind mounts.
 import { asFault } from '../core/fault.ts';
 import type { DeployRun } from './deploy-run.ts';
-import type { Judged } from './evaluated-stack.ts';
-import { areWritten } from './mounted-files/tracked-files.ts';
-import { writeFilesBack } from './steps/materialize.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import { areFilesWritten } from './mounted-files/tracked-files.ts';
+import { rewriteAppliedFiles } from './steps/materialize.ts';
 
 /** The most conflicting files that one event lists. */
 const MAX_FILES_SHOWN = 5;
 
 /** Writes the applied revision's files again. It never throws: a failure is reported as an event. */
-export async function putFilesBack(run: DeployRun, name: string): Promise<void> {
-  const evaluated = run.judged.get(name);
+export async function revertProjectFiles(run: DeployRun, name: string): Promise<void> {
+  const evaluated = run.stacks.get(name);
   if (!evaluated) return;
   try {
     await revertOrWarn(run, name, evaluated);
@@ -20,10 +20,10 @@ export async function putFilesBack(run: DeployRun, name: string): Promise<void> 
   }
 }
 
-async function revertOrWarn(run: DeployRun, name: string, evaluated: Judged): Promise<void> {
-  const { bench: ctx, house: deps } = run;
+async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedStack): Promise<void> {
+  const { ctx, deps } = run;
   const { store, clock, redact } = deps;
-  const { commit } = evaluated.at.revision;
+  const { commit } = evaluated.snapshot.revision;
   const applied = store.applied(name);
   // Once converge has begun, some containers may be of the new revision.
   if (!applied || store.attempt(name)?.touched) return;
@@ -44,11 +44,11 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: Judged): Pr
   try {
     const snapshot = await ctx.reader.read(applied.revision);
     const stack = snapshot.fleet.stacks.get(name);
-    if (stack && areWritten(store, stack)) return;
-    const before = await ctx.surveyor.one(name, snapshot, evaluated.index);
+    if (stack && areFilesWritten(store, stack)) return;
+    const before = await ctx.evaluator.evaluateStack(name, snapshot, evaluated.index);
     if (before.kind !== 'judged')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
-    const conflicts = await writeFilesBack(run, before);
+    const conflicts = await rewriteAppliedFiles(run, before);
     if (conflicts.length === 0) return;
     const more = conflicts.length > MAX_FILES_SHOWN ? [`and ${conflicts.length - MAX_FILES_SHOWN} more`] : [];
     emitWarning(

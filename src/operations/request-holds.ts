@@ -11,29 +11,29 @@ const createHold = (because: Hold['because'] & string, reason: string, sinceMs: 
 });
 
 /** The hold that a finished restore puts on its stack. */
-export const restoredHold = (archive: string, sinceMs: number): Hold =>
+export const createRestoredHold = (archive: string, sinceMs: number): Hold =>
   createHold('restored', `restored from archive ${archive.slice(0, 12)}`, sinceMs);
 
 /**
  * Whether the hold protects a restored stack from being redeployed from git. It has no effect on an undeclared stack.
  */
-export const isAgainstGit = ({ because }: Hold): boolean => because === 'restored';
+export const isRestoredHold = ({ because }: Hold): boolean => because === 'restored';
 
 /** The hold that keeps a stack from starting with empty volumes after its restore did not happen. */
-export const unrestoredHold = (request: string, stack: string, sinceMs: number): Hold =>
+export const createUnrestoredHold = (request: string, stack: string, sinceMs: number): Hold =>
   createHold(
     'unrestored',
     `request ${request} did not restore the stack from its archive; run \`windlass resume ${stack}\` to deploy it without that data`,
     sinceMs,
   );
 
-export const isUnrestored = ({ because }: Hold): boolean => because === 'unrestored';
+export const isUnrestoredHold = ({ because }: Hold): boolean => because === 'unrestored';
 
 /** The hold that a move puts on the stack's old name. */
-export const movingHold = (target: string, request: string, sinceMs: number): Hold =>
+export const createMovingHold = (target: string, request: string, sinceMs: number): Hold =>
   createHold('moved', `request ${request} is moving the stack to ${target}`, sinceMs);
 
-export const movedHold = (target: string, help: string, sinceMs: number): Hold =>
+export const createMovedHold = (target: string, help: string, sinceMs: number): Hold =>
   createHold('moved', `the stack was moved to ${target}${help === '' ? '' : `: ${help}`}`, sinceMs);
 
-export const isMoved = ({ because }: Hold): boolean => because === 'moved';
+export const isMovedHold = ({ because }: Hold): boolean => because === 'moved';

@@ -6,9 +6,9 @@ import type { Variant } from '../core/render/variant.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Desired, Model } from '../core/state/desired.ts';
-import { generationOf } from './archive/generations.ts';
-import type { FleetAt } from './fleet-at.ts';
-import type { House } from './house.ts';
+import { getGeneration } from './archive/generations.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import type { Dependencies } from './house.ts';
 import { ResolveCache, type ResolveResult } from './resolve/cache.ts';
 import { assertLocalCompose } from './resolve/declaration.ts';
 import { HostWatch } from './resolve/host-watch.ts';
@@ -33,7 +33,7 @@ export interface Resolved {
   /** For the engine. Resolves again when the text is no longer in memory. Throws VAULT_SECRET_MISSING while a secret is unminted. */
   model(signal?: AbortSignal): Promise<Model>;
   /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
-  shown(signal?: AbortSignal): Promise<string>;
+  modelText(signal?: AbortSignal): Promise<string>;
 }
 
 export interface ResolveOptions {
@@ -47,13 +47,13 @@ export interface ResolveOptions {
 
 export class Resolver {
   readonly hostWatch: HostWatch;
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #cache: ResolveCache;
   #running = 0;
   readonly #waiting: (() => void)[] = [];
   #composeVersion = '';
 
-  constructor(deps: House) {
+  constructor(deps: Dependencies) {
     this.#deps = deps;
     this.hostWatch = new HostWatch(deps.hostFiles);
     this.#cache = new ResolveCache(deps);
@@ -62,12 +62,12 @@ export class Resolver {
   /** Throws InvalidStack for an error in the declaration, and Fault when something else fails. */
   async resolve(
     stack: LoadedStack,
-    snapshot: FleetAt,
+    snapshot: FleetSnapshot,
     signal?: AbortSignal,
     { mint = false, closed = false, allowBlocked = false }: ResolveOptions = {},
   ): Promise<Resolved> {
     assertLocalCompose(stack);
-    this.#composeVersion ||= (await this.#deps.runtime.info()).composeVersion;
+    this.#composeVersion ||= (await this.#deps.engine.info()).composeVersion;
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
     const request: ResolveRequest = { stack, snapshot, variant: this.#findVariant(stack, snapshot), secretUse, signal };
     const inputDigest = this.#cache.digestInput(request, this.#composeVersion);
@@ -105,14 +105,14 @@ export class Resolver {
           );
         return loadModel(signal);
       },
-      shown: async (signal) => (await loadModel(signal)).text,
+      modelText: async (signal) => (await loadModel(signal)).text,
     };
   }
 
-  #findVariant(stack: LoadedStack, snapshot: FleetAt): Variant {
+  #findVariant(stack: LoadedStack, snapshot: FleetSnapshot): Variant {
     const { source, store } = this.#deps;
     const variant = source.variant?.(snapshot.revision.commit);
-    const generation = variant?.generation ?? generationOf(store, stack.name);
+    const generation = variant?.generation ?? getGeneration(store, stack.name);
     return { ...variant, ...(generation === null ? {} : { generation }) };
   }
 

@@ -2,33 +2,38 @@
 // changes.
 import { Fault } from '../core/fault.ts';
 import type { Applied } from '../core/state/applied.ts';
-import { isSilent } from '../core/status/fault-reason.ts';
-import type { Judged } from './evaluated-stack.ts';
-import type { FleetAt } from './fleet-at.ts';
-import { isLost, stackAt } from './hook-subject.ts';
+import { isOutageCode } from '../core/status/fault-reason.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import { isCommitLost, loadStackAtRevision } from './hook-subject.ts';
 import { InvalidStack } from './resolve/invalid-stack.ts';
-import { type Refused, refusedKey, type Workbench } from './workbench.ts';
+import { type OperationContext, type RollbackRecord, rollbackKey } from './workbench.ts';
 
 /** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */
-export async function rollBack(ctx: Workbench, evaluated: Judged, fault: Fault): Promise<boolean> {
-  const { store, redact, clock } = ctx.house;
+export async function recordAutomaticRollback(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  fault: Fault,
+): Promise<boolean> {
+  const { store, redact, clock } = ctx.deps;
   const { applied } = evaluated;
-  if (isSilent(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest) return false;
+  if (isOutageCode(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest)
+    return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
-  store.putValue(refusedKey(evaluated.name), {
+  store.putValue(rollbackKey(evaluated.name), {
     digest: evaluated.resolved.desired.digest,
-    revision: evaluated.at.revision.commit,
+    revision: evaluated.snapshot.revision.commit,
     instead: applied.revision,
     reason: redact(fault.message),
-  } satisfies Refused);
+  } satisfies RollbackRecord);
   store.appendEvent({
     atMs: clock.nowMs(),
     stack: evaluated.name,
     level: 'warning',
     reason: 'RolledBack',
-    message: `revision ${evaluated.at.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
-    revision: evaluated.at.revision.commit,
+    message: `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
+    revision: evaluated.snapshot.revision.commit,
   });
   return true;
 }
@@ -37,21 +42,25 @@ export async function rollBack(ctx: Workbench, evaluated: Judged, fault: Fault):
  * Returns the default target of a manual rollback: the applied revision if a newer change has not been deployed, or
  * else the revision before it. Returns undefined if there is none.
  */
-export async function rollbackTarget(ctx: Workbench, stack: string, snapshot: FleetAt): Promise<string | undefined> {
-  const { store } = ctx.house;
+export async function findRollbackTarget(
+  ctx: OperationContext,
+  stack: string,
+  snapshot: FleetSnapshot,
+): Promise<string | undefined> {
+  const { store } = ctx.deps;
   const applied = store.applied(stack);
   if (applied && (await hasUndeployedChange(ctx, stack, snapshot, applied))) return applied.revision;
   return (store.value(`previous/${stack}`) as { readonly revision: string } | undefined)?.revision;
 }
 
 async function hasUndeployedChange(
-  ctx: Workbench,
+  ctx: OperationContext,
   stack: string,
-  snapshot: FleetAt,
+  snapshot: FleetSnapshot,
   applied: Applied,
 ): Promise<boolean> {
   // After an earlier rollback, the effective revision is that rollback's target.
-  const effective = await ctx.effective(stack, snapshot);
+  const effective = await ctx.findEffectiveSnapshot(stack, snapshot);
   const wanted = effective.fleet.stacks.get(stack);
   if (!wanted || effective.revision.commit === applied.revision) return false;
   try {
@@ -59,7 +68,7 @@ async function hasUndeployedChange(
     if (before?.sourceDigest === wanted.sourceDigest) return false;
   } catch (error) {
     // The applied commit is no longer in the repository, for example after a force push, so it cannot be the target.
-    if (isLost(error, applied.revision)) return false;
+    if (isCommitLost(error, applied.revision)) return false;
     throw error;
   }
   try {
@@ -74,32 +83,32 @@ async function hasUndeployedChange(
  * Rejects the current desired state until it changes, and pins the stack to `to` or to the default target. Throws
  * NOT_FOUND if there is no revision to roll back to.
  */
-export async function manualRollback(
-  ctx: Workbench,
+export async function recordManualRollback(
+  ctx: OperationContext,
   stack: string,
-  snapshot: FleetAt,
+  snapshot: FleetSnapshot,
   to: string | undefined,
 ): Promise<{ readonly from: string; readonly to: string }> {
-  const { store, source, clock } = ctx.house;
+  const { store, source, clock } = ctx.deps;
   const spec = snapshot.fleet.stacks.get(stack);
   if (!spec) throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is invalid or not declared`);
-  const target = to ?? (await rollbackTarget(ctx, stack, snapshot));
+  const target = to ?? (await findRollbackTarget(ctx, stack, snapshot));
   if (target === undefined)
     throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
   const commit = (await source.commit(target)).id;
   // When signatures are required, only the ancestors of the accepted commit are covered by one.
-  const { trust } = ctx.house;
+  const { trust } = ctx.deps;
   if (trust && trust.deploy !== 'none' && !(await source.descends(snapshot.revision.commit, commit)))
     throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
-  await stackAt(ctx, commit, stack);
+  await loadStackAtRevision(ctx, commit, stack);
   const { desired } = await ctx.resolver.resolve(spec, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
-  store.putValue(refusedKey(stack), {
+  store.putValue(rollbackKey(stack), {
     digest: desired.digest,
     revision: snapshot.revision.commit,
     instead: commit,
     reason: 'manual rollback',
-  } satisfies Refused);
+  } satisfies RollbackRecord);
   store.appendEvent({
     atMs: clock.nowMs(),
     stack,

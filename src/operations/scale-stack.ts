@@ -1,25 +1,25 @@
 // Scales the services of a suspended stack manually. Resuming the stack restores the declared replica counts.
 // Scaling deploys nothing, so it refuses a service that differs from git in any other way.
 import type { Cause } from '../core/diff/change.ts';
-import { hasComposeHooks, projectContainers } from '../core/diff/containers.ts';
+import { hasComposeHooks, listProjectContainers } from '../core/diff/containers.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { formatChange } from '../core/plan/format.ts';
-import { neverDeployed } from '../core/spec/unknown-stack.ts';
+import { stackNotDeployedFault } from '../core/spec/unknown-stack.ts';
 import type { Desired, DesiredService } from '../core/state/desired.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
-import { holdOf } from './active-holds.ts';
-import type { Judged } from './evaluated-stack.ts';
+import { selectActiveHold } from './active-holds.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
 import { isOneShot } from './hook-check.ts';
-import { takeUpHooks } from './hooks/resume-interrupted.ts';
+import { resumeInterruptedHooks } from './hooks/resume-interrupted.ts';
 import { withHooks } from './hooks/run-phase.ts';
-import { isOnRecord } from './inventory.ts';
-import { holdLeases } from './leases.ts';
-import { withCounts } from './with-counts.ts';
-import type { Workbench } from './workbench.ts';
+import { isInInventory } from './inventory.ts';
+import { acquireLeases } from './leases.ts';
+import { withReplicaCounts } from './with-counts.ts';
+import type { OperationContext } from './workbench.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 
-export interface Scaled {
+export interface ScaledService {
   readonly service: string;
   readonly before: number;
   readonly after: number;
@@ -27,17 +27,17 @@ export interface Scaled {
 
 /** Before changing anything, throws USAGE if a service cannot be scaled and NOT_FOUND if the stack is not deployed. */
 export async function scaleStack(
-  ctx: Workbench,
-  evaluated: Judged,
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
   replicas: ReadonlyMap<string, number>,
   signal: AbortSignal,
-): Promise<readonly Scaled[]> {
-  const { house: deps, look: observer } = ctx;
+): Promise<readonly ScaledService[]> {
+  const { deps, observer } = ctx;
   const { desired } = evaluated.resolved;
   // A Compose project of this name may exist without being managed by Windlass.
-  if (!isOnRecord(deps.store, evaluated.name)) throw neverDeployed(evaluated.name);
+  if (!isInInventory(deps.store, evaluated.name)) throw stackNotDeployedFault(evaluated.name);
   for (const service of replicas.keys()) requireService(desired, evaluated.name, service);
-  const hold = holdOf(evaluated.stack, deps.store.holds(evaluated.name), deps.clock.nowMs());
+  const hold = selectActiveHold(evaluated.stack, deps.store.holds(evaluated.name), deps.clock.nowMs());
   if (hold?.kind !== 'suspended')
     throw new Fault(
       'USAGE',
@@ -45,10 +45,10 @@ export async function scaleStack(
     );
   for (const [service, count] of replicas) assertScalable(evaluated, service, count);
 
-  const leases = holdLeases(deps, [evaluated.name], undefined, { first: true });
+  const leases = acquireLeases(deps, [evaluated.name], undefined, { outermost: true });
   const { store, clock } = deps;
-  const revision = evaluated.at.revision.commit;
-  const scaled: Scaled[] = [];
+  const revision = evaluated.snapshot.revision.commit;
+  const scaled: ScaledService[] = [];
   const hooks: HookRecord[] = [];
   // Once this is set, an error in storing the result must not mark the run as failed.
   let isDone = false;
@@ -69,13 +69,13 @@ export async function scaleStack(
     store.putRun({ ...record, hooks, changes: scaled.map(formatScaled), ...end });
   try {
     saveRun();
-    await takeUpHooks(ctx, [evaluated.name], { signal });
+    await resumeInterruptedHooks(ctx, [evaluated.name], { signal });
     const ended = (hook: HookRecord): void => {
       hooks.push(hook);
       saveRun();
     };
     const options = { signal, attempt: record.startedAtMs, ended };
-    await withHooks(ctx, { ...evaluated, runs: 'this' }, 'scale', options, scaleAll);
+    await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, scaleAll);
     isDone = true;
     saveRun({ endedAtMs: clock.nowMs(), outcome: 'succeeded' });
     store.appendEvent({
@@ -90,20 +90,20 @@ export async function scaleStack(
 
     async function scaleAll(): Promise<void> {
       // Observe after the pre hooks, because they may have changed the replica count.
-      const index = await observer.fresh([evaluated.name]);
+      const index = await observer.observe([evaluated.name]);
       for (const [service, after] of replicas) {
         signal.throwIfAborted();
-        const containers = projectContainers(index, desired.project)
+        const containers = listProjectContainers(index, desired.project)
           .filter((container) => container.service === service && !container.oneOff)
           .sort((a, b) => a.number - b.number);
         // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
         const needsCompose = hasComposeHooks(requireService(desired, evaluated.name, service));
-        if (!needsCompose) for (const extra of containers.slice(after)) await deps.runtime.remove(extra.id, signal);
+        if (!needsCompose) for (const extra of containers.slice(after)) await deps.engine.remove(extra.id, signal);
         if (containers.length < after || (needsCompose && containers.length > after))
-          await deps.runtime.up({
+          await deps.engine.up({
             project: desired.project,
             projectDir: desired.projectDir,
-            model: withCounts(await evaluated.resolved.model(signal), new Map([[service, after]])),
+            model: withReplicaCounts(await evaluated.resolved.model(signal), new Map([[service, after]])),
             services: [service],
             forceRecreate: false,
             signal,
@@ -122,7 +122,7 @@ export async function scaleStack(
   }
 }
 
-const formatScaled = ({ service, before, after }: Scaled): string => `${service}: ${before} → ${after}`;
+const formatScaled = ({ service, before, after }: ScaledService): string => `${service}: ${before} → ${after}`;
 
 function requireService({ services }: Desired, stack: string, service: string): DesiredService {
   const spec = services.find((candidate) => candidate.name === service);
@@ -133,7 +133,7 @@ function requireService({ services }: Desired, stack: string, service: string): 
   );
 }
 
-function assertScalable(evaluated: Judged, service: string, count: number): void {
+function assertScalable(evaluated: EvaluatedStack, service: string, count: number): void {
   const spec = requireService(evaluated.resolved.desired, evaluated.name, service);
   if (spec.containerName !== null && count > 1)
     throw new Fault('USAGE', `cannot scale service ${service} above 1: it sets container_name`);

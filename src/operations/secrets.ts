@@ -5,7 +5,7 @@ import { Fault } from '../core/fault.ts';
 import type { SecretRef } from '../core/render/render.ts';
 import type { Listing } from '../core/state/listing.ts';
 import type { SecretProvider } from '../ports/secret-providers.ts';
-import type { House } from './house.ts';
+import type { Dependencies } from './house.ts';
 
 export interface OpenedSecrets {
   /** The values by reference. A secret that has not been generated yet has no entry. */
@@ -17,9 +17,9 @@ export interface OpenedSecrets {
  * For each reference, a fingerprint that identifies the value without revealing it. Null if it has not been generated
  * yet.
  */
-export type SecretMarks = Readonly<Record<string, string | null>>;
+export type SecretFingerprints = Readonly<Record<string, string | null>>;
 
-type SecretBackends = Pick<House, 'vault' | 'providers'>;
+type SecretBackends = Pick<Dependencies, 'vault' | 'providers'>;
 
 /** Throws if a value is unavailable. A secret is never replaced with an empty string. */
 export async function openSecrets(
@@ -51,12 +51,12 @@ export async function openSecrets(
 }
 
 /** Throws like `openSecrets`, but reads a value only if its provider cannot fingerprint it. */
-export async function markSecrets(
+export async function fingerprintSecrets(
   deps: SecretBackends,
   listing: Listing,
   secrets: readonly SecretRef[],
   salt: string,
-): Promise<SecretMarks> {
+): Promise<SecretFingerprints> {
   const marks: Record<string, string | null> = {};
   for (const secret of secrets) {
     const { ref, key, scopes } = secret;
@@ -74,7 +74,7 @@ export async function markSecrets(
   return marks;
 }
 
-function requireVault(deps: SecretBackends): NonNullable<House['vault']> {
+function requireVault(deps: SecretBackends): NonNullable<Dependencies['vault']> {
   if (!deps.vault) throw new Fault('VAULT_UNREACHABLE', 'no vault is configured');
   return deps.vault;
 }

@@ -1,26 +1,26 @@
 // Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
 import type { Hold } from '../core/state/applied.ts';
 import type { StackEvent } from '../core/status/event.ts';
-import { isSilent } from '../core/status/fault-reason.ts';
+import { isOutageCode } from '../core/status/fault-reason.ts';
 import { recentHeals } from '../core/status/heal.ts';
-import type { ComeBack, Outcome, Verification } from '../core/status/outcome.ts';
-import { settle } from '../core/status/settle.ts';
-import type { Judged } from './evaluated-stack.ts';
-import type { House } from './house.ts';
+import type { Outcome, Requeue, RevisionVerification } from '../core/status/outcome.ts';
+import { computeStatus } from '../core/status/settle.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { Dependencies } from './house.ts';
 
-export interface SettledStack {
-  readonly comeBack: ComeBack;
+export interface StatusUpdate {
+  readonly requeue: Requeue;
   readonly event: StackEvent | null;
 }
 
-export const healsOf = ({ store }: House, stack: string): readonly number[] =>
+export const readHealTimes = ({ store }: Dependencies, stack: string): readonly number[] =>
   (store.value(`heals/${stack}`) as number[] | null) ?? [];
 
 /**
  * Returns the outcome for a stack that is not deployed in this reconcile: it is held, has unrepaired drift, or is in
  * sync.
  */
-export function untouchedOutcome({ stack, diff }: Judged, hold: Hold | null): Outcome {
+export function getIdleOutcome({ stack, diff }: EvaluatedStack, hold: Hold | null): Outcome {
   if (hold) return { kind: hold.kind, reason: hold.reason, untilMs: hold.untilMs };
   const changes = diff.changes.length;
   if (changes > 0) return { kind: 'drift-found', policy: stack.drift === 'off' ? 'off' : 'warn', changes };
@@ -31,31 +31,31 @@ export function untouchedOutcome({ stack, diff }: Judged, hold: Hold | null): Ou
  * The conditions describe the evaluated commit, because a newer one may have arrived since. For a rolled back stack
  * they describe the rejected commit. Without an evaluation they describe `newest`, the newest verified revision.
  */
-export function settleStack(
-  deps: House,
+export function updateStackStatus(
+  deps: Dependencies,
   stack: string,
   result: {
-    readonly judged: Judged | null;
+    readonly evaluated: EvaluatedStack | null;
     readonly newest: string;
     /** The verification result of the newest commit. The default is that verification is disabled. */
-    readonly verified?: Verification;
+    readonly verified?: RevisionVerification;
     readonly outcome: Outcome;
     readonly failures: number;
   },
-): SettledStack {
+): StatusUpdate {
   const { store, clock, redact } = deps;
-  const { judged: evaluated, outcome } = result;
+  const { evaluated, outcome } = result;
   const nowMs = clock.nowMs();
-  const revision = evaluated?.insteadOf?.revision ?? evaluated?.at.revision.commit ?? result.newest;
-  const status = settle({
+  const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
+  const status = computeStatus({
     nowMs,
     previous: store.conditions(stack),
     revision,
     appliedRevision: store.applied(stack)?.revision ?? '',
-    rolledBack: evaluated?.insteadOf?.reason ?? null,
+    rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
     verified: result.verified ?? { kind: 'disabled' },
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
-    outcome: outcome.kind === 'failed' && isSilent(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
+    outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
     health: evaluated
       ? {
           state: evaluated.health.state,
@@ -64,13 +64,13 @@ export function settleStack(
       : null,
     ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
     failures: result.failures,
-    recentHeals: recentHeals(healsOf(deps, stack), nowMs).length,
+    recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
   });
   store.putConditions(stack, status.conditions);
-  if (!status.event) return { comeBack: status.comeBack, event: null };
+  if (!status.event) return { requeue: status.requeue, event: null };
   const message = redact(status.event.message);
   return {
-    comeBack: status.comeBack,
+    requeue: status.requeue,
     event: store.appendEvent({ ...status.event, message, atMs: nowMs, stack, revision }),
   };
 }

@@ -1,46 +1,46 @@
 // Evaluates stacks by comparing their desired, observed and applied state, without changing the engine.
 
-import { projectContainers } from '../core/diff/containers.ts';
+import { listProjectContainers } from '../core/diff/containers.ts';
 import type { DiffInput, Reloaded } from '../core/diff/context.ts';
 import { diffStack } from '../core/diff/diff.ts';
 import type { ObservedIndex } from '../core/diff/index-observed.ts';
-import { reloadedOf } from '../core/diff/mounts.ts';
+import { listReloadMounts } from '../core/diff/mounts.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import {
-  declaredDependencies,
   hasMissingResources,
   inferDependencies,
-  requiredStacks,
+  listDeclaredDependencies,
+  listRequiredStacks,
 } from '../core/plan/dependencies.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Desired } from '../core/state/desired.ts';
-import { healthOf } from '../core/status/health.ts';
-import { recallGeneration } from './archive/generations.ts';
-import { forbidden } from './converge.ts';
-import type { Judged, Surveyed } from './evaluated-stack.ts';
-import type { FleetAt } from './fleet-at.ts';
-import { hookDiagnostics } from './hook-check.ts';
-import type { House } from './house.ts';
-import { leftBehind } from './left-behind.ts';
+import { assessHealth } from '../core/status/health.ts';
+import { rediscoverGeneration } from './archive/generations.ts';
+import { findForbiddenChange } from './converge.ts';
+import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import { validateHooks } from './hook-check.ts';
+import type { Dependencies } from './house.ts';
+import { checkStrandedData } from './left-behind.ts';
 import { findConflictFault } from './mounted-files/conflicts.ts';
 import { loadOwnership } from './mounted-files/ownership.ts';
 import type { ResolvedStack } from './mounted-files/stack-mounts.ts';
-import { clashesOf, type Leaving, NONE_LEAVING } from './ports-claimed.ts';
+import { findClaimConflicts, NO_OUTGOING_STACKS, type OutgoingStacks } from './ports-claimed.ts';
 import { InvalidStack } from './resolve/invalid-stack.ts';
-import { treeDirOf, withoutOmittedFiles } from './resolve/paths.ts';
+import { getTreeDir, withoutOmittedFiles } from './resolve/paths.ts';
 import type { Resolved, Resolver } from './resolve.ts';
 import { findDamagedPlaintext } from './sops/plaintext.ts';
 
 export const editedKey = (stack: string): string => `edited/${stack}`;
 export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
 
-export class Surveyor {
-  readonly #deps: House;
+export class StackEvaluator {
+  readonly #deps: Dependencies;
   readonly #resolver: Resolver;
   /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
   readonly #projects = new WeakMap<LoadedStack, Desired>();
 
-  constructor(deps: House, resolver: Resolver) {
+  constructor(deps: Dependencies, resolver: Resolver) {
     this.#deps = deps;
     this.#resolver = resolver;
   }
@@ -49,21 +49,21 @@ export class Surveyor {
    * Evaluates the named stacks against one observation. Pruned stacks and those that `isAbsent` selects claim no ports
    * or names.
    */
-  async survey(
+  async evaluate(
     names: readonly string[],
-    snapshot: FleetAt,
+    snapshot: FleetSnapshot,
     index: ObservedIndex,
-    outgoing: Leaving = NONE_LEAVING,
+    outgoing: OutgoingStacks = NO_OUTGOING_STACKS,
     isAbsent: (stack: LoadedStack) => boolean = () => false,
-  ): Promise<readonly Surveyed[]> {
+  ): Promise<readonly StackEvaluation[]> {
     const evaluations = this.#addInferredDependencies(
-      await Promise.all(names.map((name) => this.one(name, snapshot, index))),
+      await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index))),
       snapshot,
       index,
     );
-    const conflicts = clashesOf(
+    const conflicts = findClaimConflicts(
       evaluations.filter(
-        (evaluation): evaluation is Judged => evaluation.kind === 'judged' && !isAbsent(evaluation.stack),
+        (evaluation): evaluation is EvaluatedStack => evaluation.kind === 'judged' && !isAbsent(evaluation.stack),
       ),
       index,
       outgoing,
@@ -72,7 +72,7 @@ export class Surveyor {
     for (const evaluation of evaluations) {
       const fault =
         evaluation.kind === 'judged'
-          ? ((await leftBehind(this.#deps, evaluation)) ?? (await this.#findFileConflict(evaluation)))
+          ? ((await checkStrandedData(this.#deps, evaluation)) ?? (await this.#findFileConflict(evaluation)))
           : null;
       if (fault) dataFaults.set(evaluation.name, fault);
     }
@@ -84,21 +84,21 @@ export class Surveyor {
       if (evaluation.kind !== 'judged' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
         return evaluation;
       const fault =
-        forbidden(evaluation) ??
+        findForbiddenChange(evaluation) ??
         dataFaults.get(evaluation.name) ??
         conflicts.get(evaluation.name) ??
         checkDependencies(evaluation, blocked);
       return fault
-        ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, judged: evaluation }
+        ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
         : evaluation;
     });
   }
 
   #addInferredDependencies(
-    results: readonly Surveyed[],
-    { fleet }: FleetAt,
+    results: readonly StackEvaluation[],
+    { fleet }: FleetSnapshot,
     index: ObservedIndex,
-  ): readonly Surveyed[] {
+  ): readonly StackEvaluation[] {
     const evaluated = results.filter((result) => result.kind === 'judged');
     for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
     if (!evaluated.some(({ resolved }) => hasMissingResources(resolved.desired, index))) return results;
@@ -112,13 +112,18 @@ export class Surveyor {
   }
 
   /** Only a deploy writes files, so a stack that is in sync is not inspected. */
-  async #findFileConflict(stack: Judged): Promise<Fault | null> {
+  async #findFileConflict(stack: EvaluatedStack): Promise<Fault | null> {
     const { diff, attempt, applied, resolved } = stack;
     const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
     return isInSync ? null : findConflictFault(this.#deps, stack);
   }
 
-  async one(name: string, snapshot: FleetAt, index: ObservedIndex, signal?: AbortSignal): Promise<Surveyed> {
+  async evaluateStack(
+    name: string,
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    signal?: AbortSignal,
+  ): Promise<StackEvaluation> {
     const broken = snapshot.fleet.broken.get(name);
     if (broken) return { kind: 'invalid', name, diagnostics: broken };
     const stack = snapshot.fleet.stacks.get(name);
@@ -128,17 +133,17 @@ export class Surveyor {
         name,
         stack: null,
         fault: new Fault('NOT_FOUND', `stack ${name} is not declared`),
-        judged: null,
+        evaluated: null,
       };
     let resolved: Resolved;
     try {
-      recallGeneration(this.#deps.store, name, treeDirOf(this.#deps.settings.stateDir, name), index);
+      rediscoverGeneration(this.#deps.store, name, getTreeDir(this.#deps.settings.stateDir, name), index);
       resolved = await this.#resolver.resolve(stack, snapshot, signal);
-      const hookErrors = await hookDiagnostics(this.#deps, stack, snapshot, resolved.desired);
+      const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {
       if (error instanceof InvalidStack) return { kind: 'invalid', name, diagnostics: error.diagnostics };
-      return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), judged: null };
+      return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), evaluated: null };
     }
     return { ...(await this.#compare(stack, snapshot, resolved, index)), name };
   }
@@ -146,21 +151,29 @@ export class Surveyor {
   /**
    * Evaluates the stack against a new observation. It is resolved again only if it had secrets still to be generated.
    */
-  async again(evaluated: Judged, index: ObservedIndex): Promise<Judged> {
-    const { stack, at: snapshot } = evaluated;
+  async reevaluate(evaluated: EvaluatedStack, index: ObservedIndex): Promise<EvaluatedStack> {
+    const { stack, snapshot } = evaluated;
     const resolved =
       evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolver.resolve(stack, snapshot);
-    return { ...(await this.#compare(stack, snapshot, resolved, index)), insteadOf: evaluated.insteadOf };
+    return { ...(await this.#compare(stack, snapshot, resolved, index)), rolledBackFrom: evaluated.rolledBackFrom };
   }
 
   /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
-  async mint(evaluated: Judged, signal: AbortSignal): Promise<Judged> {
-    const { stack, at: snapshot } = evaluated;
+  async mintSecrets(evaluated: EvaluatedStack, signal: AbortSignal): Promise<EvaluatedStack> {
+    const { stack, snapshot } = evaluated;
     const resolved = await this.#resolver.resolve(stack, snapshot, signal, { mint: true });
-    return { ...(await this.#compare(stack, snapshot, resolved, evaluated.index)), insteadOf: evaluated.insteadOf };
+    return {
+      ...(await this.#compare(stack, snapshot, resolved, evaluated.index)),
+      rolledBackFrom: evaluated.rolledBackFrom,
+    };
   }
 
-  async #compare(stack: LoadedStack, snapshot: FleetAt, resolved: Resolved, index: ObservedIndex): Promise<Judged> {
+  async #compare(
+    stack: LoadedStack,
+    snapshot: FleetSnapshot,
+    resolved: Resolved,
+    index: ObservedIndex,
+  ): Promise<EvaluatedStack> {
     const { store } = this.#deps;
     const { desired } = resolved;
     const applied = store.applied(stack.name);
@@ -171,27 +184,27 @@ export class Surveyor {
       applied,
       adopt: stack.adopt,
       attempted: attempt !== null,
-      edited: await this.edited({ stack, at: snapshot, resolved }),
-      reloaded: reloadedOf(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
+      edited: await this.listEditedFiles({ stack, snapshot, resolved }),
+      reloaded: listReloadMounts(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
     };
     return {
       kind: 'judged',
       name: stack.name,
       stack: withoutOmittedFiles(stack, desired),
-      at: snapshot,
+      snapshot,
       resolved,
       index,
       diff: diffStack(input),
-      health: healthOf(desired, projectContainers(index, desired.project), applied),
+      health: assessHealth(desired, listProjectContainers(index, desired.project), applied),
       applied,
       attempt,
-      dependencies: declaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
-      insteadOf: null,
+      dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
+      rolledBackFrom: null,
     };
   }
 
   /** Lists the mounted files that were edited since Windlass wrote them, except those that will be rewritten anyway. */
-  async edited(subject: ResolvedStack): Promise<readonly string[]> {
+  async listEditedFiles(subject: ResolvedStack): Promise<readonly string[]> {
     const stack = subject.stack.name;
     const { desired } = subject.resolved;
     const mounted = desired.services.flatMap((service) =>
@@ -200,7 +213,7 @@ export class Surveyor {
     if (mounted.length === 0) return [];
     const { files, settings, store } = this.#deps;
     const current = await files.edited({
-      directory: treeDirOf(settings.stateDir, stack),
+      directory: getTreeDir(settings.stateDir, stack),
       written: store.written(stack),
       mounted,
       ownership: await loadOwnership(this.#deps, subject),
@@ -212,8 +225,8 @@ export class Surveyor {
 }
 
 /** Blocks a stack whose dependency cannot be deployed, because it would fail on a missing network or login. */
-function checkDependencies(evaluated: Judged, blocked: ReadonlySet<string>): Fault | null {
-  const provider = requiredStacks(evaluated.dependencies).find((name) => blocked.has(name));
+function checkDependencies(evaluated: EvaluatedStack, blocked: ReadonlySet<string>): Fault | null {
+  const provider = listRequiredStacks(evaluated.dependencies).find((name) => blocked.has(name));
   if (provider === undefined || evaluated.diff.situation === 'drift') return null;
   return new Fault('DEPENDENCY_NOT_READY', `stack ${evaluated.name} depends on ${provider}, which cannot be deployed`, {
     data: { provider },

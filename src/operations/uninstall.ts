@@ -2,23 +2,23 @@
 // are kept too.
 // Only hooks need the deployed commit. If it is lost, the uninstall runs without them and emits a warning.
 
-import { projectContainers } from '../core/diff/containers.ts';
+import { listProjectContainers } from '../core/diff/containers.ts';
 import { asFault } from '../core/fault.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../core/status/event.ts';
 import type { Written } from '../ports/files.ts';
-import { deployedOrLost } from './hook-subject.ts';
-import { uninstallPhases } from './hooks/completed-phases.ts';
-import { cutOf, takeUpHooks } from './hooks/resume-interrupted.ts';
+import { tryLoadDeployedSubject } from './hook-subject.ts';
+import { trackUninstallPhases } from './hooks/completed-phases.ts';
+import { getUnreportedFault, resumeInterruptedHooks } from './hooks/resume-interrupted.ts';
 import { withHooks } from './hooks/run-phase.ts';
-import type { House } from './house.ts';
-import { forgetInstalling } from './inventory.ts';
-import { holdLeases } from './leases.ts';
+import type { Dependencies } from './house.ts';
+import { clearInstalling } from './inventory.ts';
+import { acquireLeases } from './leases.ts';
 import { removeTrackedFiles } from './mounted-files/tracked-files.ts';
 import { removePlaintext } from './sops/plaintext.ts';
-import type { Workbench } from './workbench.ts';
+import type { OperationContext } from './workbench.ts';
 
-export interface Orphan {
+export interface OrphanedVolume {
   readonly volume: string;
   readonly stack: string;
   readonly sinceMs: number;
@@ -26,15 +26,15 @@ export interface Orphan {
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(
-  ctx: Workbench,
+  ctx: OperationContext,
   applied: Applied,
   trigger: string,
   signal: AbortSignal,
 ): Promise<RunRecord> {
-  const { house: deps, look: observer } = ctx;
-  const { runtime: engine, store, clock } = deps;
-  const leases = holdLeases(deps, [applied.stack], undefined, { first: true });
-  const index = await observer.fresh('known').catch((error) => {
+  const { deps, observer } = ctx;
+  const { engine, store, clock } = deps;
+  const leases = acquireLeases(deps, [applied.stack], undefined, { outermost: true });
+  const index = await observer.observe('known').catch((error) => {
     leases.release();
     throw error;
   });
@@ -51,18 +51,20 @@ export async function uninstall(
     endedAtMs: 0,
     outcome: 'running',
     message: '',
-    changes: projectContainers(index, applied.project).map(
+    changes: listProjectContainers(index, applied.project).map(
       (container) => `remove ${container.service} (${container.name})`,
     ),
   };
   try {
     store.putRun(record);
-    const resumed = await takeUpHooks(ctx, [applied.stack], { signal });
-    const interrupted = resumed.map((phase) => cutOf(phase, applied.desired.digest, 'uninstall')).find(Boolean);
+    const resumed = await resumeInterruptedHooks(ctx, [applied.stack], { signal });
+    const interrupted = resumed
+      .map((phase) => getUnreportedFault(phase, applied.desired.digest, 'uninstall'))
+      .find(Boolean);
     if (interrupted) throw interrupted;
-    const completed = uninstallPhases(store, applied.stack);
-    const subject = applied.hooks ? await deployedOrLost(ctx, applied, signal) : null;
-    const message = subject !== null && 'lost' in subject ? withoutHooks(subject.lost) : '';
+    const completed = trackUninstallPhases(store, applied.stack);
+    const subject = applied.hooks ? await tryLoadDeployedSubject(ctx, applied, signal) : null;
+    const message = subject !== null && 'lost' in subject ? describeLostHooks(subject.lost) : '';
     if (subject !== null && !('lost' in subject)) {
       const ended = (hook: HookRecord): void => {
         hooks.push(hook);
@@ -74,9 +76,9 @@ export async function uninstall(
     completed.clear();
     if (message !== '') emitWarning('HooksLost', message);
     const finished: RunRecord = { ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'succeeded', message };
-    store.forget(applied.stack);
+    store.deleteStack(applied.stack);
     if (Object.keys(serviceFiles).length > 0) store.putWritten(applied.stack, serviceFiles);
-    forgetInstalling(store, applied.stack);
+    clearInstalling(store, applied.stack);
     store.putRun(finished);
     return finished;
   } catch (error) {
@@ -95,22 +97,22 @@ export async function uninstall(
 
   async function removeResources(): Promise<void> {
     // Observe after the pre hooks, because a job may have created a volume.
-    const { observed } = await observer.fresh('known');
+    const { observed } = await observer.observe('known');
     for (const volume of observed.volumes)
       if (volume.project === applied.project)
         store.putValue(`orphaned/${volume.name}`, {
           volume: volume.name,
           stack: applied.stack,
           sinceMs: clock.nowMs(),
-        } satisfies Orphan);
+        } satisfies OrphanedVolume);
     await engine.down(applied.project, signal);
     await removePlaintext(deps, applied.stack);
     serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);
   }
 }
 
-export const withoutHooks = (reason: string): string => `cannot run the stack's hooks: ${reason}`;
+export const describeLostHooks = (reason: string): string => `cannot run the stack's hooks: ${reason}`;
 
-export function orphans(deps: Pick<House, 'store'>): readonly Orphan[] {
-  return [...deps.store.values('orphaned/').values()] as Orphan[];
+export function listOrphanedVolumes(deps: Pick<Dependencies, 'store'>): readonly OrphanedVolume[] {
+  return [...deps.store.values('orphaned/').values()] as OrphanedVolume[];
 }

@@ -3,11 +3,11 @@ import { Fault } from '../core/fault.ts';
 import type { Source } from '../ports/source.ts';
 
 export const NO_SOURCE = 'no repository is configured';
-export const NAME_A_SOURCE =
+export const NO_SOURCE_HELP =
   'pass --source URL-OR-PATH (for example --source . in a clone), set WINDLASS_SOURCE, or add `sources` to windlass.yaml';
 
-export function unnamedSource(name: string): Source {
-  const refuse = (): Promise<never> => Promise.reject(new Fault('USAGE', `${NO_SOURCE}: ${NAME_A_SOURCE}`));
+export function createUnconfiguredSource(name: string): Source {
+  const refuse = (): Promise<never> => Promise.reject(new Fault('USAGE', `${NO_SOURCE}: ${NO_SOURCE_HELP}`));
   return {
     spec: { name, url: '', ref: '' },
     fetch: refuse,

@@ -1,10 +1,10 @@
 // Verifies a commit's signatures before it is deployed. The verifier is loaded only if signatures are required.
 import { Fault } from '../core/fault.ts';
-import type { Verification } from '../core/status/outcome.ts';
-import type { FleetAt } from './fleet-at.ts';
-import type { House } from './house.ts';
+import type { RevisionVerification } from '../core/status/outcome.ts';
+import type { FleetSnapshot } from './fleet-at.ts';
+import type { Dependencies } from './house.ts';
 import { acceptedKey } from './lineage.ts';
-import type { Workbench } from './workbench.ts';
+import type { OperationContext } from './workbench.ts';
 
 const signerKey = (source: string): string => `signer/${source}`;
 
@@ -12,7 +12,7 @@ const signerKey = (source: string): string => `signer/${source}`;
 const readLastVerified = ({
   store,
   source,
-}: House): { readonly commit: string; readonly signer: string | null } | undefined =>
+}: Dependencies): { readonly commit: string; readonly signer: string | null } | undefined =>
   store.value(signerKey(source.spec.name)) as { commit: string; signer: string | null } | undefined;
 
 /**
@@ -20,8 +20,12 @@ const readLastVerified = ({
  * which the operator may have changed, or from `before` if none is stored. Repository errors are thrown, because they
  * say nothing about the signatures.
  */
-export async function unverified(ctx: Workbench, snapshot: FleetAt, before?: FleetAt | null): Promise<Fault | null> {
-  const { house: deps } = ctx;
+export async function checkRevisionSignatures(
+  ctx: OperationContext,
+  snapshot: FleetSnapshot,
+  before?: FleetSnapshot | null,
+): Promise<Fault | null> {
+  const { deps } = ctx;
   if (!deps.trust || deps.trust.deploy === 'none') return null;
   const { name } = deps.source.spec;
   const accepted = deps.store.value(acceptedKey(name));
@@ -42,7 +46,11 @@ export async function unverified(ctx: Workbench, snapshot: FleetAt, before?: Fle
 }
 
 /** Returns the input for the Verified condition of every stack. */
-export function verificationOf(deps: House, rejection: Fault | null, tip: string): Verification {
+export function getRevisionVerification(
+  deps: Dependencies,
+  rejection: Fault | null,
+  tip: string,
+): RevisionVerification {
   if (rejection?.code === 'HISTORY_REWRITTEN')
     return { kind: 'refused', reason: 'HistoryRewritten', message: rejection.message, revision: tip };
   if (rejection) return { kind: 'refused', reason: 'NotVerified', message: rejection.message, revision: tip };

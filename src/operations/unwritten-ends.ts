@@ -5,7 +5,7 @@ import type { Store } from '../ports/store.ts';
 const unsavedResults = new WeakMap<Pick<Store, 'putRun'>, Map<string, RunRecord>>();
 
 /** Stores a finished run. If the store throws, the result stays in memory and the error is passed on. */
-export function putEnd(store: Pick<Store, 'putRun'>, run: RunRecord): void {
+export function saveRunResult(store: Pick<Store, 'putRun'>, run: RunRecord): void {
   const unwritten = unsavedResults.get(store) ?? new Map<string, RunRecord>();
   unsavedResults.set(store, unwritten.set(run.id, run));
   store.putRun(run);
@@ -13,5 +13,5 @@ export function putEnd(store: Pick<Store, 'putRun'>, run: RunRecord): void {
 }
 
 /** Returns the result that this process could not store, or null. */
-export const unwrittenEnd = (store: Pick<Store, 'putRun'>, id: string): RunRecord | null =>
+export const findUnsavedRunResult = (store: Pick<Store, 'putRun'>, id: string): RunRecord | null =>
   unsavedResults.get(store)?.get(id) ?? null;

@@ -1,20 +1,20 @@
 // The operator's vault commands. A value leaves the vault only through `reveal` or an encrypted export.
 import { Fault } from '../core/fault.ts';
 import type { Envelope, Scope, Vault } from '../ports/vault.ts';
-import type { House } from './house.ts';
+import type { Dependencies } from './house.ts';
 
 export interface SecretName {
   readonly key: string;
   readonly scope: Scope;
 }
 
-export interface SecretAbout extends SecretName {
+export interface SecretMetadata extends SecretName {
   readonly updatedAtMs: number;
   /** A range such as `16 to 31 characters`. The exact length would help to guess the value. */
   readonly length: string;
 }
 
-export interface Imported {
+export interface VaultImportResult {
   readonly made: readonly SecretName[];
   readonly same: readonly SecretName[];
   readonly changed: readonly SecretName[];
@@ -33,10 +33,10 @@ interface VaultExport {
 /** The pseudo stack for events that concern the whole fleet. */
 const FLEET = '@fleet';
 
-export class VaultDesk {
-  readonly #deps: House;
+export class VaultService {
+  readonly #deps: Dependencies;
 
-  constructor(deps: House) {
+  constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
@@ -45,7 +45,7 @@ export class VaultDesk {
   }
 
   /** Throws VAULT_SECRET_MISSING. */
-  async about({ key, scope }: SecretName): Promise<SecretAbout> {
+  async describe({ key, scope }: SecretName): Promise<SecretMetadata> {
     const value = await this.#readValue({ key, scope });
     const listed = (await this.#vault.list()).find((secret) => secret.key === key && secret.scope === scope);
     return { key, scope, updatedAtMs: listed?.updatedAtMs ?? 0, length: describeLength(value) };
@@ -102,7 +102,7 @@ export class VaultDesk {
   async import(
     sealed: string,
     options: { readonly identity?: string; readonly overwrite: boolean },
-  ): Promise<Imported> {
+  ): Promise<VaultImportResult> {
     const secrets = parseExport(await this.#envelope.open(sealed, options.identity));
     const result = {
       made: [] as SecretName[],

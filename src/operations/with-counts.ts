@@ -2,7 +2,7 @@
 import type { Model } from '../core/state/desired.ts';
 
 /** Compose requires `scale` and `deploy.replicas` to agree. Neither is part of a service's config hash. */
-export function withCounts(model: Model, counts: ReadonlyMap<string, number>): Model {
+export function withReplicaCounts(model: Model, counts: ReadonlyMap<string, number>): Model {
   const project = JSON.parse(model.text) as {
     services: Record<string, { scale?: number; deploy?: Record<string, unknown> }>;
   };

@@ -5,21 +5,21 @@ import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../core/state/applied.ts';
-import { holdOf, inForce } from './active-holds.ts';
+import { listActiveHolds, selectActiveHold } from './active-holds.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
-import { vaultOfStacks } from './archive/boot-secrets.ts';
-import { livesByRequest } from './by-request.ts';
-import type { Judged, Surveyed } from './evaluated-stack.ts';
-import { type FleetAt, FleetReader } from './fleet-at.ts';
-import { hooksDigestOf } from './hooks/hooks-digest.ts';
-import type { House } from './house.ts';
-import { Look } from './look.ts';
-import type { Leaving } from './ports-claimed.ts';
-import { isMoved, isUnrestored } from './request-holds.ts';
+import { withSecretRedirects } from './archive/boot-secrets.ts';
+import { listRequestStacks } from './by-request.ts';
+import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
+import { FleetReader, type FleetSnapshot } from './fleet-at.ts';
+import { computeHooksDigest } from './hooks/hooks-digest.ts';
+import type { Dependencies } from './house.ts';
+import { EngineObserver } from './look.ts';
+import type { OutgoingStacks } from './ports-claimed.ts';
+import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { Resolver } from './resolve.ts';
-import { Surveyor } from './survey.ts';
+import { StackEvaluator } from './survey.ts';
 
-export interface Refused {
+export interface RollbackRecord {
   /** The digest of the desired state that was rolled back. */
   readonly digest: string;
   readonly revision: string;
@@ -28,18 +28,18 @@ export interface Refused {
   readonly reason: string;
 }
 
-export const refusedKey = (stack: string): string => `refused/${stack}`;
+export const rollbackKey = (stack: string): string => `refused/${stack}`;
 
-export class Workbench {
-  readonly house: House;
+export class OperationContext {
+  readonly deps: Dependencies;
   readonly reader: FleetReader;
   readonly resolver: Resolver;
-  readonly surveyor: Surveyor;
-  readonly look: Look;
+  readonly evaluator: StackEvaluator;
+  readonly observer: EngineObserver;
   /** Implements the hook action `backup`. The creator of the context sets it. */
-  makeArchive: ((stack: string, signal: AbortSignal) => Promise<void>) | null = null;
+  createArchive: ((stack: string, signal: AbortSignal) => Promise<void>) | null = null;
 
-  constructor(base: House) {
+  constructor(base: Dependencies) {
     // A restored stack runs a synthetic commit, which must be read from its archive.
     const { archives, source, store, vault } = base;
     const isWrapped = source instanceof ArchiveSource;
@@ -47,16 +47,16 @@ export class Workbench {
       ...base,
       source: archives && !isWrapped ? new ArchiveSource(base, archives.store) : source,
     };
-    const deps = archives && vault ? { ...restorable, vault: vaultOfStacks(vault, store) } : restorable;
-    this.house = deps;
+    const deps = archives && vault ? { ...restorable, vault: withSecretRedirects(vault, store) } : restorable;
+    this.deps = deps;
     this.reader = new FleetReader(deps);
     this.resolver = new Resolver(deps);
-    this.surveyor = new Surveyor(deps, this.resolver);
-    this.look = new Look(deps.runtime);
+    this.evaluator = new StackEvaluator(deps, this.resolver);
+    this.observer = new EngineObserver(deps.engine);
   }
 
-  refused(stack: string): Refused | null {
-    return (this.house.store.value(refusedKey(stack)) as Refused | null) ?? null;
+  readRollback(stack: string): RollbackRecord | null {
+    return (this.deps.store.value(rollbackKey(stack)) as RollbackRecord | null) ?? null;
   }
 
   /**
@@ -64,12 +64,12 @@ export class Workbench {
    * deployed. A stack that still needs its restore keeps its claim.
    */
   #isAbsent(stack: LoadedStack): boolean {
-    const { store, clock } = this.house;
+    const { store, clock } = this.deps;
     const holds = store.holds(stack.name);
     // Check all holds, because a manual hold takes precedence and would hide the others.
-    const activeHolds = inForce(stack, holds, clock.nowMs());
-    if (activeHolds.some(isMoved)) return true;
-    if (holdOf(stack, holds, clock.nowMs()) === null || activeHolds.some(isUnrestored)) return false;
+    const activeHolds = listActiveHolds(stack, holds, clock.nowMs());
+    if (activeHolds.some(isMovedHold)) return true;
+    if (selectActiveHold(stack, holds, clock.nowMs()) === null || activeHolds.some(isUnrestoredHold)) return false;
     return store.applied(stack.name) === null && store.attempt(stack.name) === null;
   }
 
@@ -77,16 +77,16 @@ export class Workbench {
    * Evaluates stacks at their effective revision: the rollback target for a rolled back stack, the synthetic commit for
    * a stack created by a request, and otherwise `snapshot`.
    */
-  async survey(
+  async evaluate(
     names: readonly string[],
-    snapshot: FleetAt,
+    snapshot: FleetSnapshot,
     index: ObservedIndex,
-    outgoing?: Leaving,
-  ): Promise<readonly Surveyed[]> {
+    outgoing?: OutgoingStacks,
+  ): Promise<readonly StackEvaluation[]> {
     const syntheticCommits = new Map(
-      livesByRequest(this.house.store, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
+      listRequestStacks(this.deps.store, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
     );
-    const evaluations = await this.surveyor.survey(
+    const evaluations = await this.evaluator.evaluate(
       names.filter((name) => !syntheticCommits.has(name)),
       snapshot,
       index,
@@ -102,30 +102,30 @@ export class Workbench {
       ...evaluations.map(async (result) => {
         // A file conflict with a revision that was rolled back does not concern the one that runs instead.
         const evaluation =
-          result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.judged ?? result) : result;
-        const rollback = evaluation.kind === 'judged' ? this.refused(evaluation.name) : null;
+          result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.evaluated ?? result) : result;
+        const rollback = evaluation.kind === 'judged' ? this.readRollback(evaluation.name) : null;
         if (evaluation.kind !== 'judged' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
           return result;
         const target = await this.reader.read(rollback.instead);
-        const [rolledBack] = await this.surveyor.survey([evaluation.name], target, index);
+        const [rolledBack] = await this.evaluator.evaluate([evaluation.name], target, index);
         if (rolledBack?.kind !== 'judged') return rolledBack ?? evaluation;
         const { sourceDigest } = evaluation.stack;
         return {
           ...rolledBack,
-          insteadOf: { revision: snapshot.revision.commit, sourceDigest, reason: rollback.reason },
+          rolledBackFrom: { revision: snapshot.revision.commit, sourceDigest, reason: rollback.reason },
         };
       }),
     ]);
   }
 
-  async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<Surveyed> {
+  async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<StackEvaluation> {
     try {
-      const [evaluation] = await this.surveyor.survey([name], await this.reader.read(commit), index);
+      const [evaluation] = await this.evaluator.evaluate([name], await this.reader.read(commit), index);
       if (evaluation) return evaluation;
       throw new Error(`stack ${name} was not evaluated`);
     } catch (error) {
       // An unreadable archive must not block the other stacks.
-      return { kind: 'refused', name, stack: null, fault: asFault(error, 'ARCHIVE_FAILED'), judged: null };
+      return { kind: 'refused', name, stack: null, fault: asFault(error, 'ARCHIVE_FAILED'), evaluated: null };
     }
   }
 
@@ -133,8 +133,8 @@ export class Workbench {
    * Returns the rollback target while the rejected declaration is unchanged, and otherwise `snapshot`. It does not run
    * Compose.
    */
-  async effective(name: string, snapshot: FleetAt): Promise<FleetAt> {
-    const rollback = this.refused(name);
+  async findEffectiveSnapshot(name: string, snapshot: FleetSnapshot): Promise<FleetSnapshot> {
+    const rollback = this.readRollback(name);
     const wanted = snapshot.fleet.stacks.get(name);
     if (!rollback || !wanted) return snapshot;
     const before = (await this.reader.read(rollback.revision)).fleet.stacks.get(name);
@@ -146,13 +146,13 @@ export class Workbench {
    * there is no drift, if an attempt is running or has changed something, or if the applied revision is missing or
    * cannot be evaluated.
    */
-  async drifted(name: string, index: ObservedIndex): Promise<Judged | null> {
-    const applied = this.house.store.applied(name);
-    const attempt = this.house.store.attempt(name);
+  async evaluateAppliedDrift(name: string, index: ObservedIndex): Promise<EvaluatedStack | null> {
+    const applied = this.deps.store.applied(name);
+    const attempt = this.deps.store.attempt(name);
     if (!applied || (attempt && !failedBeforeHooks(attempt))) return null;
     const snapshot = await this.reader.read(applied.revision).catch(() => null);
     if (!snapshot) return null;
-    const [evaluation] = await this.surveyor.survey([name], snapshot, index);
+    const [evaluation] = await this.evaluator.evaluate([name], snapshot, index);
     if (evaluation?.kind !== 'judged' || evaluation.diff.situation !== 'drift') return null;
     // The failed attempt may have pulled or built the new image, for a revision whose hooks have not run.
     if (attempt && evaluation.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
@@ -175,12 +175,12 @@ const PRE_HOOK_ERROR_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether the stack needs a deploy, even if only to update its applied record. */
-export function needsWork(evaluated: Judged): boolean {
+export function needsWork(evaluated: EvaluatedStack): boolean {
   return evaluated.diff.changes.length > 0 || evaluated.attempt !== null || !isRecorded(evaluated, evaluated.applied);
 }
 
 /** Whether the applied record matches the desired state and the declared hooks. */
-export function isRecorded(evaluated: Judged, applied: Applied | null): boolean {
+export function isRecorded(evaluated: EvaluatedStack, applied: Applied | null): boolean {
   if (applied?.desired.digest !== evaluated.resolved.desired.digest) return false;
-  return applied.hooks === undefined || applied.hooks === hooksDigestOf(evaluated.stack);
+  return applied.hooks === undefined || applied.hooks === computeHooksDigest(evaluated.stack);
 }

@@ -8,7 +8,7 @@ export interface Replica {
   readonly store: ArchiveStore;
 }
 
-export interface ArchiveHouse {
+export interface ArchiveBackend {
   /** The combined store, which also reads from the restic repository and the replicas. */
   readonly store: ArchiveStore;
   /** The store without the fallback to replicas. It may be absent if there are no replicas. */

@@ -9,7 +9,7 @@ export interface StoredManifest {
   readonly signature: string;
 }
 
-export type Listed =
+export type ArchiveStoreEntry =
   | {
       readonly kind: 'archive';
       readonly id: string;
@@ -34,12 +34,12 @@ export type Listed =
   /** The archive exists, but its manifest is unreadable. It must never be treated as deleted. */
   | { readonly kind: 'damaged'; readonly id: string; readonly code: string; readonly why: string };
 
-export interface Collected {
+export interface CollectedBlobs {
   readonly blobs: number;
   readonly sizeBytes: number;
 }
 
-export interface Verification {
+export interface ArchiveIntegrity {
   readonly id: string;
   /** The number of distinct blobs that were read. For a group this covers all members. */
   readonly blobs: number;
@@ -82,7 +82,7 @@ export interface ArchiveStore {
   /** Throws ARCHIVE_MISSING, or ARCHIVE_DAMAGED if the content does not match the ID. */
   manifest(id: string): Promise<StoredManifest>;
   /** Lists the archives and groups, newest first. */
-  list(): Promise<readonly Listed[]>;
+  list(): Promise<readonly ArchiveStoreEntry[]>;
   /**
    * Returns false if the archive did not exist. Its blobs remain until `collect`. Throws ARCHIVE_IN_USE for a member of
    * a group.
@@ -93,9 +93,9 @@ export interface ArchiveStore {
    * references.
    * If a manifest is unreadable, its blobs are unknown, so this throws ARCHIVE_DAMAGED and removes nothing.
    */
-  collect(pins?: Iterable<string>): Promise<Collected>;
+  collect(pins?: Iterable<string>): Promise<CollectedBlobs>;
   /** Reads and checks every blob. Throws ARCHIVE_MISSING or ARCHIVE_DAMAGED only for the manifest itself. */
-  verify(id: string, signal?: AbortSignal): Promise<Verification>;
+  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity>;
   /** Returns the free space, or null if it is unknown. */
   freeBytes(): Promise<number | null>;
   /** Releases all blobs of this writer that no manifest references. The store remains usable. */

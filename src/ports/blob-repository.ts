@@ -1,10 +1,10 @@
 // A deduplicating blob store for large or frequently archived data. It allows one writer at a time.
 import type { BlobRef } from '../core/archive/manifest.ts';
-import type { InRepository } from '../core/archive/payload.ts';
+import type { ResticLocation } from '../core/archive/payload.ts';
 
-export interface PutBlob {
+export interface RepositoryPutResult {
   readonly blob: BlobRef;
-  readonly restic: InRepository;
+  readonly restic: ResticLocation;
 }
 
 export interface BlobWriter {
@@ -15,7 +15,7 @@ export interface BlobWriter {
   put(
     source: AsyncIterable<Uint8Array>,
     options: { readonly stack: string; readonly signal: AbortSignal },
-  ): Promise<PutBlob>;
+  ): Promise<RepositoryPutResult>;
   /** Admits the next writer. Call it only after the manifest that references the new blobs is stored. */
   close(): void;
 }
@@ -28,17 +28,17 @@ export interface BlobRepository {
    */
   open(signal: AbortSignal): Promise<BlobWriter>;
   /** Returns the repository's ID, or null if it is not initialized. It changes nothing and takes no lock. */
-  look(signal: AbortSignal): Promise<string | null>;
-  holds(location: InRepository, signal?: AbortSignal): Promise<boolean>;
+  readId(signal: AbortSignal): Promise<string | null>;
+  contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean>;
   /**
    * Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the content is not `blob`.
    * Takes no lock.
    */
-  read(location: InRepository, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array>;
+  read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   /** Records that a stored manifest references these snapshots. */
-  named(locations: readonly InRepository[]): Promise<void>;
+  markReferenced(locations: readonly ResticLocation[]): Promise<void>;
   /** Records that the manifest that references these snapshots is about to be deleted. */
-  unneeded(locations: readonly InRepository[]): Promise<void>;
+  markUnreferenced(locations: readonly ResticLocation[]): Promise<void>;
   /**
    * Removes only the snapshots that were marked unreferenced or were never referenced, and keeps any that
    * `listReferenced` returns. Returns how many it removed. Throws REPOSITORY_LOCKED while another process uses the

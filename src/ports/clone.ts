@@ -41,7 +41,7 @@ export interface CloneBase {
 }
 
 /** The clone's git signing configuration. */
-export interface SigningSetUp {
+export interface SigningConfig {
   readonly format: 'ssh' | 'openpgp' | 'x509' | 'unknown';
   /** Whether `commit.gpgSign` is set or a signing key is configured. */
   readonly isWanted: boolean;
@@ -81,11 +81,11 @@ export interface Clone {
   /** Returns the regular files of at most 1 MiB that are directly in a folder of the commit. */
   files(commit: string, folder: string): Promise<readonly CloneFile[]>;
   /** Reads a file of the working tree, or returns null if it is missing. Throws CLONE_REFUSED for a symbolic link. */
-  draft(path: string): Promise<Uint8Array | null>;
+  readWorktreeFile(path: string): Promise<Uint8Array | null>;
   /** Returns the given paths that are untracked or differ between HEAD, the index and the working tree. */
-  changed(paths: readonly string[]): Promise<readonly string[]>;
+  listDirtyPaths(paths: readonly string[]): Promise<readonly string[]>;
   /** Lists up to ten commits in HEAD's history that changed the file, newest first. */
-  changes(path: string): Promise<readonly string[]>;
+  listFileCommits(path: string): Promise<readonly string[]>;
   /**
    * Lists the changes to a folder's files in the history of `commit`, newest first. A merge is compared with each
    * parent.
@@ -105,7 +105,7 @@ export interface Clone {
    */
   statements(commit: string): Promise<readonly CloneObject[]>;
   object(oid: string): Promise<CloneObject | null>;
-  signing(): Promise<SigningSetUp>;
+  signing(): Promise<SigningConfig>;
   /** Whether a branch with this name can be created. */
   canBranch(name: string): Promise<boolean>;
   /** Creates a file in the working tree. Throws CLONE_REFUSED if the path exists. */

@@ -73,9 +73,9 @@ export interface Files {
       readonly writable?: readonly WritablePath[];
       /** The folder that receives a copy of every changed file before it is replaced. */
       readonly saveTo?: string;
-      readonly cut?: (written: Written) => void;
+      readonly onPartialWrite?: (written: Written) => void;
       /** If this is set, each conflicting path is reported and skipped. Otherwise the first conflict is thrown. */
-      readonly left?: (path: string, detail: string) => void;
+      readonly onConflict?: (path: string, detail: string) => void;
       readonly signal?: AbortSignal;
     },
   ): Promise<Written>;
@@ -104,12 +104,12 @@ export interface Files {
    * Lists up to `limit` files below `folder` that are neither in `written` nor below `except`, relative to `folder`. A
    * missing folder has none. If `folder` is itself such a file, its name is returned.
    */
-  others(input: {
+  listUntracked(input: {
     readonly directory: string;
     readonly written: Written;
     readonly folder: string;
     readonly except: string;
-    readonly most: number;
+    readonly limit: number;
   }): Promise<readonly string[]>;
   /** Creates a folder and its parents below the state directory, if they are missing. */
   ensureFolder(path: string): Promise<void>;

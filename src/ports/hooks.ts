@@ -33,7 +33,7 @@ export interface ExecRequest {
   readonly mark: string;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   /** The first 64 KiB of the response body. */
   readonly body: string;
@@ -69,13 +69,13 @@ export interface HookPorts {
   /** Terminates all processes that have the marker in their environment. */
   endExec(request: Pick<ExecRequest, 'service' | 'mark'>, signal: AbortSignal): Promise<void>;
 
-  http(call: HttpCall, signal: AbortSignal): Promise<HttpAnswer>;
+  http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
   /** Backs up the stack without firing its backup hooks. */
   backup(reason: string, signal: AbortSignal): Promise<void>;
 }
 
 /** The stored result of a successful action with `once`. */
-export interface RanOnce {
+export interface OnceRecord {
   readonly digest: string;
   readonly halted: boolean;
   readonly outputs: Readonly<Record<string, string>>;
@@ -88,17 +88,17 @@ export interface HookJournal {
   clear(runKey: string): void;
   /** Lists the runs that were not cleared: running, interrupted, or finished but not yet reported. */
   all(): readonly HookState[];
-  ranOnce(actionKey: string): RanOnce | null;
-  saveRanOnce(actionKey: string, ran: RanOnce): void;
+  ranOnce(actionKey: string): OnceRecord | null;
+  saveRanOnce(actionKey: string, ran: OnceRecord): void;
   /** The log survives `clear` and is kept until the phase runs again. */
-  saveLog(run: HookRun, log: KeptLog): void;
+  saveLog(run: HookRun, log: StoredActionLog): void;
   clearLogs(run: HookRun): void;
   /** Returns the logs of the phase's latest run, in action order. */
-  logs(stack: string, phase: string): readonly KeptLog[];
+  logs(stack: string, phase: string): readonly StoredActionLog[];
 }
 
 /** The bounded, redacted log of one action. */
-export interface KeptLog {
+export interface StoredActionLog {
   /** The action's ID, such as `3` or `3/then/1`. */
   readonly id: string;
   readonly name: string;

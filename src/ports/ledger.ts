@@ -1,7 +1,7 @@
 // The durable trust state of a fleet, which no restore rolls back. It ensures that a request runs at most once.
 // Calls are synchronous, and each write is on disk (fsync) when it returns.
 import type { RequestSnapshot } from '../core/request/life.ts';
-import type { PolicyMemory } from '../core/state/trust/policy-chain.ts';
+import type { StoredPolicy } from '../core/state/trust/policy-chain.ts';
 import type { SpentFacts } from '../core/state/trust/request-evaluation.ts';
 import type { SignedObject } from './source.ts';
 
@@ -21,7 +21,7 @@ export interface Claim {
   readonly claimedAtMs: number;
 }
 
-export type ClaimAnswer =
+export type ClaimResult =
   | { readonly kind: 'claimed' }
   /** Nothing was written. */
   | { readonly kind: 'refused'; readonly reason: 'request-claimed' | 'request-replayed' | 'nonce-replayed' };
@@ -55,12 +55,12 @@ export interface Receipt {
  * A stored rejection or withdrawal. It is verified again for each trust snapshot, like the statements in the
  * repository.
  */
-export interface KeptStop {
+export interface StoredStopStatement {
   readonly statementId: string;
   readonly object: SignedObject;
 }
 
-export interface Beginning {
+export interface LedgerOrigin {
   readonly atMs: number;
   /** Null in ledgers that did not record it. */
   readonly tip: string | null;
@@ -71,8 +71,8 @@ export interface Ledger {
    * Claims each ID, subject and nonce at most once, even across processes. The `claimed` snapshot and the open receipt
    * are written in the same transaction, so that a crash cannot leave a claim without its evidence.
    */
-  claim(claim: Claim, snapshot: RequestSnapshot, receipt: Receipt): ClaimAnswer;
-  claimOf(id: string): Claim | null;
+  claim(claim: Claim, snapshot: RequestSnapshot, receipt: Receipt): ClaimResult;
+  findClaim(id: string): Claim | null;
   /** Lists the claims, oldest first. */
   claims(): readonly Claim[];
   /**
@@ -86,28 +86,28 @@ export interface Ledger {
    * statements, so that an unsigned copy cannot start a delay. The record is deleted well after `expiresMs`.
    */
   firstSeen(statementId: string, nowMs: number, expiresMs: number): number;
-  firstSeenOf(statementId: string): number | null;
+  findFirstSeen(statementId: string): number | null;
 
   /**
    * Stores a verified rejection or withdrawal permanently, because anyone with push access can delete its tag.
    * Idempotent.
    */
-  keepStop(statementId: string, object: SignedObject): void;
-  stops(): readonly KeptStop[];
+  putStop(statementId: string, object: SignedObject): void;
+  stops(): readonly StoredStopStatement[];
 
   acceptedTip(): string | null;
   /** Returns the time and tip since which the ledger knows all claims, or null before the first accepted tip. */
-  beginning(): Beginning | null;
+  beginning(): LedgerOrigin | null;
   /**
    * Returns false and writes nothing if the accepted tip is no longer `previous`. The first tip initializes the ledger.
    */
   acceptTip(tip: string, previous: string | null, nowMs: number): boolean;
 
-  effectivePolicy(): PolicyMemory | null;
+  effectivePolicy(): StoredPolicy | null;
   /**
    * Under the same anchor, throws a plain Error for a lower version, or for the same version with different content.
    */
-  putEffectivePolicy(memory: PolicyMemory): void;
+  putEffectivePolicy(memory: StoredPolicy): void;
 
   snapshot(id: string): RequestSnapshot | null;
   /** Lists the snapshots, sorted by request ID. */
@@ -118,7 +118,7 @@ export interface Ledger {
    */
   putSnapshot(snapshot: RequestSnapshot): void;
   /** Deletes the snapshot of a request that is still `observed` or `verifying`. Snapshots in other states are kept. */
-  forget(id: string): void;
+  deleteSnapshot(id: string): void;
 
   receipt(id: string): Receipt | null;
   receipts(): readonly Receipt[];

@@ -4,7 +4,7 @@ import type { Desired, Model } from '../core/state/desired.ts';
 import type { JobState } from './hooks.ts';
 import type { LogLine } from './runtime.ts';
 
-export interface OneShotInput {
+export interface JobInput {
   readonly name: string;
   /** The project's earlier job containers with the same owner and `home` are removed first. */
   readonly owner: string;
@@ -30,12 +30,12 @@ export interface OneShotInput {
   readonly ttlMs: number | null;
 }
 
-export interface OneShots {
+export interface JobRunner {
   /**
    * Creates missing networks and volumes as Compose would, and starts the job. Idempotent for the same name. Throws
    * IMAGE_MISSING.
    */
-  start(input: OneShotInput, signal: AbortSignal): Promise<void>;
+  start(input: JobInput, signal: AbortSignal): Promise<void>;
   /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */
   watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
   find(name: string, signal: AbortSignal): Promise<JobState>;

@@ -49,7 +49,7 @@ export interface ReadPayloadOptions {
   /** Accepts files that change during the read. By default they cause PAYLOAD_CHANGED. */
   readonly allowChanging?: boolean;
   /** Receives progress warnings while no data arrives, before the read fails with PAYLOAD_STALLED. */
-  readonly onStill?: (message: string) => void;
+  readonly onStall?: (message: string) => void;
 }
 
 export interface WritePayloadOptions {
@@ -111,8 +111,8 @@ export interface Payloads {
   /** Returns the engine's estimate, or null if it has none. This is slow on an engine with a lot of data. */
   volumeSizeBytes(name: string, signal: AbortSignal): Promise<number | null>;
   /** Returns the disk that holds the engine's volumes or a local folder, or null if this process cannot see it. */
-  diskOf(location: 'volumes' | { readonly folder: string }, signal: AbortSignal): Promise<Disk | null>;
+  findDisk(location: 'volumes' | { readonly folder: string }, signal: AbortSignal): Promise<Disk | null>;
   /** Removes the helper containers of crashed processes and returns their names. */
-  sweepHelpers(hasEnded: (owner: string) => boolean, signal: AbortSignal): Promise<readonly string[]>;
+  removeStaleHelpers(hasEnded: (owner: string) => boolean, signal: AbortSignal): Promise<readonly string[]>;
   close(): void;
 }

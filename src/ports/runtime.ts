@@ -73,7 +73,7 @@ export interface RunResult {
   readonly timedOut: boolean;
 }
 
-export interface Runtime {
+export interface ContainerEngine {
   info(signal?: AbortSignal): Promise<EngineInfo>;
   /**
    * Lists the engine's containers, networks, volumes and images. Throws ENGINE_UNREACHABLE instead of returning a

@@ -63,11 +63,11 @@ export interface Store {
     readonly outcome?: RunRecord['outcome'];
   }): readonly RunRecord[];
   /** Deletes a stack's records, except its events and history. */
-  forget(stack: string): void;
+  deleteStack(stack: string): void;
 
   /** The entry is on disk (fsync) when the call returns. */
   journal(entry: JournalEntry): void;
-  journalOf(run: string): readonly JournalEntry[];
+  readJournal(run: string): readonly JournalEntry[];
 
   // Leases. `renew` returns false if the lease was lost.
   acquire(name: string, owner: string, ttlMs: number, nowMs: number): Lease | null;

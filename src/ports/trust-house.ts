@@ -9,7 +9,7 @@ export interface TrustFiles {
   readonly revoked?: Uint8Array | null;
 }
 
-export interface TrustHouse {
+export interface TrustConfig {
   /** Which commits must be signed before a deploy: none, the tip, or all new ones. */
   readonly deploy: 'none' | 'head' | 'all';
   /** Without an anchor, no request ever runs. */

@@ -1,8 +1,9 @@
 // Resolves ref+node://KEY to a fact about the node that the stack is deployed on.
 import { NODE_KEYS } from '../core/spec/ref.ts';
-import { type FactsOf, factsResolver } from './facts.ts';
-import type { Resolver } from './registry.ts';
+import { createFactsResolver, type FactsLoader } from './facts.ts';
+import type { RefResolver } from './registry.ts';
 
 export type NodeKey = (typeof NODE_KEYS)[number];
 
-export const node = (loadFacts: FactsOf<NodeKey>): Resolver => factsResolver('node', NODE_KEYS, loadFacts);
+export const createNodeResolver = (loadFacts: FactsLoader<NodeKey>): RefResolver =>
+  createFactsResolver('node', NODE_KEYS, loadFacts);

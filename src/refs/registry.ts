@@ -18,8 +18,8 @@ export interface HookFacts {
   output(name: string): string | null;
 }
 
-export type Resolver = (path: string, context: RefContext) => string | Promise<string>;
-export type Resolvers = Readonly<Record<RuntimeScheme, Resolver>>;
+export type RefResolver = (path: string, context: RefContext) => string | Promise<string>;
+export type RefResolvers = Readonly<Record<RuntimeScheme, RefResolver>>;
 
 export interface Refs {
   /**
@@ -29,7 +29,7 @@ export interface Refs {
   resolve(text: string, context: RefContext): Promise<string>;
 }
 
-export function createRefs(resolvers: Resolvers): Refs {
+export function createRefs(resolvers: RefResolvers): Refs {
   return {
     async resolve(text, context) {
       const ref = parseRef(text);
@@ -41,7 +41,7 @@ export function createRefs(resolvers: Resolvers): Refs {
 }
 
 /** Creates the error for a key that the scheme does not support. */
-export function unknownKey(scheme: RuntimeScheme, path: string, known: readonly string[]): Fault {
+export function unknownRefKeyFault(scheme: RuntimeScheme, path: string, known: readonly string[]): Fault {
   return unknownRef(`ref+${scheme}://${path}`, 'key', path, known);
 }
 

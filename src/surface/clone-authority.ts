@@ -1,11 +1,11 @@
 // Reads the trust anchor and the effective policy from a clone, without the controller's state.
 import { Fault } from '../core/fault.ts';
 import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../core/state/trust/anchor-hint.ts';
-import { helpOf } from '../core/state/trust/authority.ts';
+import { getTrustHelp } from '../core/state/trust/authority.ts';
 import type { RawGitObject } from '../core/state/trust/judge.ts';
-import { effectivePolicy, type PolicyDrift, type PolicyMemory } from '../core/state/trust/policy-chain.ts';
+import { type PolicyDrift, resolvePolicyChain, type StoredPolicy } from '../core/state/trust/policy-chain.ts';
 import { type PolicyFile, type PolicyVersion, policyPath } from '../core/state/trust/policy-file.ts';
-import { type PolicySigners, signersOf } from '../core/state/trust/policy-signers.ts';
+import { loadPolicySigners, type PolicySigners } from '../core/state/trust/policy-signers.ts';
 import { parseStatement } from '../core/state/trust/statement.ts';
 import type { TrustAnchor } from '../core/state/trust/trust-anchor.ts';
 import type { Clone } from '../ports/clone.ts';
@@ -38,7 +38,7 @@ export interface CloneAuthority {
  * Turns a CLONE_REFUSED for something absent into null. If the fault has a `log`, git itself failed, which proves
  * nothing about absence, so it is rethrown.
  */
-export function unlessRefused(error: unknown): null {
+export function nullIfAbsent(error: unknown): null {
   if (error instanceof Fault && error.code === 'CLONE_REFUSED' && !('log' in error.data)) return null;
   throw error;
 }
@@ -83,9 +83,9 @@ export async function readTrustAtCommit(
   if (policy === null)
     throw new Fault(
       'CLONE_REFUSED',
-      `no policy is in effect in this clone: ${drift ? helpOf(drift.reason) : policyPath(1)}`,
+      `no policy is in effect in this clone: ${drift ? getTrustHelp(drift.reason) : policyPath(1)}`,
     );
-  const signers = await signersOf(policy, anchor.revoked);
+  const signers = await loadPolicySigners(policy, anchor.revoked);
   return { hint, anchor, policy, signers, drift, policyFiles };
 }
 
@@ -99,21 +99,22 @@ export async function findEffectivePolicy(
   files: readonly PolicyFile[],
   objects: readonly RawGitObject[],
 ): Promise<{ readonly policy: PolicyVersion | null; readonly drift: PolicyDrift | null }> {
-  let last: PolicyMemory | null = null;
+  let last: StoredPolicy | null = null;
   for (;;) {
     const now = new Date(nowMs);
-    const { effective, drift }: { effective: PolicyVersion | null; drift: PolicyDrift | null } = await effectivePolicy({
-      anchor,
-      files,
-      last,
-      objects,
-      now,
-    });
+    const { effective, drift }: { effective: PolicyVersion | null; drift: PolicyDrift | null } =
+      await resolvePolicyChain({
+        anchor,
+        files,
+        last,
+        objects,
+        now,
+      });
     if (effective === null || drift?.reason !== 'policy-unsigned') return { policy: effective, drift };
     last = { anchor: anchor.policySha256, ...effective };
     const signedAtMs = findLastSignatureTime(objects, effective.sha256, now.getTime());
     if (signedAtMs === null) return { policy: effective, drift };
-    const before = await effectivePolicy({ anchor, files, last, objects, now: new Date(signedAtMs) });
+    const before = await resolvePolicyChain({ anchor, files, last, objects, now: new Date(signedAtMs) });
     if (before.effective === null || before.effective.version <= effective.version) return { policy: effective, drift };
     last = { anchor: anchor.policySha256, ...before.effective };
   }

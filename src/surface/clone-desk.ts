@@ -2,46 +2,46 @@
 import { randomBytes } from 'node:crypto';
 import { Fault } from '../core/fault.ts';
 import { ANCHOR_PATH } from '../core/state/trust/anchor-hint.ts';
-import { type AuthorityCode, helpOf } from '../core/state/trust/authority.ts';
+import { type AuthorisationCode, getTrustHelp } from '../core/state/trust/authority.ts';
 import { evaluateRequest } from '../core/state/trust/evaluate-request.ts';
 import type { PolicyVersion } from '../core/state/trust/policy-file.ts';
-import { signersOf } from '../core/state/trust/policy-signers.ts';
+import { loadPolicySigners } from '../core/state/trust/policy-signers.ts';
 import type { ReasonCode } from '../core/state/trust/reason.ts';
 import type { RequestEvaluation } from '../core/state/trust/request-evaluation.ts';
 import { requestPath } from '../core/state/trust/request-file.ts';
-import { rulesFor } from '../core/state/trust/request-rules.ts';
+import { findRequestRules } from '../core/state/trust/request-rules.ts';
 import {
   formatStatement,
   type StatementClaims,
-  type StatementReading,
   type StatementType,
+  type StatementVerification,
   verifyStatement,
 } from '../core/state/trust/statement.ts';
-import { type Echoes, echoesOf } from '../operations/trust/clone-echoes.ts';
-import type { Clone, CloneFile, FileChange, SigningSetUp } from '../ports/clone.ts';
+import { detectRequestReuse, type RequestReuse } from '../operations/trust/clone-echoes.ts';
+import type { Clone, CloneFile, FileChange, SigningConfig } from '../ports/clone.ts';
 import { type CloneAuthority, readTrustAtCommit } from './clone-authority.ts';
 import { listTrustChanges, type TrustChanges } from './clone-trust-changes.ts';
 import { type DeclaredVolumes, readDeclaredVolumes } from './clone-volumes.ts';
 
-export type { Clone, CloneFile, SigningSetUp } from '../ports/clone.ts';
+export type { Clone, CloneFile, SigningConfig } from '../ports/clone.ts';
 
 const NONCE_BYTES = 16;
 
 export interface Signer {
-  readonly setUp: SigningSetUp;
+  readonly signing: SigningConfig;
   /** The key's owner in the current policy. Null if the key is not listed or cannot be identified before signing. */
   readonly principal: string | null;
 }
 
 /** The result of verifying a newly signed statement. Its fields are printed by `-o json`. */
-export interface Made {
+export interface StatementResult {
   /** The object ID of the commit or tag. */
   readonly oid: string;
   readonly tag: string | null;
   readonly principal: string | null;
   /** The reason why the statement does not count, or null if it counts. */
   readonly lacks: {
-    readonly reason: AuthorityCode | ReasonCode;
+    readonly reason: AuthorisationCode | ReasonCode;
     readonly detail: string;
     readonly help: string;
     /** If set, the approval will count once the requester signs, provided that happens by this time. */
@@ -52,11 +52,11 @@ export interface Made {
 }
 
 /** A request's evaluation, plus the duplicates and signs of earlier use found in the clone's history. */
-export interface RequestHere extends RequestEvaluation, Echoes {
+export interface CloneRequestEvaluation extends RequestEvaluation, RequestReuse {
   readonly bytes: Uint8Array;
 }
 
-export interface StatementWish {
+export interface StatementInput {
   readonly type: StatementType;
   /** The SHA-256 of the request or policy file, in hex. */
   readonly subject: string;
@@ -71,7 +71,7 @@ export interface StatementWish {
   readonly tag?: { readonly name: string; readonly commit: string };
 }
 
-export class CloneDesk {
+export class CloneService {
   readonly clone: Clone;
   readonly #nowMs: () => number;
   #history: { readonly commit: string; readonly changes: readonly FileChange[] } | null = null;
@@ -86,16 +86,16 @@ export class CloneDesk {
     return Math.floor(this.#nowMs() / 1000) * 1000;
   }
 
-  static fleetId(): string {
+  static generateFleetId(): string {
     return `fleet-${randomBytes(12).toString('hex')}`;
   }
 
-  static shortMark(): string {
+  static generateSuffix(): string {
     return randomBytes(2).toString('hex');
   }
 
   /** Returns HEAD. Throws CLONE_REFUSED if there is no commit yet, or during a merge, rebase or cherry-pick. */
-  async settledHead(): Promise<{ readonly commit: string; readonly branch: string | null }> {
+  async requireHead(): Promise<{ readonly commit: string; readonly branch: string | null }> {
     const { commit, branch, isBusy } = await this.clone.head();
     if (commit === null) throw new Fault('CLONE_REFUSED', 'the repository has no commit yet; create one first');
     if (isBusy)
@@ -104,33 +104,36 @@ export class CloneDesk {
   }
 
   /** Reads the anchor and policy at HEAD. Throws CLONE_REFUSED if the hint is missing or no policy matches it. */
-  async authority(): Promise<CloneAuthority> {
+  async readAuthority(): Promise<CloneAuthority> {
     if (this.clone.isShallow)
       throw new Fault('CLONE_REFUSED', 'this clone is shallow, so statements may be missing: git fetch --unshallow');
-    const { commit, branch } = await this.settledHead();
-    const changes = await this.clone.changes(ANCHOR_PATH);
+    const { commit, branch } = await this.requireHead();
+    const changes = await this.clone.listFileCommits(ANCHOR_PATH);
     const hintChangedBy = changes.length > 1 ? (changes[0] ?? null) : null;
     return { commit, branch, hintChangedBy, ...(await readTrustAtCommit(this.clone, this.#nowMs(), commit)) };
   }
 
-  trustChanges(): Promise<readonly TrustChanges[]> {
+  listTrustChanges(): Promise<readonly TrustChanges[]> {
     return listTrustChanges(this.clone, this.#nowMs());
   }
 
-  volumesOf(commit: string, stack: string): Promise<DeclaredVolumes | null> {
+  readDeclaredVolumes(commit: string, stack: string): Promise<DeclaredVolumes | null> {
     return readDeclaredVolumes(this.clone, commit, stack);
   }
 
-  async signer({ signers }: Pick<CloneAuthority, 'signers'>): Promise<Signer> {
+  async identifySigner({ signers }: Pick<CloneAuthority, 'signers'>): Promise<Signer> {
     const signing = await this.clone.signing();
     return {
-      setUp: signing,
+      signing,
       principal: signing.fingerprint === null ? null : (signers.principals.get(signing.fingerprint) ?? null),
     };
   }
 
   /** Signs a statement and returns its object ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
-  async state({ hint }: Pick<CloneAuthority, 'hint'>, input: StatementWish): Promise<{ readonly oid: string }> {
+  async signStatement(
+    { hint }: Pick<CloneAuthority, 'hint'>,
+    input: StatementInput,
+  ): Promise<{ readonly oid: string }> {
     const claims: StatementClaims = {
       type: input.type,
       fleet: hint.fleet,
@@ -154,8 +157,8 @@ export class CloneDesk {
   }
 
   /** Evaluates a request against the statements in this clone. Returns null if HEAD has no such request. */
-  async evaluate(authority: CloneAuthority, id: string): Promise<RequestHere | null> {
-    const { commit } = await this.settledHead();
+  async evaluate(authority: CloneAuthority, id: string): Promise<CloneRequestEvaluation | null> {
+    const { commit } = await this.requireHead();
     const { anchor, policy, signers } = authority;
     const file = await this.clone.file(commit, requestPath(id));
     if (file === null) return null;
@@ -166,7 +169,7 @@ export class CloneDesk {
     );
     if (this.#history?.commit !== commit)
       this.#history = { commit, changes: await this.clone.history(commit, 'requests') };
-    const echoes = await echoesOf(this.clone, this.#history.changes, {
+    const echoes = await detectRequestReuse(this.clone, this.#history.changes, {
       commit,
       id,
       bytes: file.bytes,
@@ -195,7 +198,7 @@ export class CloneDesk {
         nonces: new Set(),
         sinceMs: 0,
       },
-      twins: echoes.twins,
+      duplicates: echoes.twins,
       nowMs: now.getTime(),
     });
     return { ...evaluation, ...echoes, bytes: file.bytes };
@@ -205,19 +208,23 @@ export class CloneDesk {
    * Checks whether a signature on the next policy version counts. The signer must be an admin of the current or the
    * next version, with a key listed in that same version.
    */
-  async judgePolicySignature(
+  async verifyPolicySignature(
     { signers, anchor, policy }: CloneAuthority,
     next: PolicyVersion,
     oid: string,
-  ): Promise<Omit<Made, 'tag'>> {
+  ): Promise<Omit<StatementResult, 'tag'>> {
     const object = await this.clone.object(oid);
     if (object === null) throw new Fault('CLONE_REFUSED', `cannot read the newly signed object ${oid}`);
     const now = new Date(this.#nowMs());
-    let lacks: Made['lacks'] = null;
+    let lacks: StatementResult['lacks'] = null;
     let principal: string | null = null;
     for (const admins of [
       { members: policy.policy.admins.members, signers, isInEffect: true },
-      { members: next.policy.admins.members, signers: await signersOf(next, anchor.revoked), isInEffect: false },
+      {
+        members: next.policy.admins.members,
+        signers: await loadPolicySigners(next, anchor.revoked),
+        isInEffect: false,
+      },
     ]) {
       const reading = await verifyStatement(object, admins.signers, now, anchor.clockSkewMs);
       if (reading.kind === 'statement') {
@@ -237,31 +244,31 @@ export class CloneDesk {
           help: `${principal} is not an admin; only admins can sign policies.`,
         };
       } else if (lacks === null && reading.kind === 'refused')
-        lacks = { reason: reading.reason, detail: reading.detail, help: helpOf(reading.reason) };
+        lacks = { reason: reading.reason, detail: reading.detail, help: getTrustHelp(reading.reason) };
     }
     return {
       oid,
       principal,
-      lacks: lacks ?? { reason: 'trailer-missing', detail: '', help: helpOf('trailer-missing') },
+      lacks: lacks ?? { reason: 'trailer-missing', detail: '', help: getTrustHelp('trailer-missing') },
     };
   }
 
   /** Checks whether a statement about a request counts, and returns the reason if it does not. */
-  async judgeMade(
+  async verifyRequestStatement(
     authority: CloneAuthority,
     type: StatementType,
     oid: string,
     evaluation: RequestEvaluation,
-  ): Promise<Omit<Made, 'tag'>> {
+  ): Promise<Omit<StatementResult, 'tag'>> {
     const object = await this.clone.object(oid);
     if (object === null) throw new Fault('CLONE_REFUSED', `cannot read the newly signed object ${oid}`);
     const now = new Date(this.#nowMs());
     const reading = await verifyStatement(object, authority.signers, now, authority.anchor.clockSkewMs);
     const principal = reading.kind === 'statement' ? reading.statement.principal : null;
-    const refuse = (reason: AuthorityCode | ReasonCode, detail: string): Omit<Made, 'tag'> => ({
+    const refuse = (reason: AuthorisationCode | ReasonCode, detail: string): Omit<StatementResult, 'tag'> => ({
       oid,
       principal,
-      lacks: { reason, detail, help: helpOf(reason) },
+      lacks: { reason, detail, help: getTrustHelp(reason) },
     });
     if (reading.kind !== 'statement')
       return reading.kind === 'refused' ? refuse(reading.reason, reading.detail) : refuse('trailer-missing', '');
@@ -270,7 +277,7 @@ export class CloneDesk {
       // The evaluation skips the other checks of an approval until the requester has signed. Run them here, so that an
       // approval that can never count is not reported as pending.
       const { datedMs, expiresMs } = reading.statement;
-      const { approvers, mostMs: maxLifetimeMs } = rulesFor(
+      const { approvers, maxLifetimeMs } = findRequestRules(
         evaluation.request,
         authority.policy,
         authority.anchor.maxLifetimeMs,
@@ -280,7 +287,7 @@ export class CloneDesk {
       const result = refuse('nobody-asks', '');
       return { ...result, lacks: result.lacks && { ...result.lacks, untilMs: datedMs + authority.anchor.clockSkewMs } };
     }
-    if (ignored?.reason === 'same-person') return { oid, principal, lacks: null, again: helpOf('same-person') };
+    if (ignored?.reason === 'same-person') return { oid, principal, lacks: null, again: getTrustHelp('same-person') };
     if (ignored) return refuse(ignored.reason, ignored.detail);
     const counts =
       type === 'request'
@@ -293,7 +300,7 @@ export class CloneDesk {
 }
 
 /** Estimates when a controller first saw a statement: at its own date. The list, newest first, breaks ties. */
-function estimateFirstSeen(reading: StatementReading, nowMs: number, index: number): number {
+function estimateFirstSeen(reading: StatementVerification, nowMs: number, index: number): number {
   const datedMs = reading.kind === 'statement' ? Math.min(reading.statement.datedMs, nowMs) : nowMs;
   return datedMs - index / 1_000;
 }

@@ -1,13 +1,19 @@
 // Finds what a pull request changes in trust/, and whether those changes are allowed.
 import { ANCHOR_PATH, readAnchorHint } from '../core/state/trust/anchor-hint.ts';
-import { additions, breaches, changedPaths, type TrustChange, trustFiles } from '../operations/trust/clone-changes.ts';
+import {
+  describeTrustChanges,
+  findTrustViolations,
+  indexTrustFiles,
+  listChangedTrustPaths,
+  type TrustChange,
+} from '../operations/trust/clone-changes.ts';
 import type { Clone, CloneFile } from '../ports/clone.ts';
 import {
   type CloneAuthority,
   findEffectivePolicy,
+  nullIfAbsent,
   POLICY_FOLDER,
   readTrustAtCommit,
-  unlessRefused,
 } from './clone-authority.ts';
 
 /** The changes that HEAD makes to trust/, compared with one base commit. */
@@ -28,14 +34,14 @@ export async function listTrustChanges(clone: Clone, nowMs: number): Promise<rea
   if (commit === null) return [];
   const results: TrustChanges[] = [];
   for (const { name, branch, commit: tip } of await clone.bases(await listAnchoredBranches(clone, commit))) {
-    const before = await readTrustAtCommit(clone, nowMs, tip).catch(unlessRefused);
+    const before = await readTrustAtCommit(clone, nowMs, tip).catch(nullIfAbsent);
     if (before?.hint.ref !== branch) continue;
     const fork: string = (await clone.mergeBase(tip, commit)) ?? tip;
     if (fork !== commit)
       results.push(await compareWithBase(clone, nowMs, commit, { name, branch, commit: tip, fork, before }));
   }
   const parent = results.length > 0 ? null : await clone.firstParent(commit);
-  const before = parent === null ? null : await readTrustAtCommit(clone, nowMs, parent).catch(unlessRefused);
+  const before = parent === null ? null : await readTrustAtCommit(clone, nowMs, parent).catch(nullIfAbsent);
   if (parent === null || before === null) return results;
   return [
     await compareWithBase(clone, nowMs, commit, {
@@ -51,7 +57,7 @@ export async function listTrustChanges(clone: Clone, nowMs: number): Promise<rea
 /** Lists the branches named by any version of the anchor hint, because HEAD could have changed the hint. */
 async function listAnchoredBranches(clone: Clone, commit: string): Promise<readonly string[]> {
   const branches = new Set(['refs/heads/main']);
-  for (const revision of [commit, ...(await clone.changes(ANCHOR_PATH))])
+  for (const revision of [commit, ...(await clone.listFileCommits(ANCHOR_PATH))])
     for (const candidate of [revision, await clone.firstParent(revision)]) {
       const file = candidate === null ? null : await clone.file(candidate, ANCHOR_PATH);
       const parsed = file === null ? null : readAnchorHint(file.bytes);
@@ -83,13 +89,13 @@ async function compareWithBase(
     readTrustFiles(head),
   ]);
   const sides = {
-    base: trustFiles(baseFiles),
-    fork: trustFiles(forkFiles),
-    head: trustFiles(headFiles),
+    base: indexTrustFiles(baseFiles),
+    fork: indexTrustFiles(forkFiles),
+    head: indexTrustFiles(headFiles),
     inEffect: before.policy.version,
   };
-  const refused = breaches(sides);
-  const changed = new Set(changedPaths(sides));
+  const refused = findTrustViolations(sides);
+  const changed = new Set(listChangedTrustPaths(sides));
   if (refused.length > 0 || changed.size === 0) return { name, branch, commit, changes: refused };
   // Simulate the merge, which also brings in the files that only the base has.
   const merged = new Map([...headFiles, ...baseFiles].map((file) => [file.path, file]));
@@ -97,5 +103,5 @@ async function compareWithBase(
   const files = [...merged.values()].filter(({ path }) => path.startsWith(`${POLICY_FOLDER}/`));
   const objects = [...(await clone.statements(head)), ...(await clone.statements(commit))];
   const { policy, drift } = await findEffectivePolicy(nowMs, before.anchor, files, objects);
-  return { name, branch, commit, changes: additions(sides, { effective: policy, drift }) };
+  return { name, branch, commit, changes: describeTrustChanges(sides, { effective: policy, drift }) };
 }

@@ -42,7 +42,7 @@ export async function readDeclaredVolumes(
   for (const path of COMPOSE_FILES.map((name) => `stacks/${stack}/${name}`)) {
     const current = await clone.file(commit, path);
     if (current) return parseDeclaredVolumes(stack, current, true);
-    for (const change of await clone.changes(path)) {
+    for (const change of await clone.listFileCommits(path)) {
       const previous = await clone.file(change, path);
       if (previous) return parseDeclaredVolumes(stack, previous, false);
     }

@@ -6,7 +6,7 @@ import { readManifest } from '../../src/core/archive/manifest.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { backupGroup } from '../../src/operations/archive/backup-group.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 const signal = new AbortController().signal;
@@ -16,13 +16,13 @@ const stack = (name: string): Record<string, string> => ({
     'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n',
 });
 
-const opened: SimHouse[] = [];
+const opened: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
 async function setUp() {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   opened.push(sim);
   const disk = new SimArchives(sim);
   for (const name of ['one', 'two']) disk.volumes.set(`${name}_data`, { 'rows.txt': 'of both' });
@@ -37,9 +37,9 @@ async function setUp() {
     backUp: async (name: string, rows: string) => {
       disk.volumes.set(`${name}_data`, { 'rows.txt': rows });
       await sim.clock.advance(60_000);
-      return (await sim.run(backup(sim.bench, name, { signal }))).archive;
+      return (await sim.run(backup(sim.ctx, name, { signal }))).archive;
     },
-    backUpAll: () => sim.run(backupGroup(sim.bench, 'all', signal, () => {})),
+    backUpAll: () => sim.run(backupGroup(sim.ctx, 'all', signal, () => {})),
     corruptManifest: (id: string) => corrupt(`manifests/${id}.json`),
     corruptData: (id: string) => {
       const read = readManifest(readFileSync(join(disk.directory, 'manifests', `${id}.json`)));
@@ -80,7 +80,7 @@ describe('`backups verify` with several IDs', () => {
   it('verifies nothing if one argument is not an ID', async () => {
     const { sim, backUp, run } = await setUp();
     const id = await backUp('one', 'a');
-    const reads = vi.spyOn(sim.house.archives!.store, 'verify');
+    const reads = vi.spyOn(sim.deps.archives!.store, 'verify');
     expect(await run('verify', id, 'latest')).toMatchObject({ code: 3, err: expect.stringContaining('latest') });
     expect(reads).not.toHaveBeenCalled();
   });
@@ -98,7 +98,7 @@ describe('an archive that cannot be read', () => {
     expect(out).toContain('kept');
     expect(err).toContain(`cannot prune: archive ${short(id)}`);
     expect(await run('prune', 'one', '--yes')).toMatchObject({ code: 1, err: expect.stringContaining(short(id)) });
-    Object.assign(sim.house.archives!, { replicas: [{ name: 'offsite', store: sim.house.archives!.store }] });
+    Object.assign(sim.deps.archives!, { replicas: [{ name: 'offsite', store: sim.deps.archives!.store }] });
     const onReplica = await run('prune', 'one', '--store', 'offsite');
     expect(onReplica.err).toContain(`\`windlass backups remove ${short(id)} --store offsite\``);
   });
@@ -130,9 +130,9 @@ describe('an archive that cannot be read', () => {
     expect(out).toMatch(new RegExp(`^${short(newer)}  two +damaged `, 'm'));
     expect(err).toMatch(new RegExp(`^${short(older)} of one cannot be read: \\w`, 'm'));
     expect(err).not.toContain('may belong to');
-    const { runs } = sim.house.store;
+    const { runs } = sim.deps.store;
     let historyReads = 0;
-    sim.house.store.runs = (query) => {
+    sim.deps.store.runs = (query) => {
       historyReads++;
       return runs(query);
     };
@@ -142,7 +142,7 @@ describe('an archive that cannot be read', () => {
     // The run history is read once, however many archives are unreadable.
     expect(historyReads).toBe(1);
     // Simulate another controller that shares the store but has no history.
-    sim.house.store.runs = () => [];
+    sim.deps.store.runs = () => [];
     expect((await run('list')).out).toMatch(new RegExp(`^${short(older)}  unreadable  damaged `, 'm'));
   });
 });

@@ -5,23 +5,23 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
-import { openHouse } from '../../src/wire.ts';
+import { openDependencies } from '../../src/wire.ts';
 import { PROGRAM } from '../program.ts';
-import { type Ran, windlass } from './fake-terminal.ts';
-import { People } from './trust-people.ts';
+import { type CliResult, windlass } from './fake-terminal.ts';
+import { SigningFixture } from './trust-people.ts';
 
-const people = new People();
+const people = new SigningFixture();
 afterAll(() => people.close());
 
 /** Runs `check` in this process, because starting a new one takes seconds on a busy machine. */
-async function check(folder = people.fleet): Promise<Ran> {
-  const house = await openHouse({
+async function check(folder = people.fleet): Promise<CliResult> {
+  const house = await openDependencies({
     stateDir: mkdtempSync(join(people.folder, 'scratch-')),
     source: { name: 'main', url: people.fleet, ref: 'HEAD' },
     host: 'unix:///nowhere.sock',
   });
   try {
-    return await windlass({ house, run: (work) => work }, ['check'], {
+    return await windlass({ deps: house, run: (work) => work }, ['check'], {
       clone: () => openClone({ folder, run, env: people.env }),
     });
   } finally {
@@ -45,10 +45,10 @@ async function nextVersion(number: number, edit = (text: string) => text): Promi
 /** The last fetched commit of main, where policy version 2 is in effect. */
 let main = '';
 beforeAll(async () => {
-  await people.begin();
+  await people.initTrust();
   await nextVersion(2);
   for (const name of ['anna', 'bert'] as const)
-    expect((await people.say(name, 'trust', 'policy', 'sign')).code).toBe(0);
+    expect((await people.runAs(name, 'trust', 'policy', 'sign')).code).toBe(0);
   main = people.git('rev-parse', 'HEAD');
   people.git('update-ref', 'refs/remotes/origin/main', main);
 }, 60_000);
@@ -64,7 +64,7 @@ describe('windlass check on a branch', () => {
 
   it('lists a request already pending on main, and exits with 5 only for one that the branch adds', async () => {
     const requestPurge = (id: string) =>
-      people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', id, '--id', id);
+      people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', id, '--id', id);
     await requestPurge('old');
     people.git('update-ref', 'refs/remotes/origin/main', 'HEAD');
     people.commitFile('stacks/blog/compose.yaml', 'services: { web: { image: "nginx:1" } }\n');
@@ -132,8 +132,8 @@ describe('windlass check on a branch', () => {
       /v0003\.yaml\*\* is not in effect until 2 of anna, bert, cleo sign it: `windlass trust policy sign 3`/,
     );
     expect(code).toBe(0);
-    await people.say('anna', 'trust', 'policy', 'sign');
-    await people.say('cleo', 'trust', 'policy', 'sign');
+    await people.runAs('anna', 'trust', 'policy', 'sign');
+    await people.runAs('cleo', 'trust', 'policy', 'sign');
     expect(await check()).toMatchObject({ code: 0, out: expect.stringMatching(/v0003\.yaml\*\* has all signatures/) });
   }, 60_000);
 
@@ -179,7 +179,7 @@ describe('windlass check in a CI clone', () => {
     people.git('update-ref', 'refs/remotes/origin/main', 'HEAD');
     people.git('reset', '-q', '--hard', main);
     people.commitFile('trust/policy/v0002.yaml', `${people.read('trust/policy/v0002.yaml')}# mine\n`);
-    const path = people.at(`.git/objects/${tree.slice(0, 2)}/${tree.slice(2)}`);
+    const path = people.pathInClone(`.git/objects/${tree.slice(0, 2)}/${tree.slice(2)}`);
     renameSync(path, `${path}-away`);
     try {
       const { code, err } = await check();
@@ -191,7 +191,10 @@ describe('windlass check in a CI clone', () => {
   });
 
   it('finds the clone from a subdirectory', () => {
-    expect(spawnCheck(people.at('stacks/shop'))).toMatchObject({ code: 0, out: '1 stack, 0 errors; 0 requests\n' });
+    expect(spawnCheck(people.pathInClone('stacks/shop'))).toMatchObject({
+      code: 0,
+      out: '1 stack, 0 errors; 0 requests\n',
+    });
   }, 60_000);
 
   it('prints a single error for a shallow clone', () => {

@@ -3,12 +3,12 @@ import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
-import { CloneDesk } from '../../src/surface/clone-desk.ts';
+import { CloneService } from '../../src/surface/clone-desk.ts';
 import { PROGRAM } from '../program.ts';
-import { People } from './trust-people.ts';
+import { SigningFixture } from './trust-people.ts';
 
 describe('windlass check', () => {
-  let people: People;
+  let people: SigningFixture;
   const check = (...more: string[]) => {
     const env = { ...people.env, DOCKER_HOST: 'unix:///nowhere.sock', PATH: process.env['PATH'] ?? '' };
     const result = spawnSync(process.execPath, [PROGRAM, 'check', ...more], {
@@ -19,8 +19,8 @@ describe('windlass check', () => {
     return { code: result.status, out: result.stdout, err: result.stderr };
   };
   beforeAll(async () => {
-    people = new People();
-    await people.begin();
+    people = new SigningFixture();
+    await people.initTrust();
   });
   afterAll(() => people.close());
 
@@ -29,13 +29,13 @@ describe('windlass check', () => {
   });
 
   it('lists missing approvals and exits with 5 until they are given', async () => {
-    await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'closed', '--id', 'one');
+    await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'closed', '--id', 'one');
     expect(check()).toMatchObject({
       code: 5,
       out: expect.stringMatching(/missing 2 of bert, cleo: `windlass approve one`/),
     });
-    await people.say('bert', 'approve', 'one');
-    await people.say('cleo', 'approve', 'one');
+    await people.runAs('bert', 'approve', 'one');
+    await people.runAs('cleo', 'approve', 'one');
     const { code, out } = check('-o', 'json');
     expect([code, JSON.parse(out).requests]).toEqual([
       0,
@@ -51,7 +51,7 @@ describe('windlass check', () => {
     expect(out).toMatch(/\*\*one\*\*: refused, request-copied: .*requests\/before-one\.yaml/);
     expect(out).toMatch(/all but one/);
     for (const id of ['one', 'before-one']) {
-      const result = await people.say('bert', 'approve', id);
+      const result = await people.runAs('bert', 'approve', id);
       expect([result.code, result.json['refused']]).toEqual([5, 'request-copied']);
     }
   }, 60_000);
@@ -65,8 +65,8 @@ describe('windlass check', () => {
   });
 
   const readWarnings = async (id: string): Promise<string> => {
-    const service = new CloneDesk(await openClone({ folder: people.fleet, run, env: people.env }));
-    return (await service.evaluate(await service.authority(), id))?.doubts.join('\n') ?? 'no such request';
+    const service = new CloneService(await openClone({ folder: people.fleet, run, env: people.env }));
+    return (await service.evaluate(await service.readAuthority(), id))?.doubts.join('\n') ?? 'no such request';
   };
 
   it('warns about an ID that was removed and added again', async () => {
@@ -80,9 +80,9 @@ describe('windlass check', () => {
   });
 
   it('warns about an ID that was approved with different content, but not about a new ID', async () => {
-    await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'two', '--id', 'two');
+    await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'two', '--id', 'two');
     expect(await readWarnings('two')).toBe('');
-    await people.say('bert', 'approve', 'two');
+    await people.runAs('bert', 'approve', 'two');
     people.commitFile('requests/two.yaml', people.read('requests/two.yaml').replace('two', 'three'));
     expect(await readWarnings('two')).toMatch(/requests\/two\.yaml .*different content[\s\S]*request-claimed/);
     people.git('rm', '-q', 'requests/two.yaml');

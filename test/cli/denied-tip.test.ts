@@ -2,11 +2,11 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { AnchorHint } from '../../src/core/state/trust/anchor-hint.ts';
-import { openHouse } from '../../src/wire.ts';
-import { type Ran, windlass } from './fake-terminal.ts';
-import { People } from './trust-people.ts';
+import { openDependencies } from '../../src/wire.ts';
+import { type CliResult, windlass } from './fake-terminal.ts';
+import { SigningFixture } from './trust-people.ts';
 
-const people = new People();
+const people = new SigningFixture();
 afterAll(() => people.close());
 let hint: AnchorHint;
 
@@ -16,17 +16,17 @@ beforeAll(async () => {
     '--admin',
     `${name}=${people.file(`${name}.pub`)}`,
   ]);
-  const { json } = await people.say('anna', 'trust', 'init', ...admins, '--threshold', '1');
+  const { json } = await people.runAs('anna', 'trust', 'init', ...admins, '--threshold', '1');
   hint = (json['trust'] as { anchor: AnchorHint }).anchor;
   expect((await controller('none', 'trust', 'accept', people.git('rev-parse', 'HEAD'))).code).toBe(0);
-  await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'closed', '--id', 'one');
-  await people.say('bert', 'approve', 'one');
+  await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'closed', '--id', 'one');
+  await people.runAs('bert', 'approve', 'one');
 });
 
 /** Runs a command as on the controller's host, without a Docker engine. */
-async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly string[]): Promise<Ran> {
+async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly string[]): Promise<CliResult> {
   const { fleet, ref, environment, genesis, policy } = hint;
-  const house = await openHouse({
+  const house = await openDependencies({
     stateDir: join(people.folder, 'state'),
     source: { name: 'main', url: people.fleet, ref: 'main' },
     host: 'unix:///nowhere.sock',
@@ -39,7 +39,7 @@ async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly str
     },
   });
   try {
-    return await windlass({ house, run: (work) => work }, argv);
+    return await windlass({ deps: house, run: (work) => work }, argv);
   } finally {
     await house.close();
   }
@@ -74,7 +74,7 @@ it('warns in the list and detail views that no request runs, and suggests a fix 
   expect(await checkTrust('all')).toMatch(/^FAIL trust [\s\S]*help: every commit must be signed/);
   expect((await controller('none', 'requests')).err).toBe('');
 
-  people.be('cleo');
+  people.signAs('cleo');
   people.git('commit', '-q', '-S', '--allow-empty', '-m', 'Accept');
   expect((await controller('head', 'requests', 'one')).err).toBe('');
   expect(await checkTrust('head')).toMatch(/^ok/);

@@ -7,11 +7,11 @@ import { backup } from '../../src/operations/archive/backup.ts';
 import type { ArchiveStore } from '../../src/ports/archive.ts';
 import type { BlobRepository } from '../../src/ports/blob-repository.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 const signal = new AbortController().signal;
-const opened: SimHouse[] = [];
+const opened: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
@@ -25,18 +25,18 @@ const createFailingStore = (code: 'ARCHIVE_DENIED' | 'ARCHIVE_UNREACHABLE'): Arc
 
 async function runDoctor(
   replica: ArchiveStore,
-  look: BlobRepository['look'],
-  before: (sim: SimHouse, disk: SimArchives) => Promise<void> = async () => {},
+  look: BlobRepository['readId'],
+  before: (sim: SimEnvironment, disk: SimArchives) => Promise<void> = async () => {},
 ) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   opened.push(sim);
   await before(sim, new SimArchives(sim));
   const archives = {
-    ...sim.house.archives!,
+    ...sim.deps.archives!,
     replicas: [{ name: 'offsite', store: replica }],
-    repository: { look } as BlobRepository,
+    repository: { readId: look } as BlobRepository,
   };
-  const { code, out } = await windlass({ house: { ...sim.house, archives }, run: (work) => work }, [
+  const { code, out } = await windlass({ deps: { ...sim.deps, archives }, run: (work) => work }, [
     'doctor',
     '-o',
     'json',
@@ -73,7 +73,7 @@ it('reports unreadable and damaged archives', async () => {
   reachable.manifest = () => Promise.reject(new Fault('ARCHIVE_MISSING', 'there is no archive 0000'));
   const unreadableId = 'e'.repeat(64);
   reachable.list = async () => [{ kind: 'damaged', id: unreadableId, code: 'ARCHIVE_DAMAGED', why: 'it is cut off' }];
-  const backUp = async (sim: SimHouse, disk: SimArchives): Promise<void> => {
+  const backUp = async (sim: SimEnvironment, disk: SimArchives): Promise<void> => {
     disk.volumes.set('shop_data', { 'rows.txt': 'a' });
     sim.source.push({
       'stacks/shop/compose.yaml':
@@ -82,7 +82,7 @@ it('reports unreadable and damaged archives', async () => {
     await sim.apply();
     for (let count = 0; count < 2; count++) {
       await sim.clock.advance(60_000);
-      ids.push((await sim.run(backup(sim.bench, 'shop', { signal }))).archive);
+      ids.push((await sim.run(backup(sim.ctx, 'shop', { signal }))).archive);
     }
   };
   const damaged = await runDoctor(
@@ -93,7 +93,7 @@ it('reports unreadable and damaged archives', async () => {
       const path = join(disk.directory, 'manifests', `${ids[0]}.json`);
       chmodSync(path, 0o600);
       writeFileSync(path, '{}');
-      sim.house.store.putValue(`archive-damaged/${ids[1]}`, 1);
+      sim.deps.store.putValue(`archive-damaged/${ids[1]}`, 1);
     },
   );
   expect(damaged.code).not.toBe(0);

@@ -2,10 +2,10 @@
 import { PassThrough } from 'node:stream';
 import { type CliOptions, runCli } from '../../src/cli/cli.ts';
 import { Io } from '../../src/cli/io.ts';
-import { Surface } from '../../src/surface.ts';
-import type { SimHouse } from '../sim/sim-house.ts';
+import { App } from '../../src/surface.ts';
+import type { SimEnvironment } from '../sim/sim-house.ts';
 
-export interface Ran {
+export interface CliResult {
   readonly code: number;
   readonly out: string;
   readonly err: string;
@@ -41,10 +41,10 @@ class Sink extends PassThrough {
 
 /** If `sim` is null, the command fails when it tries to open the state directory. */
 export async function windlass(
-  sim: Pick<SimHouse, 'house' | 'run'> | null,
+  sim: Pick<SimEnvironment, 'deps' | 'run'> | null,
   argv: readonly string[],
   options: TerminalOptions = {},
-): Promise<Ran> {
+): Promise<CliResult> {
   const out = new Sink(options.tty ?? false);
   const err = new Sink(options.tty ?? false);
   const input = Object.assign(new PassThrough(), { isTTY: options.answer !== undefined });
@@ -66,12 +66,12 @@ export async function windlass(
     argv,
     open: async () => {
       if (sim === null) throw new Error('this command must not open anything');
-      return { surface: new Surface(sim.house), close: async () => {} };
+      return { app: new App(sim.deps), close: async () => {} };
     },
     bundled: async () => options.bundled ?? {},
     ...(options.clone ? { clone: options.clone } : {}),
     stop: options.stop ?? new AbortController().signal,
-    now: new AbortController().signal,
+    forceStop: new AbortController().signal,
   });
   const code = await (sim === null ? work : sim.run(work));
   await new Promise((resolve) => setImmediate(resolve));

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 const APPS = resolve(import.meta.dirname, '../../apps');
@@ -12,13 +12,13 @@ const readAppFiles = (app: string): Record<string, string> =>
   );
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function fleet(files: Record<string, string> = {}) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push({
     ...readAppFiles('postgres'),
@@ -273,7 +273,7 @@ describe('suspend', () => {
     const { sim, run } = fleet({ 'plain/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }' });
     await sim.apply();
     expect((await run('suspend plain')).err).toBe('plain is suspended\n');
-    const { store } = sim.house;
+    const { store } = sim.deps;
     const [newest] = store.runs({ stack: 'plain', limit: 1 });
     store.putRun({ ...newest!, id: 'next', outcome: 'running', endedAtMs: 0 });
     expect((await run('suspend plain')).err).toBe('plain is suspended\n');
@@ -293,7 +293,7 @@ describe('rollback', () => {
     ['a successful deploy', false],
     ['a failed deploy', true],
   ])('of %s previews its hooks before confirmation, then runs them', async (_what, isFailing) => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     const files = { 'stacks/shop/stack.yaml': stack(`hooks:\n${hooks}`), 'stacks/shop/say.job.yaml': say };
     sim.source.push({ ...files, 'stacks/shop/compose.yaml': compose('busybox:1') });
@@ -310,7 +310,7 @@ describe('rollback', () => {
     ]);
     expect(err.split('\n').filter((line) => /^ {4,}(hook|\d\.)/.test(line))).toEqual(shown);
     expect((await run('rollback shop --yes')).code).toBe(0);
-    const [newest] = sim.house.store.runs({ stack: 'shop', limit: 1 });
+    const [newest] = sim.deps.store.runs({ stack: 'shop', limit: 1 });
     expect(newest?.hooks?.map((entry) => entry.phase)).toEqual(['pre_rollback', 'post_rollback']);
   });
 });

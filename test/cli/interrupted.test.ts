@@ -4,12 +4,12 @@ import { Fault } from '../../src/core/fault.ts';
 import type { Condition } from '../../src/core/status/condition.ts';
 import type { Clock } from '../../src/ports/clock.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 /** Never settles. Holding it at module level keeps the simulated process's open files from being garbage-collected. */
 const forever = new Promise<void>(() => {});
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
@@ -23,15 +23,15 @@ const files = (value: string) => ({
 });
 
 /** Deploys the fleet, then runs the command `line` and simulates a kill during its sleep action. */
-async function killDuringHook(line: string, before: (sim: SimHouse) => Promise<void> = async () => {}) {
-  const sim = new SimHouse();
+async function killDuringHook(line: string, before: (sim: SimEnvironment) => Promise<void> = async () => {}) {
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push(files('1'));
   await sim.apply();
   await before(sim);
   let isKilled = false;
   let isAsleep = false;
-  const { clock, house } = sim;
+  const { clock, deps: house } = sim;
   const killableClock: Clock = {
     nowMs: () => clock.nowMs(),
     random: () => clock.random(),
@@ -42,19 +42,19 @@ async function killDuringHook(line: string, before: (sim: SimHouse) => Promise<v
       if (isKilled) await new Promise(() => {});
     },
   };
-  sim.house = { ...house, clock: killableClock, settings: { ...house.settings, owner: 'dead' } };
+  sim.deps = { ...house, clock: killableClock, settings: { ...house.settings, owner: 'dead' } };
   void windlass(sim, line.split(' '));
   while (!isAsleep) await sim.run(clock.sleep(100));
   isKilled = true;
   sim.crash();
-  Object.assign(sim.house.settings, { hasEnded: (owner: string) => owner === 'dead' });
+  Object.assign(sim.deps.settings, { hasEnded: (owner: string) => owner === 'dead' });
   return { sim, run: (commandLine: string) => sim.run(windlass(sim, commandLine.split(' '))) };
 }
-const countSideReplicas = (sim: SimHouse) =>
+const countSideReplicas = (sim: SimEnvironment) =>
   sim.world
     .containersOf('shop')
     .filter((container) => container.name.startsWith('shop-side') && container.state === 'running').length;
-const newestHook = (sim: SimHouse) => sim.house.store.runs({ stack: 'shop', limit: 1 })[0];
+const newestHook = (sim: SimEnvironment) => sim.deps.store.runs({ stack: 'shop', limit: 1 })[0];
 
 describe('a suspended stack with interrupted hooks', () => {
   const setUpInterrupted = async () => {
@@ -71,7 +71,7 @@ describe('a suspended stack with interrupted hooks', () => {
     expect(err).toMatch(/shop: .*post_backup.*succeeded/);
     expect(code).toBe(0);
     expect(countSideReplicas(sim)).toBe(1);
-    expect([...sim.house.store.values('hook-run/').keys()]).toEqual([]);
+    expect([...sim.deps.store.values('hook-run/').keys()]).toEqual([]);
     expect(newestHook(sim)).toMatchObject({ outcome: 'interrupted', hooks: [{ phase: 'post_backup' }] });
     expect((await run('plan --detailed-exitcode')).out).toContain('Plan: 1 held');
   });
@@ -90,8 +90,8 @@ describe('a suspended stack with interrupted hooks', () => {
     const { sim, run } = await setUpInterrupted();
     await run('apply --yes --stack other');
     expect((await run('apply')).code).toBe(3);
-    sim.house.store.breakLease('stack/shop');
-    expect(sim.house.store.acquire('stack/shop', 'somebody', 600_000, sim.clock.nowMs())).not.toBeNull();
+    sim.deps.store.breakLease('stack/shop');
+    expect(sim.deps.store.acquire('stack/shop', 'somebody', 600_000, sim.clock.nowMs())).not.toBeNull();
     expect((await run('apply --yes')).code).toBe(0);
     expect(countSideReplicas(sim)).toBe(0);
     expect((await run('plan')).out).not.toContain('interrupted');
@@ -100,7 +100,7 @@ describe('a suspended stack with interrupted hooks', () => {
   it('does not block other deploys if the engine is unreachable right after its recovery', async () => {
     const { sim, run } = await setUpInterrupted();
     sim.source.push({ 'stacks/other/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:2\n' });
-    const { runtime, store } = sim.house;
+    const { engine: runtime, store } = sim.deps;
     const observe = runtime.observe.bind(runtime);
     let hasFailed = false;
     runtime.observe = (options) => {
@@ -141,7 +141,7 @@ it('`apply` finishes interrupted hooks of a stack that has no changes', async ()
 });
 
 it('a stack is not Ready while a hook cannot restore its replicas, even when suspended', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   const run = (commandLine: string) => sim.run(windlass(sim, commandLine.split(' ')));
   sim.source.push(files('1'));
@@ -152,9 +152,9 @@ it('a stack is not Ready while a hook cannot restore its replicas, even when sus
       .filter(({ type }) => type === 'Ready' || type === 'Stalled')
       .map(({ status, reason }) => [status, reason]);
   };
-  const { start, up } = sim.house.runtime;
+  const { start, up } = sim.deps.engine;
   const refuse = () => Promise.reject(new Fault('ENGINE_REFUSED', 'no'));
-  Object.assign(sim.house.runtime, { start: refuse, up: refuse });
+  Object.assign(sim.deps.engine, { start: refuse, up: refuse });
   const { code, err } = await run('hooks run shop post_backup');
   expect(err).toContain('error[RESTORE_FAILED]');
   expect(err).toMatch(/help .*`windlass apply`/);
@@ -169,7 +169,7 @@ it('a stack is not Ready while a hook cannot restore its replicas, even when sus
   await run('suspend shop');
   expect((await run('apply --yes')).code).toBe(1);
   expect(await conditions()).toEqual(down);
-  Object.assign(sim.house.runtime, { start, up });
+  Object.assign(sim.deps.engine, { start, up });
   expect((await run('apply --yes')).code).toBe(0);
   expect(countSideReplicas(sim)).toBe(1);
   await run('resume shop');
@@ -178,7 +178,7 @@ it('a stack is not Ready while a hook cannot restore its replicas, even when sus
 });
 
 it('a stack that a killed backup left quiesced is not Ready until it is restarted', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   const disk = new SimArchives(sim);
   disk.volumes.set('shop_data', { 'rows.txt': 'all of them' });
@@ -193,7 +193,7 @@ it('a stack that a killed backup left quiesced is not Ready until it is restarte
     isReading = true;
     return forever;
   };
-  Object.assign(sim.house.settings, { owner: 'dead' });
+  Object.assign(sim.deps.settings, { owner: 'dead' });
   void windlass(sim, ['backup', 'shop']);
   while (!isReading) await sim.run(sim.clock.sleep(100));
   const ready = async () => {
@@ -206,7 +206,7 @@ it('a stack that a killed backup left quiesced is not Ready until it is restarte
   sim.crash();
   disk.open();
   disk.during = () => {};
-  Object.assign(sim.house.settings, { owner: 'next', hasEnded: (owner: string) => owner === 'dead' });
+  Object.assign(sim.deps.settings, { owner: 'next', hasEnded: (owner: string) => owner === 'dead' });
   expect(sim.world.container('shop-web-1').state).toBe('exited');
   expect(await ready()).toEqual({
     status: 'False',

@@ -1,15 +1,15 @@
 // Tests manual commands on a stack that was never deployed or does not exist.
 import { afterEach, describe, expect, it } from 'vitest';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function fleet(script = 'echo hi') {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push({
     'stacks/shop/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
@@ -40,9 +40,9 @@ describe('manual commands', () => {
     const { code, err } = await run(line.replace('NAME', 'shop'));
     expect(err).toMatch(/error\[NOT_FOUND\]: .*`windlass apply --stack shop`/);
     expect(code).toBe(3);
-    expect(sim.house.store.runs({})).toEqual([]);
-    expect(sim.house.store.leases()).toEqual([]);
-    expect(sim.house.store.holds('shop')).toEqual([]);
+    expect(sim.deps.store.runs({})).toEqual([]);
+    expect(sim.deps.store.leases()).toEqual([]);
+    expect(sim.deps.store.holds('shop')).toEqual([]);
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
@@ -59,8 +59,8 @@ describe('manual commands', () => {
     const { code, err } = await run(line.replace('NAME', 'shpo'));
     expect(err).toMatch(/^error\[NOT_FOUND\]: .*shpo.* main@.*did you mean shop\?$/m);
     expect(code).toBe(3);
-    expect(sim.house.store.runs({ stack: 'shpo' })).toEqual([]);
-    expect(sim.house.store.holds('shpo')).toEqual([]);
+    expect(sim.deps.store.runs({ stack: 'shpo' })).toEqual([]);
+    expect(sim.deps.store.holds('shpo')).toEqual([]);
   });
 
   it.each(MANUAL_COMMANDS.filter((line) => !line.startsWith('logs')))(
@@ -69,20 +69,20 @@ describe('manual commands', () => {
       const { sim, run } = fleet();
       await sim.apply();
       // Make the project look as if this state directory had never deployed it.
-      sim.house.store.forget('shop');
+      sim.deps.store.deleteStack('shop');
       for (const { spec } of sim.world.containersOf('shop'))
         Object.assign(spec.labels, { 'com.docker.compose.project.working_dir': '/srv/shop' });
       expect((await run('plan')).out).toContain('error[PROJECT_CONFLICT]');
       await run('suspend shop');
-      const before = sim.house.store.runs({}).length;
+      const before = sim.deps.store.runs({}).length;
       sim.world.clearCalls();
       const { code, err } = await run(line.replace('NAME', 'shop'));
       expect(err).toMatch(/error\[NOT_FOUND\]: .*`windlass apply --stack shop`/);
       expect(code).toBe(3);
       expect(sim.world.mutatingCalls()).toEqual([]);
       expect(sim.world.containersOf('shop').map((container) => container.state)).toContain('running');
-      expect(sim.house.store.holds('shop').map((hold) => hold.kind)).toEqual(['suspended']);
-      expect(sim.house.store.runs({})).toHaveLength(before);
+      expect(sim.deps.store.holds('shop').map((hold) => hold.kind)).toEqual(['suspended']);
+      expect(sim.deps.store.runs({})).toHaveLength(before);
     },
   );
 

@@ -1,10 +1,10 @@
 // Tests the log output of `windlass run`.
 import { expect, it } from 'vitest';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 it('the controller logs each hook action of a deploy', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   try {
     sim.source.push({
       'stacks/shop/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',
@@ -13,7 +13,7 @@ it('the controller logs each hook action of a deploy', async () => {
     });
     const stop = new AbortController();
     const run = windlass(sim, ['run'], { stop: stop.signal });
-    const isDone = () => sim.house.store.runs({ stack: 'shop', outcome: 'succeeded' }).length > 0;
+    const isDone = () => sim.deps.store.runs({ stack: 'shop', outcome: 'succeeded' }).length > 0;
     for (let tries = 0; tries < 600 && !isDone(); tries++) await sim.run(sim.clock.sleep(100));
     stop.abort();
     const { err } = await sim.run(run);

@@ -4,15 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatuses } from '../../src/cli/views/status.ts';
-import { Nudges } from '../../src/controller/nudges.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { ReconcileTriggers } from '../../src/controller/nudges.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { type TerminalOptions, windlass } from './fake-terminal.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const web = (image = IMAGE, more = '') => `services:\n  web:\n    image: ${image}\n${more}`;
 const PLAIN = { paint: (_style: unknown, text: string) => text };
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 const dir = mkdtempSync(join(tmpdir(), 'wlt-cli-'));
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
@@ -20,7 +20,7 @@ afterEach(() => {
 });
 
 interface Fixture {
-  readonly sim: SimHouse;
+  readonly sim: SimEnvironment;
   run(line: string, options?: TerminalOptions): ReturnType<typeof windlass>;
   // biome-ignore lint/suspicious/noExplicitAny: each test asserts the shape that it expects
   json(line: string): Promise<any>;
@@ -28,7 +28,7 @@ interface Fixture {
 
 /** Creates a fleet of two stacks and, by default, deploys it. */
 async function fleet(files: Record<string, string> = {}, deployed = true): Promise<Fixture> {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push({ 'stacks/shop/compose.yaml': web(), 'stacks/blog/compose.yaml': web(), ...files });
   const run: Fixture['run'] = (line, options) => windlass(sim, line.split(' '), options);
@@ -118,7 +118,7 @@ Plan: 2 to create, 1 to recreate; digest sha256:…
     for (const step of ['materialize', 'pull-images', 'converge', 'settle', 'record']) expect(out).toContain(step);
     expect(out).toMatch(/would execute/);
     expect(sim.world.mutatingCalls()).toEqual([]);
-    expect(sim.house.store.attempt('shop')).toBeNull();
+    expect(sim.deps.store.attempt('shop')).toBeNull();
   });
 
   it('rejects an unknown stack and lists the known ones', async () => {
@@ -285,11 +285,11 @@ describe('apply', () => {
   it('reconcile --wait fails at once on rewritten history', async () => {
     const { sim, run } = await fleet();
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') }, []);
-    const { store, clock } = sim.house;
+    const { store, clock } = sim.deps;
     store.putValue('controller', { owner: 'another', sinceMs: clock.nowMs() });
-    const nudges = new Nudges(store);
+    const nudges = new ReconcileTriggers(store);
     const fakeController = setInterval(() => {
-      for (const nudge of nudges.take()) nudges.done(nudge, clock.nowMs());
+      for (const nudge of nudges.listPending()) nudges.acknowledge(nudge, clock.nowMs());
     }, 5);
     const { code, err } = await run('reconcile --all --wait --timeout 20s').finally(() =>
       clearInterval(fakeController),
@@ -310,7 +310,7 @@ describe('apply', () => {
 
   it('exits with 6 and names the lock owner if the stack is locked', async () => {
     const { sim, run } = await fleet({}, false);
-    sim.house.store.acquire('stack/shop', 'elsewhere:1', 60_000, sim.clock.nowMs());
+    sim.deps.store.acquire('stack/shop', 'elsewhere:1', 60_000, sim.clock.nowMs());
     const { code, err } = await run('apply --yes');
     expect(code).toBe(6);
     expect(err).toMatch(/error\[LOCK_HELD\]: .*shop.*elsewhere:1/);
@@ -365,17 +365,17 @@ describe('apply', () => {
       'stacks/late/stack.yaml': provided,
     });
     const stop = new AbortController();
-    const { runtime } = sim.house;
+    const { engine: runtime } = sim.deps;
     const up: typeof runtime.up = (input) => {
       stop.abort();
       return runtime.up(input);
     };
-    sim.house = { ...sim.house, runtime: { ...runtime, up } };
+    sim.deps = { ...sim.deps, engine: { ...runtime, up } };
     const { code, err } = await run('apply --yes', { stop: stop.signal });
     expect(code).toBe(1);
     expect(err).toMatch(/\n0 deployed, 2 cancelled, 1 stack not started, 1 stack not uninstalled\n$/);
     expect(err).not.toMatch(/error\[/);
-    expect(sim.house.store.conditions('late')).toEqual([]);
+    expect(sim.deps.store.conditions('late')).toEqual([]);
     expect((await run('apply --yes')).err).toMatch(/\n3 deployed, 1 uninstalled\n$/);
   });
 });
@@ -524,7 +524,7 @@ describe('colour', () => {
   it('is the only escape that reaches a terminal', async () => {
     const { sim, run } = await fleet();
     const [container] = sim.world.containersOf('shop');
-    sim.house.store.appendEvent({
+    sim.deps.store.appendEvent({
       atMs: 0,
       stack: 'shop',
       level: 'info',
@@ -542,7 +542,7 @@ describe('colour', () => {
 describe('secrets', () => {
   it('are redacted in stdout, stderr and JSON', async () => {
     const { sim, run } = await fleet();
-    sim.house.store.appendEvent({
+    sim.deps.store.appendEvent({
       atMs: 0,
       stack: 'shop',
       level: 'info',
@@ -633,7 +633,7 @@ describe('one stack', () => {
   it('scale rejects a one-shot service', async () => {
     const once = '  once:\n    image: windlass-test/busybox:1\n    x-windlass: { oneShot: true }\n';
     const { sim, run } = await fleet({ 'stacks/shop/compose.yaml': web(IMAGE, once) }, false);
-    sim.world.behave('shop/once', { kind: 'exit', code: 0, afterMs: 100 });
+    sim.world.setBehaviour('shop/once', { kind: 'exit', code: 0, afterMs: 100 });
     expect((await run('apply --yes')).code).toBe(0);
     await run('suspend shop');
     sim.world.clearCalls();
@@ -699,7 +699,7 @@ describe('one stack', () => {
     };
     const good = [await deploy('windlass-test/web:1'), await deploy('windlass-test/web:2')];
     const bad = await deploy('windlass-test/none:1');
-    expect(sim.house.store.applied('shop')?.revision).toBe(good[1]);
+    expect(sim.deps.store.applied('shop')?.revision).toBe(good[1]);
     sim.world.clearCalls();
     const first = await run('rollback shop --yes');
     expect([first.code, first.err]).toEqual([0, expect.stringContaining(`from    ${bad.slice(0, 12)}`)]);
@@ -717,7 +717,7 @@ describe('one stack', () => {
 describe('get STACK', () => {
   it('lists the deployed services and leaves their live state to the conditions', async () => {
     const { sim, run } = await fleet();
-    sim.house.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     for (const container of sim.world.containersOf('shop')) sim.world.kill(container.id);
     const { out } = await run('get shop');
     expect(out).toMatch(/service +web {2}windlass-test\/busybox:1 {2}×1\n/);

@@ -1,23 +1,23 @@
 // Tests approvals, rejections and withdrawals signed in a user's clone.
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { AUTHORITY } from '../../src/core/state/trust/authority.ts';
-import { People, type PersonName } from './trust-people.ts';
+import { AUTHORISATION_CODES } from '../../src/core/state/trust/authority.ts';
+import { type SignerName, SigningFixture } from './trust-people.ts';
 
-const template = new People();
-let people: People;
+const template = new SigningFixture();
+let people: SigningFixture;
 const ID = 'purge-shop';
 beforeAll(async () => {
-  await template.begin();
-  await template.say('anna', 'request', 'purge', 'shop', '--volumes', 'pgdata', '--reason', 'closed', '--id', ID);
+  await template.initTrust();
+  await template.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'pgdata', '--reason', 'closed', '--id', ID);
 });
 beforeEach(() => {
-  people = new People(template);
+  people = new SigningFixture(template);
 });
 afterEach(() => people.close());
 afterAll(() => template.close());
 
-const approve = (name: PersonName, ...more: readonly string[]) => people.say(name, 'approve', ID, ...more);
+const approve = (name: SignerName, ...more: readonly string[]) => people.runAs(name, 'approve', ID, ...more);
 
 describe('windlass approve', () => {
   it('creates an empty, signed, single-parent commit that counts and that git verifies', async () => {
@@ -37,7 +37,7 @@ describe('windlass approve', () => {
   });
 
   it('shows the environment, fleet, file and full hash before prompting', async () => {
-    people.be('bert');
+    people.signAs('bert');
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.windlass(['approve', ID], { tty: true, answer: 'n' });
     for (const line of people.read(`requests/${ID}.yaml`).trim().split('\n')) expect(err).toContain(line);
@@ -52,7 +52,10 @@ describe('windlass approve', () => {
 
   it('signs the committed file and warns about edits in the work tree', async () => {
     const { json: clean } = await approve('bert');
-    writeFileSync(people.at(`requests/${ID}.yaml`), people.read(`requests/${ID}.yaml`).replace('pgdata', 'other'));
+    writeFileSync(
+      people.pathInClone(`requests/${ID}.yaml`),
+      people.read(`requests/${ID}.yaml`).replace('pgdata', 'other'),
+    );
     const { code, json, err } = await approve('cleo');
     expect(err).toMatch(/warning: .*work tree differs/);
     expect(err).not.toMatch(/other/);
@@ -78,14 +81,14 @@ describe('windlass approve', () => {
     for (const again of [await approve('bert'), await approve('bert', '--tag')]) {
       expect([again.code, again.json['counts'], again.json['missing']]).toEqual([0, true, first.json['missing']]);
       expect(again.err).toMatch(/bert already approved/);
-      expect(again.err).toContain(`signed by bert: ${AUTHORITY['same-person'].help}`);
+      expect(again.err).toContain(`signed by bert: ${AUTHORISATION_CODES['same-person'].help}`);
       expect(again.err).not.toMatch(/will not count|undo/);
     }
   });
 
   it('does not count if the request has no valid requester signature', async () => {
     people.commitFile('requests/unsigned.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"another"'));
-    const { code, json, err } = await people.say('bert', 'approve', 'unsigned');
+    const { code, json, err } = await people.runAs('bert', 'approve', 'unsigned');
     expect(err).toMatch(/warning: request-unsigned/);
     expect([code, (json['lacks'] as { reason: string }).reason]).toEqual([5, 'nobody-asks']);
     expect(err).toContain('git fetch --tags');
@@ -93,14 +96,14 @@ describe('windlass approve', () => {
 
   it('escapes invisible characters and warns about a modified anchor hint', async () => {
     people.commitFile('requests/odd.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"clo\u202esed"'));
-    expect((await people.say('bert', 'approve', 'odd')).err).toMatch(/reason: "clo\\u\{202e\}sed"/);
-    expect((await people.say('bert', 'approve', ID)).err).not.toMatch(/anchor\.yaml was changed/);
+    expect((await people.runAs('bert', 'approve', 'odd')).err).toMatch(/reason: "clo\\u\{202e\}sed"/);
+    expect((await people.runAs('bert', 'approve', ID)).err).not.toMatch(/anchor\.yaml was changed/);
     people.commitFile('trust/anchor.yaml', people.read('trust/anchor.yaml').replace('"production"', '"elsewhere"'));
-    expect((await people.say('cleo', 'approve', ID)).err).toMatch(/anchor\.yaml was changed by [0-9a-f]{12}/);
+    expect((await people.runAs('cleo', 'approve', ID)).err).toMatch(/anchor\.yaml was changed by [0-9a-f]{12}/);
   });
 
   it('does not commit staged changes', async () => {
-    writeFileSync(people.at('staged.txt'), 'mine');
+    writeFileSync(people.pathInClone('staged.txt'), 'mine');
     people.git('add', 'staged.txt');
     await approve('bert');
     expect(people.git('show', '--name-only', '--format=', 'HEAD')).toBe('');
@@ -138,7 +141,7 @@ describe('windlass approve', () => {
     const lost = await approve('cleo', '--tag');
     expect([lost.code, lost.err.includes('request-unsigned')]).toEqual([5, true]);
     people.git('tag', '-d', String(lost.json['tag']));
-    const again = await people.say('anna', 'request', 'sign', ID, '--tag');
+    const again = await people.runAs('anna', 'request', 'sign', ID, '--tag');
     expect([again.code, again.json['state'], again.json['missing']]).toEqual([0, 'awaitingApprovals', 2]);
     await approve('bert', '--tag');
     const { code, json } = await approve('cleo', '--tag');
@@ -147,7 +150,7 @@ describe('windlass approve', () => {
 
   it('before the requester signs, shows a deadline and counts once they do', async () => {
     people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
-    const early = await people.say('bert', 'approve', 'lost', '--tag');
+    const early = await people.runAs('bert', 'approve', 'lost', '--tag');
     const { reason, untilMs } = early.json['lacks'] as { reason: string; untilMs: number };
     expect([early.code, early.json['counts'], reason]).toEqual([5, false, 'nobody-asks']);
     const waitsMs = untilMs - Date.now();
@@ -155,13 +158,13 @@ describe('windlass approve', () => {
     expect(early.err).toMatch(/bert and does not count yet: nobody-asks\n {2}help .*once the requester signs/);
     expect(early.err).toMatch(/git push origin refs\/tags\/windlass\/approve\/lost/);
     expect(early.err).not.toMatch(/will not count|git tag -d/);
-    const { json } = await people.say('anna', 'request', 'sign', 'lost', '--tag');
+    const { json } = await people.runAs('anna', 'request', 'sign', 'lost', '--tag');
     expect([json['state'], json['missing'], json['mayStillSign']]).toEqual(['awaitingApprovals', 1, ['cleo']]);
   });
 
   it('before the requester signs, already rejects a lifetime that is too long', async () => {
     people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
-    const { code, json, err } = await people.say('bert', 'approve', 'lost', '--tag', '--expires', '90d');
+    const { code, json, err } = await people.runAs('bert', 'approve', 'lost', '--tag', '--expires', '90d');
     expect([code, json['lacks']]).toEqual([5, expect.objectContaining({ reason: 'statement-lifetime' })]);
     expect(err).toMatch(/will not count: statement-lifetime[\s\S]*git tag -d/);
   });
@@ -184,7 +187,7 @@ describe('windlass approve', () => {
     const { fingerprint, armored } = people.gpgKey('dora');
     people.git('rm', '-rq', 'trust', 'requests');
     people.git('commit', '-q', '-m', 'Begin anew');
-    people.be('anna');
+    people.signAs('anna');
     await people.windlass([
       'trust',
       'init',
@@ -195,7 +198,7 @@ describe('windlass approve', () => {
       '--admin',
       `anna=${people.file('anna.pub')}`,
     ]);
-    await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'x', '--id', ID);
+    await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'x', '--id', ID);
     people.git('config', 'gpg.format', 'openpgp');
     people.git('config', 'user.signingkey', fingerprint);
     for (const more of [[], ['--tag']]) {
@@ -207,30 +210,30 @@ describe('windlass approve', () => {
   });
 
   it('lists the known requests if the ID is not in HEAD', async () => {
-    const { code, err } = await people.say('bert', 'approve', 'purge-other');
+    const { code, err } = await people.runAs('bert', 'approve', 'purge-other');
     expect([
       code,
       /requests\/purge-other\.yaml not found.*\n {2}known {4}purge-shop\n {2}help {5}git fetch/.test(err),
     ]).toEqual([3, true]);
-    writeFileSync(people.at('requests/draft.yaml'), 'x');
-    expect((await people.say('bert', 'approve', 'draft')).err).toMatch(/in the work tree only/);
-    expect((await people.say('bert', 'approve', '../x')).code).toBe(3);
+    writeFileSync(people.pathInClone('requests/draft.yaml'), 'x');
+    expect((await people.runAs('bert', 'approve', 'draft')).err).toMatch(/in the work tree only/);
+    expect((await people.runAs('bert', 'approve', '../x')).code).toBe(3);
   });
 
   it('refuses a request file that is a link, or not valid', async () => {
-    people.sh('ln', '-s', 'purge-shop.yaml', people.at('requests/link.yaml'));
+    people.sh('ln', '-s', 'purge-shop.yaml', people.pathInClone('requests/link.yaml'));
     people.git('add', 'requests/link.yaml');
     people.git('commit', '-q', '-m', 'Link');
-    expect((await people.say('bert', 'approve', 'link')).code).toBe(3);
+    expect((await people.runAs('bert', 'approve', 'link')).code).toBe(3);
     people.commitFile('requests/bad.yaml', 'apiVersion: windlass/v1\nkind: Purge\nstak: shop\n');
-    const { code, err } = await people.say('bert', 'approve', 'bad');
+    const { code, err } = await people.runAs('bert', 'approve', 'bad');
     expect([code, /SPEC_INVALID/.test(err)]).toEqual([3, true]);
   });
 });
 
 describe('windlass reject', () => {
   it('stops the request when an approver signs it, and an approval is refused afterwards', async () => {
-    const { code, json } = await people.say('cleo', 'reject', ID, '--reason', 'not yet');
+    const { code, json } = await people.runAs('cleo', 'reject', ID, '--reason', 'not yet');
     expect([code, json['counts'], json['state']]).toEqual([0, true, 'rejected']);
     expect(people.git('log', '-1', '--format=%B')).toMatch(
       /^Reject purge-shop\n\nReason: not yet\n\nWindlass-Type: reject/,
@@ -242,20 +245,20 @@ describe('windlass reject', () => {
   });
 
   it('does not count a key that is not in the policy', async () => {
-    const { code, json } = await people.say('mallory', 'reject', ID);
+    const { code, json } = await people.runAs('mallory', 'reject', ID);
     expect([code, json['state']]).toEqual([5, 'awaitingApprovals']);
   });
 });
 
 describe('windlass withdraw', () => {
   it('withdraws the request when the requester signs', async () => {
-    const { code, json } = await people.say('anna', 'withdraw', ID);
+    const { code, json } = await people.runAs('anna', 'withdraw', ID);
     expect([code, json['state']]).toEqual([0, 'withdrawn']);
   });
 
   it('withdraws only the approval when an approver signs', async () => {
     await approve('bert');
-    const { code, json } = await people.say('bert', 'withdraw', ID);
+    const { code, json } = await people.runAs('bert', 'withdraw', ID);
     expect([code, json['state'], json['missing'], json['mayStillSign']]).toEqual([
       0,
       'awaitingApprovals',
@@ -265,7 +268,7 @@ describe('windlass withdraw', () => {
   });
 
   it('does not count if the signer neither requested nor approved', async () => {
-    const { code, json, err } = await people.say('cleo', 'withdraw', ID);
+    const { code, json, err } = await people.runAs('cleo', 'withdraw', ID);
     expect(err).toMatch(/warning: cleo neither/);
     expect([code, (json['lacks'] as { reason: string }).reason]).toEqual([5, 'nothing-to-withdraw']);
   });
@@ -274,20 +277,20 @@ describe('windlass withdraw', () => {
 describe('windlass request sign', () => {
   it('signs a request whose signature was lost', async () => {
     people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
-    const { code, json } = await people.say('anna', 'request', 'sign', 'lost');
+    const { code, json } = await people.runAs('anna', 'request', 'sign', 'lost');
     expect([code, json['counts'], json['missing']]).toEqual([0, true, 2]);
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
   });
 
   it('accepts a repeated signature, which a controller with a newer ledger needs', async () => {
-    const { code, json, err } = await people.say('anna', 'request', 'sign', ID, '--tag');
+    const { code, json, err } = await people.runAs('anna', 'request', 'sign', ID, '--tag');
     expect([code, json['counts']]).toEqual([0, true]);
-    expect(err).toContain(`signed by anna: ${AUTHORITY['same-person'].help}`);
+    expect(err).toContain(`signed by anna: ${AUTHORISATION_CODES['same-person'].help}`);
     expect(err).not.toMatch(/will not count|undo/);
   });
 
   it('warns about a second requester and does not count the signature', async () => {
-    const { code, json, err } = await people.say('bert', 'request', 'sign', ID);
+    const { code, json, err } = await people.runAs('bert', 'request', 'sign', ID);
     expect(err).toMatch(/warning: anna already signed/);
     expect([code, (json['lacks'] as { reason: string }).reason]).toEqual([5, 'not-the-requester']);
   });

@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { PROGRAM } from '../program.ts';
-import { People } from './trust-people.ts';
+import { SigningFixture } from './trust-people.ts';
 
 const exec = promisify(execFile);
-const people = new People();
+const people = new SigningFixture();
 afterAll(() => people.close());
 
 beforeAll(async () => {
   people.commitFile('stacks/shop/compose.yaml', 'services: { web: { image: "nginx:1" } }\n', 'Begin');
-  people.be('anna');
+  people.signAs('anna');
   const admins = (['anna', 'bert', 'cleo'] as const).flatMap((name) => [
     '--admin',
     `${name}=${people.file(`${name}.pub`)}`,
@@ -38,7 +38,7 @@ async function controller(...argv: readonly string[]): Promise<Record<string, un
 it('the controller accepts the printed anchor and counts approvals by commit and by tag', async () => {
   // Signatures made before the controller accepts its first commit do not count.
   await controller('trust', 'accept', people.git('rev-parse', 'HEAD'));
-  const request = await people.say(
+  const request = await people.runAs(
     'anna',
     'request',
     'purge',
@@ -52,16 +52,16 @@ it('the controller accepts the printed anchor and counts approvals by commit and
   );
   expect(request.code).toBe(0);
   expect(await controller('requests', 'one')).toMatchObject({ evaluation: { state: 'awaitingApprovals', missing: 2 } });
-  await people.say('bert', 'approve', 'one');
-  await people.say('cleo', 'approve', 'one', '--tag');
+  await people.runAs('bert', 'approve', 'one');
+  await people.runAs('cleo', 'approve', 'one', '--tag');
   expect(await controller('requests', 'one')).toMatchObject({
     evaluation: { state: 'ready', requester: { principal: 'anna' }, subject: request.json['sha256'] },
   });
 }, 60_000);
 
 it("the real process signs in the current clone with the user's environment", async () => {
-  await people.say('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'again', '--id', 'two');
-  people.be('bert');
+  await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'again', '--id', 'two');
+  people.signAs('bert');
   // Variables that would redirect git to another repository must not be passed on.
   const env = { ...people.env, GIT_DIR: '/nowhere', GIT_AUTHOR_DATE: '2001-01-01T00:00:00Z' };
   const { stdout } = await exec(process.execPath, [PROGRAM, 'approve', 'two', '--yes', '-o', 'json'], {

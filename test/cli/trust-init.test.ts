@@ -2,13 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readAnchorHint } from '../../src/core/state/trust/anchor-hint.ts';
-import { readPolicy, sha256Of } from '../../src/core/state/trust/policy-file.ts';
-import { People } from './trust-people.ts';
+import { hashFileBytes, readPolicy } from '../../src/core/state/trust/policy-file.ts';
+import { SigningFixture } from './trust-people.ts';
 
-const template = new People();
-let people: People;
+const template = new SigningFixture();
+let people: SigningFixture;
 beforeEach(() => {
-  people = new People(template);
+  people = new SigningFixture(template);
 });
 afterEach(() => people.close());
 afterAll(() => template.close());
@@ -27,7 +27,7 @@ const policy = () => {
 describe('windlass trust init', () => {
   it('commits a valid policy that names every admin for every operation', async () => {
     start();
-    const { code } = await people.say('anna', 'trust', 'init', ...admin('anna'), ...admin('bert'), ...admin('cleo'));
+    const { code } = await people.runAs('anna', 'trust', 'init', ...admin('anna'), ...admin('bert'), ...admin('cleo'));
     expect(code).toBe(0);
     const { principals, admins, rules } = policy();
     expect(Object.keys(principals)).toEqual(['anna', 'bert', 'cleo']);
@@ -41,7 +41,7 @@ describe('windlass trust init', () => {
   it('prints the anchor with the previous HEAD as genesis and the hash of the committed policy', async () => {
     start();
     const genesis = people.git('rev-parse', 'HEAD');
-    people.be('anna');
+    people.signAs('anna');
     const { out, err } = await people.windlass(['trust', 'init', ...admin('anna'), ...admin('bert')]);
     const blob = people.sh('git', '-C', people.fleet, 'cat-file', 'blob', 'HEAD:trust/policy/v0001.yaml');
     expect(out).toBe(
@@ -53,7 +53,7 @@ describe('windlass trust init', () => {
         '    ref: "refs/heads/main"',
         '    environment: "production"',
         `    genesis: "${genesis}"`,
-        `    policy: "${sha256Of(Buffer.from(`${blob}\n`))}"`,
+        `    policy: "${hashFileBytes(Buffer.from(`${blob}\n`))}"`,
         '',
       ].join('\n'),
     );
@@ -64,7 +64,7 @@ describe('windlass trust init', () => {
 
   it('signs its commit if git has a signing key', async () => {
     start();
-    const { json } = await people.say('anna', 'trust', 'init', ...admin('anna'), ...admin('bert'));
+    const { json } = await people.runAs('anna', 'trust', 'init', ...admin('anna'), ...admin('bert'));
     expect(json['signed']).toBe(true);
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
   });
@@ -79,7 +79,7 @@ describe('windlass trust init', () => {
   it('accepts an OpenPGP key, and several keys for one admin', async () => {
     start();
     const { armored } = people.gpgKey('dora');
-    const { code, err } = await people.say(
+    const { code, err } = await people.runAs(
       'anna',
       'trust',
       'init',
@@ -95,7 +95,7 @@ describe('windlass trust init', () => {
 
   it('allows self-approval, with a warning, if there are too few admins', async () => {
     start();
-    people.be('anna');
+    people.signAs('anna');
     const { code, err } = await people.windlass(['trust', 'init', ...admin('anna')]);
     expect(code).toBe(0);
     expect(err).toMatch(/approve their own/);
@@ -108,7 +108,7 @@ describe('windlass trust init', () => {
 
   it('accepts a custom environment and ref', async () => {
     start();
-    const { json } = await people.say(
+    const { json } = await people.runAs(
       'anna',
       'trust',
       'init',
@@ -123,9 +123,9 @@ describe('windlass trust init', () => {
 
   it('does not commit staged changes', async () => {
     start();
-    writeFileSync(people.at('staged.txt'), 'mine');
+    writeFileSync(people.pathInClone('staged.txt'), 'mine');
     people.git('add', 'staged.txt');
-    await people.say('anna', 'trust', 'init', ...admin('anna'));
+    await people.runAs('anna', 'trust', 'init', ...admin('anna'));
     expect(people.git('show', '--name-only', '--format=', 'HEAD').split('\n')).toEqual([
       'trust/anchor.yaml',
       'trust/policy/v0001.yaml',
@@ -135,9 +135,9 @@ describe('windlass trust init', () => {
 
   it('runs no git hooks', async () => {
     start();
-    writeFileSync(people.at('.git/hooks/post-commit'), '#!/bin/sh\ntouch ran\n', { mode: 0o755 });
-    writeFileSync(people.at('.git/hooks/reference-transaction'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
-    expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).code).toBe(0);
+    writeFileSync(people.pathInClone('.git/hooks/post-commit'), '#!/bin/sh\ntouch ran\n', { mode: 0o755 });
+    writeFileSync(people.pathInClone('.git/hooks/reference-transaction'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    expect((await people.runAs('anna', 'trust', 'init', ...admin('anna'))).code).toBe(0);
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
@@ -168,32 +168,32 @@ describe('windlass trust init', () => {
   });
 
   it('refuses a fleet that has a policy', async () => {
-    await people.begin();
-    const { code, err } = await people.say('anna', 'trust', 'init', ...admin('anna'));
+    await people.initTrust();
+    const { code, err } = await people.runAs('anna', 'trust', 'init', ...admin('anna'));
     expect([code, /has a policy[\s\S]*windlass trust policy new/.test(err)]).toEqual([3, true]);
   });
 
   it('refuses uncommitted changes in trust/', async () => {
     start();
-    people.sh('mkdir', '-p', people.at('trust'));
-    writeFileSync(people.at('trust/anchor.yaml'), 'mine\n');
-    const { code, err } = await people.say('anna', 'trust', 'init', ...admin('anna'));
+    people.sh('mkdir', '-p', people.pathInClone('trust'));
+    writeFileSync(people.pathInClone('trust/anchor.yaml'), 'mine\n');
+    const { code, err } = await people.runAs('anna', 'trust', 'init', ...admin('anna'));
     expect([code, /trust\/anchor\.yaml differs from HEAD/.test(err)]).toEqual([3, true]);
     expect(people.read('trust/anchor.yaml')).toBe('mine\n');
   });
 
   it('refuses an empty repository, a detached HEAD, a merge in progress and a folder outside git', async () => {
-    expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/no commit yet/);
+    expect((await people.runAs('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/no commit yet/);
     start();
     people.git('checkout', '-q', '--detach');
-    expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(
+    expect((await people.runAs('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(
       /HEAD is detached[\s\S]*git switch/,
     );
     people.git('checkout', '-q', 'main');
     people.git('update-ref', 'MERGE_HEAD', 'HEAD');
-    expect((await people.say('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/CLONE_REFUSED.*merge/);
+    expect((await people.runAs('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/CLONE_REFUSED.*merge/);
     people.git('update-ref', '-d', 'MERGE_HEAD');
-    people.sh('rm', '-rf', people.at('.git'));
+    people.sh('rm', '-rf', people.pathInClone('.git'));
     const { code, err } = await people.windlass(['trust', 'init', ...admin('anna')]);
     expect([code, err]).toEqual([3, expect.stringMatching(/CLONE_REFUSED.*work(ing)? tree/)]);
   });
@@ -201,10 +201,10 @@ describe('windlass trust init', () => {
   it('refuses a trust/ that is a symlink out of the clone', async () => {
     start();
     people.sh('mkdir', people.file('elsewhere'));
-    people.sh('ln', '-s', people.file('elsewhere'), people.at('trust'));
+    people.sh('ln', '-s', people.file('elsewhere'), people.pathInClone('trust'));
     people.git('add', 'trust');
     people.git('commit', '-q', '-m', 'Link');
-    const { code, err } = await people.say('anna', 'trust', 'init', ...admin('anna'));
+    const { code, err } = await people.runAs('anna', 'trust', 'init', ...admin('anna'));
     expect([code, err]).toEqual([3, expect.stringMatching(/CLONE_REFUSED.*trust .*link/)]);
     expect(people.sh('ls', people.file('elsewhere'))).toBe('');
   });

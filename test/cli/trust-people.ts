@@ -6,17 +6,17 @@ import { join } from 'node:path';
 import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
 import { warmStart } from '../program.ts';
-import { type Ran, type TerminalOptions, windlass } from './fake-terminal.ts';
+import { type CliResult, type TerminalOptions, windlass } from './fake-terminal.ts';
 
-export type PersonName = 'anna' | 'bert' | 'cleo' | 'mallory';
-export const PEOPLE: readonly PersonName[] = ['anna', 'bert', 'cleo', 'mallory'];
+export type SignerName = 'anna' | 'bert' | 'cleo' | 'mallory';
+export const PEOPLE: readonly SignerName[] = ['anna', 'bert', 'cleo', 'mallory'];
 
-export interface Said extends Ran {
+export interface JsonCliResult extends CliResult {
   /** The parsed stdout. */
   readonly json: Record<string, unknown>;
 }
 
-export class People {
+export class SigningFixture {
   readonly folder = mkdtempSync(join(tmpdir(), 'wl-people-'));
   readonly fleet = join(this.folder, 'fleet');
   readonly env: Record<string, string> = {
@@ -32,10 +32,10 @@ export class People {
   };
 
   /** Copies `template` if it is given, because creating the keys and repository takes about thirty processes. */
-  constructor(template?: People) {
+  constructor(template?: SigningFixture) {
     if (template) {
       cpSync(template.folder, this.folder, { recursive: true, preserveTimestamps: true, verbatimSymlinks: true });
-      const config = this.at('.git/config');
+      const config = this.pathInClone('.git/config');
       writeFileSync(config, readFileSync(config, 'utf8').replaceAll(template.folder, this.folder));
       // The copy has new inodes, so git would otherwise consider every file modified.
       this.git('update-index', '-q', '--refresh');
@@ -59,8 +59,8 @@ export class People {
   }
 
   file = (name: string): string => join(this.folder, name);
-  at = (path: string): string => join(this.fleet, path);
-  read = (path: string): string => readFileSync(this.at(path), 'utf8');
+  pathInClone = (path: string): string => join(this.fleet, path);
+  read = (path: string): string => readFileSync(this.pathInClone(path), 'utf8');
   publicKey = (name: string): string => readFileSync(this.file(`${name}.pub`), 'utf8').trim();
 
   sshKey(name: string, ...more: readonly string[]): string {
@@ -94,19 +94,19 @@ export class People {
   }
 
   /** Makes git sign with this user's key. */
-  be(name: PersonName): void {
+  signAs(name: SignerName): void {
     this.git('config', 'gpg.format', 'ssh');
     this.git('config', 'user.signingkey', this.file(`${name}.pub`));
   }
 
   commitFile(path: string, text: string, message = `Write ${path}`): void {
-    mkdirSync(join(this.at(path), '..'), { recursive: true });
-    writeFileSync(this.at(path), text);
+    mkdirSync(join(this.pathInClone(path), '..'), { recursive: true });
+    writeFileSync(this.pathInClone(path), text);
     this.git('add', '--', path);
     this.git('commit', '-q', '-m', message, '--', path);
   }
 
-  async windlass(argv: readonly string[], options: TerminalOptions = {}): Promise<Said> {
+  async windlass(argv: readonly string[], options: TerminalOptions = {}): Promise<JsonCliResult> {
     const result = await windlass(null, argv, {
       clone: () => openClone({ folder: this.fleet, run, env: this.env }),
       ...options,
@@ -120,15 +120,15 @@ export class People {
   }
 
   /** Runs a command as the given user, with JSON output and without prompts. */
-  async say(name: PersonName, ...argv: readonly string[]): Promise<Said> {
-    this.be(name);
+  async runAs(name: SignerName, ...argv: readonly string[]): Promise<JsonCliResult> {
+    this.signAs(name);
     return this.windlass([...argv, '-o', 'json', ...(argv[0] === 'trust' && argv[1] === 'init' ? [] : ['--yes'])]);
   }
 
   /** Creates the first commit and a policy that requires two of anna, bert and cleo. */
-  async begin(): Promise<void> {
+  async initTrust(): Promise<void> {
     this.commitFile('stacks/shop/compose.yaml', 'services: { web: { image: "nginx:1" } }\n', 'Begin');
-    const result = await this.say(
+    const result = await this.runAs(
       'anna',
       'trust',
       'init',

@@ -3,26 +3,26 @@ import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
-import { readPolicy, sha256Of } from '../../src/core/state/trust/policy-file.ts';
-import { CloneDesk } from '../../src/surface/clone-desk.ts';
-import { People } from './trust-people.ts';
+import { hashFileBytes, readPolicy } from '../../src/core/state/trust/policy-file.ts';
+import { CloneService } from '../../src/surface/clone-desk.ts';
+import { SigningFixture } from './trust-people.ts';
 
 const SECOND = 'trust/policy/v0002.yaml';
-const template = new People();
-let people: People;
-beforeAll(() => template.begin());
+const template = new SigningFixture();
+let people: SigningFixture;
+beforeAll(() => template.initTrust());
 beforeEach(() => {
-  people = new People(template);
+  people = new SigningFixture(template);
 });
 afterEach(() => people.close());
 afterAll(() => template.close());
 
 const draft = async (edit: (text: string) => string = (text) => text) => {
   expect((await people.windlass(['trust', 'policy', 'new'])).code).toBe(0);
-  writeFileSync(people.at(SECOND), edit(people.read(SECOND)));
+  writeFileSync(people.pathInClone(SECOND), edit(people.read(SECOND)));
 };
 const sign = (name: 'anna' | 'bert' | 'cleo' | 'mallory', ...more: readonly string[]) =>
-  people.say(name, 'trust', 'policy', 'sign', ...more);
+  people.runAs(name, 'trust', 'policy', 'sign', ...more);
 const moreApprovals = (text: string) =>
   text
     .replace(/(operation: purge[\s\S]*?threshold: )2/, '$13')
@@ -38,7 +38,7 @@ describe('windlass trust policy new', () => {
     expect(err).toMatch(/edit trust\/policy\/v0002\.yaml[\s\S]*windlass trust policy sign 2, by 2 of anna, bert, cleo/);
     const first = people.read('trust/policy/v0001.yaml');
     expect(people.read(SECOND)).toBe(
-      first.replace('version: 1\n', `version: 2\nprevious: "${sha256Of(Buffer.from(first))}"\n`),
+      first.replace('version: 1\n', `version: 2\nprevious: "${hashFileBytes(Buffer.from(first))}"\n`),
     );
     expect(people.git('status', '--porcelain')).toBe(`?? ${SECOND}`);
   });
@@ -50,7 +50,7 @@ describe('windlass trust policy new', () => {
     expect((await people.windlass(['trust', 'policy', 'new'])).code).toBe(0);
     const bytes = Buffer.from(people.read('trust/policy/v0003.yaml'));
     const { version } = readPolicy({ path: 'trust/policy/v0003.yaml', bytes });
-    expect(version?.policy).toMatchObject({ version: 3, previous: sha256Of(Buffer.from(people.read(SECOND))) });
+    expect(version?.policy).toMatchObject({ version: 3, previous: hashFileBytes(Buffer.from(people.read(SECOND))) });
   });
 
   it('neither overwrites a draft nor drafts past a pending version', async () => {
@@ -88,9 +88,9 @@ describe('windlass trust policy sign', () => {
       text.replace(people.publicKey('anna').split(' ')[1] ?? '', people.publicKey('anna2').split(' ')[1] ?? ''),
     );
     const warning = /version 2 removes your key[\s\S]*--tag/;
-    people.be('anna');
+    people.signAs('anna');
     expect((await people.windlass(['trust', 'policy', 'sign'], { tty: true, answer: 'n' })).err).toMatch(warning);
-    people.be('bert');
+    people.signAs('bert');
     expect((await people.windlass(['trust', 'policy', 'sign'], { tty: true, answer: 'n' })).err).not.toMatch(warning);
   });
 
@@ -99,7 +99,7 @@ describe('windlass trust policy sign', () => {
     await draft((text) =>
       moreApprovals(text).replace('principals:\n', `principals:\n  dora:\n    ssh: ["${people.publicKey('dora')}"]\n`),
     );
-    people.be('anna');
+    people.signAs('anna');
     const { code, err } = await people.windlass(['trust', 'policy', 'sign'], { tty: true, answer: 'n' });
     expect(err).toMatch(/\+.* principal dora with ssh SHA256:/);
     expect(err).toMatch(/\+.* rule 5: purge of \*: .*3 of anna, bert, cleo, self-approval/);
@@ -113,7 +113,7 @@ describe('windlass trust policy sign', () => {
     await sign('anna');
     const requestPurge = async (reason: string) => {
       const argv = ['request', 'purge', 'shop', '--volumes', 'all', '--reason', reason];
-      const { code, err } = await people.say('anna', ...argv);
+      const { code, err } = await people.runAs('anna', ...argv);
       expect(code, err).toBe(0);
       return err;
     };
@@ -175,7 +175,7 @@ describe('windlass trust policy sign', () => {
     expect((await sign('anna', '3')).err).toMatch(/version 2 first/);
     await draft(moreApprovals);
     await sign('anna');
-    writeFileSync(people.at(SECOND), `${people.read(SECOND)}# more\n`);
+    writeFileSync(people.pathInClone(SECOND), `${people.read(SECOND)}# more\n`);
     const { code, err } = await sign('bert');
     expect([code, err]).toEqual([3, expect.stringMatching(/uncommitted changes[\s\S]*git restore/)]);
   });
@@ -185,8 +185,8 @@ describe('windlass trust policy sign', () => {
     await sign('anna', '--expires', '1h');
     expect((await sign('bert', '--expires', '1h')).json['inEffect']).toBe(true);
     const clone = await openClone({ folder: people.fleet, run, env: people.env });
-    const twoHoursLater = new CloneDesk(clone, () => Date.now() + 2 * 3_600_000);
-    expect((await twoHoursLater.authority()).policy.version).toBe(2);
+    const twoHoursLater = new CloneService(clone, () => Date.now() + 2 * 3_600_000);
+    expect((await twoHoursLater.readAuthority()).policy.version).toBe(2);
   });
 
   it('rejects invalid arguments', async () => {

@@ -4,9 +4,9 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writ
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { LEFT_BRANCH } from '../../src/core/request/life.ts';
+import { REMOVED_FROM_BRANCH } from '../../src/core/request/life.ts';
 import { checkText } from '../../src/core/spec/check.ts';
-import { AUTHORITY } from '../../src/core/state/trust/authority.ts';
+import { AUTHORISATION_CODES } from '../../src/core/state/trust/authority.ts';
 import { PROGRAM, warmStart } from '../program.ts';
 import { windlass } from './fake-terminal.ts';
 
@@ -25,8 +25,9 @@ it.each(lines)('%s parses', async (line) => {
 });
 
 it('every reason that a statement or request can have is explained', async () => {
-  expect(AUTHORITY).toHaveProperty([LEFT_BRANCH]);
-  for (const code of Object.keys(AUTHORITY)) expect((await windlass(null, ['explain', code])).code, code).toBe(0);
+  expect(AUTHORISATION_CODES).toHaveProperty([REMOVED_FROM_BRANCH]);
+  for (const code of Object.keys(AUTHORISATION_CODES))
+    expect((await windlass(null, ['explain', code])).code, code).toBe(0);
 });
 
 it('shows invocations that work from any folder and print only the result', () => {

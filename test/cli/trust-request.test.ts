@@ -3,18 +3,18 @@ import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../src/adapters/git/clone.ts';
 import { run } from '../../src/adapters/process/run.ts';
-import { helpOf } from '../../src/core/state/trust/authority.ts';
-import { sha256Of } from '../../src/core/state/trust/policy-file.ts';
+import { getTrustHelp } from '../../src/core/state/trust/authority.ts';
+import { hashFileBytes } from '../../src/core/state/trust/policy-file.ts';
 import { readRequest } from '../../src/core/state/trust/request-file.ts';
 import { parseStatement } from '../../src/core/state/trust/statement.ts';
-import { People } from './trust-people.ts';
+import { SigningFixture } from './trust-people.ts';
 
 const ARCHIVE = 'ab12'.repeat(16);
-const template = new People();
-let people: People;
-beforeAll(() => template.begin());
+const template = new SigningFixture();
+let people: SigningFixture;
+beforeAll(() => template.initTrust());
 beforeEach(() => {
-  people = new People(template);
+  people = new SigningFixture(template);
 });
 afterEach(() => people.close());
 afterAll(() => template.close());
@@ -44,13 +44,13 @@ const replaceFirstPolicy = (edit: (text: string) => string): void => {
   people.commitFile('trust/policy/v0001.yaml', text);
   people.commitFile(
     'trust/anchor.yaml',
-    hint.replace(/policy: "[0-9a-f]{64}"/, `policy: "${sha256Of(Buffer.from(text))}"`),
+    hint.replace(/policy: "[0-9a-f]{64}"/, `policy: "${hashFileBytes(Buffer.from(text))}"`),
   );
 };
 
 describe('windlass request', () => {
   it('commits the file with a statement that git and the policy both accept', async () => {
-    const { code, json, err } = await people.say('anna', ...purge());
+    const { code, json, err } = await people.runAs('anna', ...purge());
     expect(err).not.toMatch(/warning/);
     expect([code, json['counts'], json['principal']]).toEqual([0, true, 'anna']);
     expect(json).toMatchObject({ missing: 2, mayStillSign: ['bert', 'cleo'] });
@@ -66,15 +66,15 @@ describe('windlass request', () => {
   });
 
   it('generates a unique ID from the kind, stack and date', async () => {
-    const first = (await people.say('anna', ...purge())).json['id'];
-    const second = (await people.say('anna', ...purge('--expires', '2d'))).json['id'];
+    const first = (await people.runAs('anna', ...purge())).json['id'];
+    const second = (await people.runAs('anna', ...purge('--expires', '2d'))).json['id'];
     expect(first).toMatch(/^purge-shop-\d{8}-[0-9a-f]{4}$/);
     expect(second).not.toBe(first);
   });
 
   it('writes the flags of every request kind to the file', async () => {
     const createRequest = async (...argv: readonly string[]) => {
-      const { code, json, err } = await people.say('anna', 'request', ...argv, '--reason', 'needed');
+      const { code, json, err } = await people.runAs('anna', 'request', ...argv, '--reason', 'needed');
       if (code !== 0) throw new Error(err);
       return loadRequest(String(json['id']));
     };
@@ -131,7 +131,7 @@ describe('windlass request', () => {
   });
 
   it('previews the file, data loss and approvers, and changes nothing if declined', async () => {
-    people.be('anna');
+    people.signAs('anna');
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.windlass(purge(), { tty: true, answer: 'n' });
     expect(err).toMatch(/\| kind: "Purge"/);
@@ -145,13 +145,13 @@ describe('windlass request', () => {
   });
 
   it('requires --yes without a terminal', async () => {
-    people.be('anna');
+    people.signAs('anna');
     const { code, err } = await people.windlass(purge());
     expect([code, err]).toEqual([3, expect.stringMatching(/USAGE.*\n {2}help .*--yes/)]);
   });
 
   it('warns that a purge takes no backup and that --safety none loses the live data', async () => {
-    people.be('anna');
+    people.signAs('anna');
     expect((await people.windlass(purge())).err).toMatch(/No backup is taken/);
     const restore = ['request', 'restore', 'shop', '--archive', ARCHIVE, '--reason', 'x'];
     expect((await people.windlass(restore)).err).toMatch(/is backed up first/);
@@ -162,7 +162,7 @@ describe('windlass request', () => {
     const compose =
       'services: { db: { image: "postgres:17" } }\nvolumes: { pgdata: {}, up: { name: uploads }, nfs: { external: true } }\n';
     people.commitFile('stacks/shop/compose.yaml', compose);
-    people.be('anna');
+    people.signAs('anna');
     const preview = async (volumes: string) =>
       (await people.windlass(['request', 'purge', 'shop', '--volumes', volumes, '--reason', 'x'])).err;
     const first = await preview('pgdata,uploads,nfs');
@@ -179,22 +179,22 @@ describe('windlass request', () => {
 
   it('commits on a new branch and leaves the original branch unchanged', async () => {
     const main = people.git('rev-parse', 'main');
-    const { code, err } = await people.say('anna', ...purge('--branch', 'ask/purge-shop'));
+    const { code, err } = await people.runAs('anna', ...purge('--branch', 'ask/purge-shop'));
     expect(code).toBe(0);
     expect(people.git('symbolic-ref', 'HEAD')).toBe('refs/heads/ask/purge-shop');
     expect(people.git('rev-parse', 'main')).toBe(main);
     expect(people.git('status', '--porcelain')).toBe('');
     expect(err).toMatch(/git push -u origin ask\/purge-shop/);
     expect(err).toMatch(/pull request into main.*fast-forward/);
-    expect((await people.say('anna', ...purge('--branch', 'main'))).err).toMatch(/--branch main already exists/);
-    expect((await people.say('anna', ...purge('--branch', '-x..y'))).code).toBe(3);
+    expect((await people.runAs('anna', ...purge('--branch', 'main'))).err).toMatch(/--branch main already exists/);
+    expect((await people.runAs('anna', ...purge('--branch', '-x..y'))).code).toBe(3);
   });
 
   it('preserves staged and unstaged changes', async () => {
-    writeFileSync(people.at('staged.txt'), 'a');
+    writeFileSync(people.pathInClone('staged.txt'), 'a');
     people.git('add', 'staged.txt');
-    writeFileSync(people.at('stacks/shop/compose.yaml'), 'edited');
-    await people.say('anna', ...purge());
+    writeFileSync(people.pathInClone('stacks/shop/compose.yaml'), 'edited');
+    await people.runAs('anna', ...purge());
     expect(people.git('status', '--porcelain')).toBe(' M stacks/shop/compose.yaml\nA  staged.txt');
     expect(people.git('show', '--name-only', '--format=', 'HEAD')).toMatch(/^requests\/purge-shop-/);
   });
@@ -204,17 +204,17 @@ describe('windlass request', () => {
     people.git('config', 'commit.cleanup', 'strip');
     people.git('config', 'i18n.commitEncoding', 'ISO-8859-1');
     people.git('config', 'core.commentChar', 'W');
-    const { code, json } = await people.say('anna', ...purge());
+    const { code, json } = await people.runAs('anna', ...purge());
     expect([code, json['counts']]).toEqual([0, true]);
   });
 
   it('shortens the default lifetime to fit the rule, but refuses an explicit longer one', async () => {
     replaceFirstPolicy((text) => text.replaceAll('maxLifetime: 7d', 'maxLifetime: 1h'));
-    const { code, json } = await people.say('anna', ...purge());
+    const { code, json } = await people.runAs('anna', ...purge());
     expect(code).toBe(0);
     const { expires } = loadRequest(String(json['id']));
     expect(Date.parse(expires)).toBeLessThanOrEqual(Date.now() + 3_600_000);
-    const long = await people.say('anna', ...purge('--expires', '2d'));
+    const long = await people.runAs('anna', ...purge('--expires', '2d'));
     expect([long.code, long.json['refused']]).toEqual([5, 'lifetime-too-long']);
   });
 
@@ -223,22 +223,22 @@ describe('windlass request', () => {
       text.replace('- operation: purge\n    stacks: ["*"]', '- operation: purge\n    stacks: ["db-*"]'),
     );
     const before = people.git('rev-parse', 'HEAD');
-    const { code, json, err } = await people.say('anna', ...purge());
+    const { code, json, err } = await people.runAs('anna', ...purge());
     expect([code, json['refused'], json['detail']]).toEqual([5, 'rule-absent', 'shop']);
-    expect(err).toContain(helpOf('rule-absent'));
+    expect(err).toContain(getTrustHelp('rule-absent'));
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
   it('warns about a key that is not in the policy and exits with 5', async () => {
-    const { code, json, err } = await people.say('mallory', ...purge());
+    const { code, json, err } = await people.runAs('mallory', ...purge());
     expect(err).toMatch(/warning: .*not in the policy/);
     expect(err).toMatch(/will not count: unknown-key[\s\S]*git reset --keep HEAD~1/);
-    expect(err).toContain(helpOf('unknown-key'));
+    expect(err).toContain(getTrustHelp('unknown-key'));
     expect([code, json['counts']]).toEqual([5, false]);
   });
 
   it('shows the required git configuration if there is no signing key, and writes nothing', async () => {
-    people.be('anna');
+    people.signAs('anna');
     people.git('config', '--unset', 'user.signingkey');
     for (const format of ['ssh', 'openpgp', 'x509']) {
       people.git('config', 'gpg.format', format);
@@ -252,7 +252,7 @@ describe('windlass request', () => {
 
   it('exits with 1 if signing fails, and creates neither commit nor branch', async () => {
     people.sshKey('locked', '-N', 'secret words');
-    people.be('anna');
+    people.signAs('anna');
     people.git('config', 'user.signingkey', people.file('locked.pub'));
     const before = people.git('rev-parse', 'HEAD');
     const { code, err } = await people.windlass(purge('--yes', '--branch', 'ask'));
@@ -270,7 +270,7 @@ describe('windlass request', () => {
       people.env['SSH_AUTH_SOCK'] = /SSH_AUTH_SOCK=([^;]+)/.exec(agent)?.[1] ?? '';
       people.sh('ssh-add', '-q', people.file('anna'));
       people.sh('mv', people.file('anna'), people.file('gone'));
-      const { code, json } = await people.say('anna', ...purge());
+      const { code, json } = await people.runAs('anna', ...purge());
       expect([code, json['counts']]).toEqual([0, true]);
     } finally {
       process.kill(Number(pid));
@@ -333,7 +333,7 @@ describe('windlass request', () => {
     ],
   ])('rejects a request %s with exit code 3 and writes nothing', async (_, argv, expected) => {
     const before = people.git('rev-parse', 'HEAD');
-    people.be('anna');
+    people.signAs('anna');
     const { code, err } = await people.windlass([...argv, '--yes']);
     expect(err).toMatch(expected);
     expect(code).toBe(3);
@@ -347,12 +347,12 @@ describe('windlass request', () => {
         .replace('# minDelay: 1h', 'minDelay: 1h')
         .replace(/(operation: purge[\s\S]*?approvers: )\[anna, bert, cleo\]/, '$1[anna, bert]'),
     );
-    people.be('cleo');
+    people.signAs('cleo');
     expect((await people.windlass(purge('--expires', '30m'))).err).toMatch(
       /warning: rule 5 waits 1h after the last approval/,
     );
     expect((await people.windlass(purge('--expires', '3h'))).err).not.toMatch(/warning/);
-    people.be('anna');
+    people.signAs('anna');
     expect((await people.windlass(purge('--expires', '3h'))).err).toMatch(/warning: rule 5 requires more approvals/);
   });
 
@@ -365,15 +365,15 @@ describe('windlass request', () => {
 
   it('commits nothing while another git process locks the index', async () => {
     const before = people.git('rev-parse', 'HEAD');
-    writeFileSync(people.at('.git/index.lock'), '');
-    const { code, err } = await people.say('anna', ...purge());
+    writeFileSync(people.pathInClone('.git/index.lock'), '');
+    const { code, err } = await people.runAs('anna', ...purge());
     expect([code, err]).toEqual([3, expect.stringMatching(/CLONE_REFUSED.*index\.lock/)]);
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
   it('works from a subdirectory of a linked work tree', async () => {
     people.git('worktree', 'add', '-q', '-b', 'other', people.file('linked'));
-    people.be('anna');
+    people.signAs('anna');
     const linked = () => openClone({ folder: people.file('linked/stacks/shop'), run, env: people.env });
     const { code, json } = await people.windlass([...purge(), '--yes', '-o', 'json'], { clone: linked });
     expect([code, json['counts']]).toEqual([0, true]);
@@ -383,18 +383,18 @@ describe('windlass request', () => {
   });
 
   it('never overwrites an existing request, committed or not', async () => {
-    await people.say('anna', ...purge('--id', 'one'));
-    expect((await people.say('anna', ...purge('--id', 'one'))).err).toMatch(/one\.yaml already exists/);
-    writeFileSync(people.at('requests/two.yaml'), 'mine');
-    expect((await people.say('anna', ...purge('--id', 'two'))).code).toBe(3);
+    await people.runAs('anna', ...purge('--id', 'one'));
+    expect((await people.runAs('anna', ...purge('--id', 'one'))).err).toMatch(/one\.yaml already exists/);
+    writeFileSync(people.pathInClone('requests/two.yaml'), 'mine');
+    expect((await people.runAs('anna', ...purge('--id', 'two'))).code).toBe(3);
     expect(people.read('requests/two.yaml')).toBe('mine');
   });
 
   it('refuses to create a request identical to an existing one', async () => {
     const until = ['--expires', new Date(Date.now() + 86_400_000).toISOString().replace(/\.\d+/, '')];
-    await people.say('anna', ...purge('--id', 'one', ...until));
+    await people.runAs('anna', ...purge('--id', 'one', ...until));
     const head = people.git('rev-parse', 'HEAD');
-    const { code, err } = await people.say('bert', ...purge('--id', 'two', ...until));
+    const { code, err } = await people.runAs('bert', ...purge('--id', 'two', ...until));
     expect([code, err]).toEqual([3, expect.stringMatching(/requests\/one\.yaml has identical content/)]);
     expect(people.git('rev-parse', 'HEAD')).toBe(head);
     expect(people.git('status', '--porcelain')).toBe('');
@@ -402,14 +402,14 @@ describe('windlass request', () => {
 
   it('requires a branch, an anchor and a policy that matches the anchor', async () => {
     people.git('checkout', '-q', '--detach');
-    expect((await people.say('anna', ...purge())).err).toMatch(/HEAD is detached[\s\S]*--branch NAME/);
-    expect((await people.say('anna', ...purge('--branch', 'from-detached'))).code).toBe(0);
+    expect((await people.runAs('anna', ...purge())).err).toMatch(/HEAD is detached[\s\S]*--branch NAME/);
+    expect((await people.runAs('anna', ...purge('--branch', 'from-detached'))).code).toBe(0);
     people.git('checkout', '-q', 'main');
     people.commitFile('trust/policy/v0001.yaml', `${people.read('trust/policy/v0001.yaml')}# edited\n`);
-    expect((await people.say('anna', ...purge())).err).toMatch(/no policy is in effect[\s\S]*SHA-256/);
+    expect((await people.runAs('anna', ...purge())).err).toMatch(/no policy is in effect[\s\S]*SHA-256/);
     people.git('rm', '-q', 'trust/anchor.yaml');
     people.git('commit', '-q', '-m', 'Lose the hint');
-    const { code, err } = await people.say('anna', ...purge());
+    const { code, err } = await people.runAs('anna', ...purge());
     expect([code, err]).toEqual([3, expect.stringMatching(/trust\/anchor\.yaml not found/)]);
   });
 });

@@ -1,10 +1,10 @@
 // Tests that untrusted text cannot move the cursor, change colours or reverse the text direction.
 import { describe, expect, it } from 'vitest';
-import { indented } from '../../src/cli/views/approval.ts';
+import { quoteFileText } from '../../src/cli/views/approval.ts';
 import { formatDiagnostic } from '../../src/cli/views/diagnostic.ts';
 import { formatRequest, formatRequestTable } from '../../src/cli/views/request.ts';
 import { oneLine } from '../../src/cli/views/table.ts';
-import { inOneLine, writtenOut } from '../../src/core/state/trust/unseen.ts';
+import { escapeInvisible, toSafeLine } from '../../src/core/state/trust/unseen.ts';
 
 const io = { paint: (_: string, text: string) => text };
 const HIDDEN = /[^\P{C}\n]|[\u2028\u2029\u200b-\u200f\u202a-\u202e\u2060-\u2069]/u;
@@ -55,9 +55,9 @@ describe('untrusted text', () => {
 
   it('is escaped by every formatter, while emoji and visible characters are preserved', () => {
     const plain = 'Größe 大 ⚡️ 👩‍💻 «ok» — é';
-    expect([oneLine(plain), writtenOut(plain), oneLine('a\tb\r\nc')]).toEqual([plain, plain, 'a b c']);
-    for (const shown of [oneLine(UNSAFE), writtenOut(UNSAFE), inOneLine(UNSAFE), indented(UNSAFE)])
+    expect([oneLine(plain), escapeInvisible(plain), oneLine('a\tb\r\nc')]).toEqual([plain, plain, 'a b c']);
+    for (const shown of [oneLine(UNSAFE), escapeInvisible(UNSAFE), toSafeLine(UNSAFE), quoteFileText(UNSAFE)])
       expect(shown).not.toMatch(HIDDEN);
-    expect(writtenOut('x\ufe0f\u200dy')).toBe('x\\u{fe0f}\\u{200d}y');
+    expect(escapeInvisible('x\ufe0f\u200dy')).toBe('x\\u{fe0f}\\u{200d}y');
   });
 });

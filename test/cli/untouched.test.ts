@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { windlass } from './fake-terminal.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
@@ -10,13 +10,13 @@ const web = (image = IMAGE) => `services:\n  web:\n    image: ${image}\n`;
 const dependOn = (name: string) => `apiVersion: windlass/v1\nkind: Stack\nintegrate: { db: ${name} }\n`;
 const SHOP = 'stacks/shop/compose.yaml';
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 async function fleet(files: Record<string, string> = {}) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push({ [SHOP]: web(), 'stacks/blog/compose.yaml': web(), ...files });
   const run = (line: string) => windlass(sim, line.split(' '));
@@ -52,12 +52,12 @@ describe('the error of a reverted commit', () => {
         const { run, conditions, sim } = fixture;
         await run('apply --yes');
         await refused(fixture);
-        const tip = await sim.house.source.fetch();
+        const tip = await sim.deps.source.fetch();
         expect((await run(line)).code).toBe(0);
         expect(await conditions('shop')).toEqual(
           expect.arrayContaining(['Ready True Succeeded', expect.stringMatching(/^Stalled False/)]),
         );
-        expect(sim.house.store.conditions('shop')[0]?.revision).toBe(tip);
+        expect(sim.deps.store.conditions('shop')[0]?.revision).toBe(tip);
         expect((await run('wait shop --for Ready --timeout 1s')).code).toBe(0);
       });
 
@@ -79,11 +79,11 @@ describe('the error of a reverted commit', () => {
     const { run, conditions, sim } = fixture;
     await run('apply --yes');
     await broken(fixture);
-    const elsewhere = sim.house.store.acquire('stack/shop', 'elsewhere:1', 60_000, sim.clock.nowMs());
+    const elsewhere = sim.deps.store.acquire('stack/shop', 'elsewhere:1', 60_000, sim.clock.nowMs());
     expect(elsewhere).not.toBeNull();
     await run('apply --yes');
     expect(await conditions('shop')).toContain('Ready False InvalidSpec');
-    sim.house.store.breakLease('stack/shop');
+    sim.deps.store.breakLease('stack/shop');
     await run('suspend shop --reason moving');
     expect((await run('apply --yes')).code).toBe(0);
     expect(await conditions('shop')).toContain('Ready Unknown Suspended');
@@ -122,8 +122,8 @@ describe('plan --detailed-exitcode', () => {
   it('exits with 2 when apply would only finish a deploy', async () => {
     const { sim, run } = await fleet();
     await run('apply --yes');
-    const applied = sim.house.store.applied('shop')!;
-    sim.house.store.putAttempt({
+    const applied = sim.deps.store.applied('shop')!;
+    sim.deps.store.putAttempt({
       stack: 'shop',
       digest: applied.desired.digest,
       revision: applied.revision,
@@ -144,8 +144,8 @@ describe('plan --detailed-exitcode', () => {
   it('exits with 2 when apply would only record a stack', async () => {
     const { sim, run } = await fleet();
     await run('apply --yes');
-    const applied = sim.house.store.applied('shop')!;
-    sim.house.store.putApplied({ ...applied, hooks: 'other' });
+    const applied = sim.deps.store.applied('shop')!;
+    sim.deps.store.putApplied({ ...applied, hooks: 'other' });
     const { code, out } = await run('plan --detailed-exitcode');
     expect([code, out]).toEqual([2, expect.stringContaining('Plan: 1 stack to record')]);
     expect((await run('apply --yes')).err).toMatch(/1 deployed/);

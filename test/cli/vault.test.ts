@@ -5,17 +5,17 @@ import { PassThrough } from 'node:stream';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Redactor } from '../../src/adapters/process/redact.ts';
-import { ageEnvelope } from '../../src/adapters/vault/age.ts';
+import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { type EmbeddedVault, openVault } from '../../src/adapters/vault/embedded.ts';
-import { identityFile } from '../../src/adapters/vault/identity.ts';
+import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { readHidden } from '../../src/cli/hidden-input.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { type TerminalOptions, windlass } from './fake-terminal.ts';
 
 const SECRET = 'correct-horse-battery';
 
-const open: { sim: SimHouse; vault: EmbeddedVault }[] = [];
+const open: { sim: SimEnvironment; vault: EmbeddedVault }[] = [];
 afterEach(() => {
   for (const { sim, vault } of open.splice(0)) {
     vault.close();
@@ -26,18 +26,18 @@ afterEach(() => {
 interface Fixture {
   readonly dir: string;
   readonly vault: EmbeddedVault;
-  readonly sim: SimHouse;
+  readonly sim: SimEnvironment;
   run(line: string, options?: TerminalOptions): ReturnType<typeof windlass>;
 }
 
 function setUp(): Fixture {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   const redactor = new Redactor();
-  const identity = identityFile({ directory: sim.dir, redactor });
+  const identity = openAgeIdentity({ directory: sim.dir, redactor });
   const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
   open.push({ sim, vault });
-  sim.house = { ...sim.house, vault, envelope: ageEnvelope(identity) };
-  sim.bench = new Workbench(sim.house);
+  sim.deps = { ...sim.deps, vault, envelope: createAgeEnvelope(identity) };
+  sim.ctx = new OperationContext(sim.deps);
   return {
     dir: sim.dir,
     vault,
@@ -125,7 +125,7 @@ describe('vault set', () => {
   it('records an event without the value', async () => {
     const { run, sim } = setUp();
     await run('vault set smtp --scope stack/shop', { input: SECRET });
-    const [event] = sim.house.store.events({ stack: 'shop' });
+    const [event] = sim.deps.store.events({ stack: 'shop' });
     expect(event).toMatchObject({ reason: 'SecretSet', message: expect.stringMatching(/smtp.*stack\/shop/) });
     expect(JSON.stringify(event)).not.toContain(SECRET);
   });
@@ -152,7 +152,7 @@ describe('vault get', () => {
     await vault.put('smtp', 'fleet', SECRET);
     expect(await run('vault get smtp --reveal')).toEqual({ code: 0, out: `${SECRET}\n`, err: '' });
     expect(JSON.parse((await run('vault get smtp --reveal -o json')).out).value).toBe(SECRET);
-    expect(sim.house.store.events({}).map((event) => event.reason)).toContain('SecretRevealed');
+    expect(sim.deps.store.events({}).map((event) => event.reason)).toContain('SecretRevealed');
   });
 
   it.each(['vault get smtp', 'vault get smtp --reveal', 'vault rm smtp --scope fleet --yes'])(
@@ -290,7 +290,7 @@ describe('vault export and import', () => {
     ['a later version', '{"windlass":"vault","version":2,"secrets":[]}'],
   ])('reject an age file with %s, without printing its content', async (_, text) => {
     const { run, vault, dir, sim } = setUp();
-    const { envelope } = sim.house;
+    const { envelope } = sim.deps;
     const recipient = (await run('vault key')).out.trim();
     writeFileSync(join(dir, 'in'), (await envelope?.seal([recipient], text)) ?? '');
     const { code, out, err } = await run(`vault import ${join(dir, 'in')}`);

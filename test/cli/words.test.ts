@@ -5,22 +5,22 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it } from 'vitest';
-import { DIAGNOSTICS, REASON_WORDS } from '../../src/cli/explanations.ts';
+import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../../src/cli/explanations.ts';
 import { GLOBAL_FLAGS } from '../../src/cli/help.ts';
 import { COMMANDS } from '../../src/cli/registry.ts';
 import { FAULTS } from '../../src/core/fault.ts';
 import { PROGRAM, warmStart } from '../program.ts';
 import { windlass } from './fake-terminal.ts';
-import { filesBelow } from './files-below.ts';
+import { listSourceFiles } from './files-below.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const run = promisify(execFile);
 
 describe('help', () => {
-  it.each(COMMANDS.map((command) => [command.words.join(' '), command] as const))(
+  it.each(COMMANDS.map((command) => [command.path.join(' '), command] as const))(
     'for %s shows a short summary, the details, usage and an example',
     async (name, command) => {
-      const { code, out, err } = await windlass(null, [...command.words, '--help']);
+      const { code, out, err } = await windlass(null, [...command.path, '--help']);
       expect(code).toBe(0);
       expect(err).toBe('');
       expect(command.summary.length).toBeLessThanOrEqual(60);
@@ -51,7 +51,7 @@ describe('help', () => {
     const { code, out, err } = await windlass(null, []);
     expect(code).toBe(3);
     expect(out).toBe('');
-    for (const command of COMMANDS) expect(err).toContain(`  ${command.words.join(' ')}`);
+    for (const command of COMMANDS) expect(err).toContain(`  ${command.path.join(' ')}`);
   });
 
   it.each([['--help'], ['-h'], ['help']])('with %s goes to stdout', async (word) => {
@@ -164,7 +164,7 @@ describe('completion', () => {
   it.each(['bash', 'zsh', 'fish'])('for %s includes every command', async (shell) => {
     const { code, out } = await windlass(null, ['completion', shell]);
     expect(code).toBe(0);
-    for (const command of COMMANDS) for (const word of command.words) expect(out).toMatch(new RegExp(`\\b${word}\\b`));
+    for (const command of COMMANDS) for (const word of command.path) expect(out).toMatch(new RegExp(`\\b${word}\\b`));
   });
 });
 
@@ -172,8 +172,8 @@ describe('explain', () => {
   it('knows every fault, diagnostic, reason and cause', async () => {
     for (const code of [
       ...Object.keys(FAULTS),
-      ...Object.keys(DIAGNOSTICS),
-      ...Object.keys(REASON_WORDS),
+      ...Object.keys(DIAGNOSTIC_DESCRIPTIONS),
+      ...Object.keys(REASON_DESCRIPTIONS),
       'image-moved',
     ])
       expect([code, (await windlass(null, ['explain', code])).code]).toEqual([code, 0]);
@@ -186,11 +186,11 @@ describe('explain', () => {
 
   it('covers every diagnostic code in the source', () => {
     const used = new Set<string>();
-    for (const file of ['core/spec', 'core/render'].flatMap((folder) => filesBelow(join(ROOT, 'src', folder))))
+    for (const file of ['core/spec', 'core/render'].flatMap((folder) => listSourceFiles(join(ROOT, 'src', folder))))
       for (const match of readFileSync(file, 'utf8').matchAll(/code: '([A-Z_]+)'|error\(\s*'([A-Z_]+)'/g))
         used.add(match[1] ?? match[2] ?? '');
     expect(used.size).toBeGreaterThan(20);
-    const unexplained = [...used].filter((code) => !(code in DIAGNOSTICS) && !(code in FAULTS));
+    const unexplained = [...used].filter((code) => !(code in DIAGNOSTIC_DESCRIPTIONS) && !(code in FAULTS));
     expect(unexplained, 'give each a sentence in src/cli/explanations.ts').toEqual([]);
   });
 });

@@ -3,8 +3,8 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/dir-store.ts';
-import { planRestore, restoreDigest } from '../../src/operations/archive/plan-restore.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { computeRestoreDigest, planRestore } from '../../src/operations/archive/plan-restore.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../scenario/restore-world.ts';
 import { RELEASE, readGolden, unpackRelease } from './release.ts';
@@ -32,8 +32,8 @@ afterEach(() => world.sim.dispose());
 it('computes the source, desired and plan digests of release 0.1.0', async () => {
   const { sim } = world;
   // Bind sources are hashed, so the state path must be fixed. Planning writes nothing there.
-  sim.house = { ...sim.house, settings: { ...sim.house.settings, stateDir: '/nonexistent/windlass' } };
-  const { fleet } = await sim.bench.reader.read(sim.source.push(FILES));
+  sim.deps = { ...sim.deps, settings: { ...sim.deps.settings, stateDir: '/nonexistent/windlass' } };
+  const { fleet } = await sim.ctx.reader.read(sim.source.push(FILES));
   const plan = JSON.parse((await windlass(sim, ['plan', '-o', 'json'])).out);
   const digests = {
     source: [...fleet.stacks.values()].map(({ name, sourceDigest }) => [name, sourceDigest]),
@@ -46,12 +46,12 @@ it('computes the source, desired and plan digests of release 0.1.0', async () =>
 it.each(['pin-shop', 'pin-copy'])('computes the digest of release 0.1.0 for a restore as %s', async (target) => {
   const folder = unpackRelease();
   try {
-    const { house } = world.sim;
+    const { deps: house } = world.sim;
     const store = new DirStore({ directory: join(folder, 'state/archives') });
-    const ctx = new Workbench({ ...house, archives: { ...house.archives!, store, check: () => 'key' } });
+    const ctx = new OperationContext({ ...house, archives: { ...house.archives!, store, check: () => 'key' } });
     const { archive } = readGolden('request').output.claimed.request;
     const planned = await world.sim.run(planRestore(ctx, { stack: 'pin-shop', target, archive }, never));
-    expect(planned.kind === 'plan' && restoreDigest(planned.plan)).toBe(PINNED.restore[target]);
+    expect(planned.kind === 'plan' && computeRestoreDigest(planned.plan)).toBe(PINNED.restore[target]);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

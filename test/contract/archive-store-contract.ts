@@ -5,7 +5,7 @@ import { canonicalBytes } from '../../src/core/archive/canonical.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { ArchiveStore } from '../../src/ports/archive.ts';
-import { chunksOf, codeOf, readAll } from '../adapters/archive/store-fixture.ts';
+import { catchFaultCode, chunksOf, readAll } from '../adapters/archive/store-fixture.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '../core/archive/sample.ts';
 
 export const MIB = 1024 * 1024;
@@ -91,7 +91,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
       yield Buffer.from('half');
       throw new Fault('IMAGE_MISSING', 'the source has broken');
     };
-    expect(await codeOf(store.putBlob(failing()))).toBe('IMAGE_MISSING');
+    expect(await catchFaultCode(store.putBlob(failing()))).toBe('IMAGE_MISSING');
     expect(await store.hasBlob(blobOf('half').digest)).toBe(false);
     expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
   });
@@ -104,10 +104,10 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
       controller.abort();
       await new Promise(() => {});
     };
-    expect(await codeOf(store.putBlob(hanging(), controller.signal))).toBe('CANCELLED');
-    expect(await codeOf(store.putBlob(chunksOf('x'), controller.signal))).toBe('CANCELLED');
+    expect(await catchFaultCode(store.putBlob(hanging(), controller.signal))).toBe('CANCELLED');
+    expect(await catchFaultCode(store.putBlob(chunksOf('x'), controller.signal))).toBe('CANCELLED');
     const { digest } = await store.putBlob(chunksOf('y'));
-    expect(await codeOf(readAll(store.readBlob(digest, controller.signal)))).toBe('CANCELLED');
+    expect(await catchFaultCode(readAll(store.readBlob(digest, controller.signal)))).toBe('CANCELLED');
   });
 
   it.each([
@@ -116,7 +116,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     ['fewer bytes', { ...blobOf('words'), sizeBytes: 4 }],
   ])('rejects a blob that was expected to have %s', async (_, expected) => {
     const { store } = await setUp();
-    expect(await codeOf(store.putBlob(chunksOf('wo', 'rds'), undefined, expected))).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(store.putBlob(chunksOf('wo', 'rds'), undefined, expected))).toBe('ARCHIVE_DAMAGED');
     expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
   });
 
@@ -125,23 +125,23 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     const content = randomBytes(2_000_000);
     const { digest } = await store.putBlob(chunksOf(content));
     await spoil('blob', digest, 'changed');
-    expect(await codeOf(readAll(store.readBlob(digest)))).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(readAll(store.readBlob(digest)))).toBe('ARCHIVE_DAMAGED');
     await store.putBlob(chunksOf(content));
     expect((await readAll(store.readBlob(digest))).equals(content), 'storing it again repairs it').toBe(true);
   });
 
   it('reports a missing blob', async () => {
     const { store } = await setUp();
-    expect(await codeOf(readAll(store.readBlob(UNKNOWN_ID)))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(readAll(store.readBlob(UNKNOWN_ID)))).toBe('ARCHIVE_MISSING');
   });
 
   it.each(['abc', '', `${UNKNOWN_ID.slice(1)}F`, '../'.repeat(22).slice(0, 64), `${UNKNOWN_ID}0`])(
     'rejects the invalid ID %j',
     async (id) => {
       const { store } = await setUp();
-      expect(await codeOf(store.manifest(id))).toBe('ARCHIVE_INVALID');
-      expect(await codeOf(store.hasBlob(id))).toBe('ARCHIVE_INVALID');
-      expect(await codeOf(store.remove(id))).toBe('ARCHIVE_INVALID');
+      expect(await catchFaultCode(store.manifest(id))).toBe('ARCHIVE_INVALID');
+      expect(await catchFaultCode(store.hasBlob(id))).toBe('ARCHIVE_INVALID');
+      expect(await catchFaultCode(store.remove(id))).toBe('ARCHIVE_INVALID');
     },
   );
 
@@ -149,7 +149,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     const { store, again } = await setUp();
     const { id, bytes } = encodeManifest(sampleManifest());
     for (const text of SAMPLE_TEXTS) {
-      expect(await codeOf(store.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
+      expect(await catchFaultCode(store.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
       expect(await store.list()).toEqual([]);
       await store.putBlob(chunksOf(text));
     }
@@ -187,12 +187,12 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
 
   it('rejects an invalid, newer or unsigned manifest', async () => {
     const { store } = await setUp();
-    expect(await codeOf(store.putManifest(Buffer.from('{}'), 'signed'))).toBe('ARCHIVE_INVALID');
-    expect(await codeOf(store.putManifest(canonicalBytes({ ...sampleManifest(), version: 4 }), 'signed'))).toBe(
+    expect(await catchFaultCode(store.putManifest(Buffer.from('{}'), 'signed'))).toBe('ARCHIVE_INVALID');
+    expect(await catchFaultCode(store.putManifest(canonicalBytes({ ...sampleManifest(), version: 4 }), 'signed'))).toBe(
       'ARCHIVE_TOO_NEW',
     );
     await putSample(store, { madeAtMs: 1 });
-    expect(await codeOf(store.putManifest(encodeManifest(sampleManifest()).bytes, ''))).toBe('ARCHIVE_INVALID');
+    expect(await catchFaultCode(store.putManifest(encodeManifest(sampleManifest()).bytes, ''))).toBe('ARCHIVE_INVALID');
     expect(await store.list()).toHaveLength(1);
   });
 
@@ -200,7 +200,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     const { store, again, spoil } = await setUp();
     const id = await putSample(store);
     await spoil('manifest', id, 'changed');
-    expect(await codeOf(store.manifest(id))).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(store.manifest(id))).toBe('ARCHIVE_DAMAGED');
     for (const client of [store, again()])
       expect(await client.list()).toMatchObject([{ kind: 'damaged', id, code: 'ARCHIVE_DAMAGED' }]);
     await store.putManifest(encodeManifest(sampleManifest()).bytes, 'signed');
@@ -215,7 +215,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
     expect(await store.remove(first)).toBe(true);
     expect(await store.remove(first)).toBe(false);
-    expect(await codeOf(store.manifest(first))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(store.manifest(first))).toBe('ARCHIVE_MISSING');
     expect(await store.collect([blobOf(own).digest]), 'pinned').toEqual({ blobs: 0, sizeBytes: 0 });
     // The second putSample stored this blob again, but its manifest does not reference it.
     await store.release([blobOf(own).digest]);
@@ -254,7 +254,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     const { digest } = await store.putBlob(chunksOf('unneeded'));
     await store.release([digest]);
     await spoil('manifest', id, 'changed');
-    expect(await codeOf(store.collect())).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(store.collect())).toBe('ARCHIVE_DAMAGED');
     expect(await store.hasBlob(digest)).toBe(true);
   });
 
@@ -271,12 +271,12 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     expect(wrong).toContainEqual({ digest: changed, kind: 'blob', what: 'damaged' });
     expect(wrong).toContainEqual({ digest: gone, kind: 'blob', what: 'missing' });
     await spoil('manifest', id, 'changed');
-    expect(await codeOf(store.verify(id))).toBe('ARCHIVE_DAMAGED');
-    expect(await codeOf(store.verify(UNKNOWN_ID))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(store.verify(id))).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(store.verify(UNKNOWN_ID))).toBe('ARCHIVE_MISSING');
     const stopped = AbortSignal.abort();
     await spoil('manifest', id, 'gone');
     const whole = await putSample(store);
-    expect(await codeOf(store.verify(whole, stopped))).toBe('CANCELLED');
+    expect(await catchFaultCode(store.verify(whole, stopped))).toBe('CANCELLED');
   });
 
   it('accepts a group only if its members exist, and protects them from removal', async () => {
@@ -290,12 +290,12 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
       ]),
     );
     const lacking = encodeGroup(sampleGroup([{ stack: 'sso', archive: UNKNOWN_ID }]));
-    expect(await codeOf(store.putManifest(lacking.bytes, 'signed'))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(store.putManifest(lacking.bytes, 'signed'))).toBe('ARCHIVE_MISSING');
     const swapped = encodeGroup(sampleGroup([{ stack: 'sso', archive: pg }]));
-    expect(await codeOf(store.putManifest(swapped.bytes, 'signed'))).toBe('ARCHIVE_INVALID');
+    expect(await catchFaultCode(store.putManifest(swapped.bytes, 'signed'))).toBe('ARCHIVE_INVALID');
     expect(await store.putManifest(group.bytes, 'signed')).toBe(group.id);
     expect((await store.list()).map((archive) => archive.kind).sort()).toEqual(['archive', 'archive', 'group']);
-    expect(await codeOf(store.remove(pg))).toBe('ARCHIVE_IN_USE');
+    expect(await catchFaultCode(store.remove(pg))).toBe('ARCHIVE_IN_USE');
     expect(await store.verify(group.id)).toMatchObject({ blobs: 4, wrong: [] });
     await spoil('manifest', pg, 'gone');
     expect((await store.verify(group.id)).wrong).toEqual([{ digest: pg, kind: 'manifest', what: 'missing' }]);

@@ -9,7 +9,7 @@ import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
 import { SftpObjects } from '../../src/adapters/archive/sftp-objects.ts';
 import { S3Double } from '../adapters/archive/s3-double.ts';
 import { SftpDouble } from '../adapters/archive/sftp-double.ts';
-import { s3PlaceOf, sftpPlaceOf } from '../adapters/archive/store-fixture.ts';
+import { createS3Config, createSftpConfig } from '../adapters/archive/store-fixture.ts';
 import { type Harness, pathOf, testArchiveStore } from './archive-store-contract.ts';
 
 async function corruptFile(path: string, how: 'gone' | 'changed'): Promise<void> {
@@ -56,8 +56,8 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
     const double = await S3Double.start();
     const opened: RemoteStore[] = [];
     const open = () => {
-      const place = s3PlaceOf(double, { prefix: 'fleet/archives' });
-      const objects = new S3Objects({ place, partBytes: 256 * 1024, copyPartBytes: 1024 * 1024 });
+      const place = createS3Config(double, { prefix: 'fleet/archives' });
+      const objects = new S3Objects({ config: place, partBytes: 256 * 1024, copyPartBytes: 1024 * 1024 });
       const store = new RemoteStore({ objects });
       opened.push(store);
       return store;
@@ -83,8 +83,8 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
     const double = await SftpDouble.start();
     const opened: RemoteStore[] = [];
     const open = () => {
-      const place = sftpPlaceOf(double, { path: '/volume/archives' });
-      const store = new RemoteStore({ objects: new SftpObjects({ place }) });
+      const place = createSftpConfig(double, { path: '/volume/archives' });
+      const store = new RemoteStore({ objects: new SftpObjects({ config: place }) });
       opened.push(store);
       return store;
     };

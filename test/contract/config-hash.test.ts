@@ -5,7 +5,7 @@ import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { hashesOf } from '../../src/core/render/config-hash.ts';
+import { hashProject } from '../../src/core/render/config-hash.ts';
 
 const program = ['/usr/local/lib', '/usr/local/libexec', '/usr/lib', '/usr/libexec']
   .map((folder) => `${folder}/docker/cli-plugins/docker-compose`)
@@ -38,7 +38,7 @@ function compare(file: string): void {
       .map((line) => line.split(' ')),
   );
   const ours = Object.fromEntries(
-    [...hashesOf(config(file, '--format', 'json')).services].map(([name, { hash }]) => [name, hash]),
+    [...hashProject(config(file, '--format', 'json')).services].map(([name, { hash }]) => [name, hash]),
   );
   expect(ours).toEqual(theirs);
 }

@@ -9,12 +9,12 @@ import { evaluateEnvFile, withoutUnset } from '../../src/core/render/interpolati
 import { maskModel } from '../../src/operations/mask-model.ts';
 import { InvalidStack } from '../../src/operations/resolve/invalid-stack.ts';
 import type { Resolved } from '../../src/operations/resolve.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 type Files = Record<string, string>;
 
 const LFS = `version https://git-lfs.github.com/spec/v1\noid sha256:${'a'.repeat(64)}\nsize 8\n`;
-let sim: SimHouse;
+let sim: SimEnvironment;
 let overlay: string;
 
 const app = (fields: string, rest = ''): Files => ({
@@ -40,14 +40,14 @@ function restart(): void {
     host: { url: `unix://${sim.dir}/no-engine.sock`, certificates: null },
     limits: { resolveMs: 60_000, upMs: 1, buildMs: 1, modelBytes: 2 ** 20 },
   });
-  vi.spyOn(sim.house.runtime, 'resolve').mockImplementation(compose.resolve);
+  vi.spyOn(sim.deps.engine, 'resolve').mockImplementation(compose.resolve);
 }
 
 async function resolve(): Promise<Resolved> {
-  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+  const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
   const stack = snapshot.fleet.stacks.get('shop');
   if (!stack) throw new InvalidStack(snapshot.fleet.broken.get('shop') ?? []);
-  return sim.bench.resolver.resolve(stack, snapshot);
+  return sim.ctx.resolver.resolve(stack, snapshot);
 }
 
 /** The codes of the errors, or else of the warnings with a `?` in front. */
@@ -64,7 +64,7 @@ const environmentOf = async (service = 'app'): Promise<Files> =>
   JSON.parse((await (await resolve()).model()).text).services[service].environment;
 
 beforeEach(() => {
-  sim = new SimHouse();
+  sim = new SimEnvironment();
   overlay = join(sim.dir, 'checkout');
   writeHost({ 'README.md': '' });
   restart();
@@ -233,9 +233,9 @@ describe('host env files', () => {
     const path = join(overlay, 'a.env');
     let before = (await resolve()).desired.services;
     for (const change of [() => writeFileSync(path, 'A=1'), () => writeFileSync(path, 'A=22'), () => rmSync(path)]) {
-      expect(await sim.bench.resolver.hostWatch.takeChanged()).toEqual([]);
+      expect(await sim.ctx.resolver.hostWatch.takeChanged()).toEqual([]);
       change();
-      expect(await sim.bench.resolver.hostWatch.takeChanged()).toEqual(['shop']);
+      expect(await sim.ctx.resolver.hostWatch.takeChanged()).toEqual(['shop']);
       const after = (await resolve()).desired.services;
       expect(after.filter(({ hash }, index) => hash !== before[index]?.hash)).toMatchObject([{ name: 'app' }]);
       before = after;
@@ -258,7 +258,7 @@ describe('host env files', () => {
     sim.source.push(app('env_file: .env, command: "run --with=$A $B"'));
     writeHost({ 'shop/.env': "A=zq7-first\nB=zqword\nC='zq7$third'\nD=x$zq7tail\nPORT=5432\nDB=postgres\nON=true" });
     const resolved = await resolve();
-    const rendered = maskModel(await resolved.shown(), resolved.desired, sim.house.redact);
+    const rendered = maskModel(await resolved.modelText(), resolved.desired, sim.deps.redact);
     expect(rendered).toMatchObject({
       services: { app: { environment: { PORT: '5432', DB: 'postgres', ON: 'true' } } },
     });
@@ -268,8 +268,8 @@ describe('host env files', () => {
     expect(JSON.stringify([rendered, resolved, stored]).match(/zq(?:7-first|word|7\$+third|7tail)/)).toBeNull();
     restart();
     await resolve();
-    expect(sim.house.runtime.resolve).not.toHaveBeenCalled();
-    expect(sim.house.redact('zq7-first postgres 5432')).toBe('[redacted] postgres 5432');
+    expect(sim.deps.engine.resolve).not.toHaveBeenCalled();
+    expect(sim.deps.redact('zq7-first postgres 5432')).toBe('[redacted] postgres 5432');
   });
 
   it.each(['A="zq7-open', 'zq7/stray line', 'A=${zq7-', 'A=zq7-no-port'])(

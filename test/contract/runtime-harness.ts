@@ -5,17 +5,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RealClock } from '../../src/adapters/clock/real-clock.ts';
 import { type ApiClient, openApiClient } from '../../src/adapters/compose/api-client.ts';
-import { findHost } from '../../src/adapters/compose/host.ts';
-import { openRuntime } from '../../src/adapters/compose/runtime.ts';
+import { resolveEngineHost } from '../../src/adapters/compose/host.ts';
+import { openDockerEngine } from '../../src/adapters/compose/runtime.ts';
 import { run } from '../../src/adapters/process/run.ts';
-import { openSimRuntime } from '../../src/adapters/sim/runtime.ts';
+import { openSimContainerEngine } from '../../src/adapters/sim/runtime.ts';
 import { SimWorld } from '../../src/adapters/sim/world.ts';
-import type { Runtime } from '../../src/ports/runtime.ts';
+import type { ContainerEngine } from '../../src/ports/runtime.ts';
 
 export const testLabel = { 'dev.windlass.test': '1' };
 
 /** Manual changes that bypass Windlass. Containers are identified by ID. */
-export interface Person {
+export interface Operator {
   kill(id: string): Promise<void>;
   stop(id: string): Promise<void>;
   pause(id: string): Promise<void>;
@@ -25,18 +25,18 @@ export interface Person {
   connect(id: string, network: string): Promise<void>;
   /** Sets a memory limit of 128 MiB and the restart policy. */
   update(id: string, restart: string): Promise<void>;
-  makeNetwork(name: string): Promise<void>;
+  createNetwork(name: string): Promise<void>;
   /** Starts a container with these labels and returns its ID. */
-  makeContainer(name: string, labels: Readonly<Record<string, string>>): Promise<string>;
+  createContainer(name: string, labels: Readonly<Record<string, string>>): Promise<string>;
   volumeOwner(volume: string, id: string, path: string): Promise<string>;
 }
 
 export interface World {
   readonly name: string;
-  readonly runtime: Runtime;
-  readonly person: Person;
+  readonly runtime: ContainerEngine;
+  readonly operator: Operator;
   /** Returns an adapter whose engine is unreachable. */
-  lost(): Runtime;
+  openUnreachable(): ContainerEngine;
   /** A fresh project name and its folder. */
   project(): { readonly project: string; readonly directory: string };
   close(): Promise<void>;
@@ -61,7 +61,7 @@ function projects() {
 export function simWorld(): World {
   const clock = new RealClock();
   const world = new SimWorld({ clock, seed: 'contract' });
-  const runtime = openSimRuntime(world);
+  const runtime = openSimContainerEngine(world);
   const { make, remove } = projects();
   const none = {
     memoryBytes: 0,
@@ -75,7 +75,7 @@ export function simWorld(): World {
   return {
     name: 'simulated world',
     runtime,
-    person: {
+    operator: {
       kill: async (id) => world.kill(id),
       stop: async (id) => world.stop(id),
       pause: async (id) => world.pause(id),
@@ -84,17 +84,18 @@ export function simWorld(): World {
       disconnect: async (id, network) => world.disconnect(id, network),
       connect: async (id, network) => world.connect(id, network),
       update: async (id, restart) => world.update(id, { ...none, memoryBytes: 128 * 2 ** 20, restart }),
-      makeNetwork: async (name) => void world.engine.addNetwork({ name, internal: false, labels: testLabel }),
-      makeContainer: async (name, labels) => world.addForeign(name, { labels: { ...labels, ...testLabel } }),
+      createNetwork: async (name) => void world.engine.addNetwork({ name, internal: false, labels: testLabel }),
+      createContainer: async (name, labels) =>
+        world.addExternalContainer(name, { labels: { ...labels, ...testLabel } }),
       volumeOwner: async (volume) => {
         const owner = world.engine.volumes.get(volume)?.owner;
         return `${owner?.uid} ${owner?.gid} ${Number.parseInt(owner?.mode ?? '0', 8).toString(8)}`;
       },
     },
-    lost() {
+    openUnreachable() {
       const other = new SimWorld({ clock, seed: 'lost' });
       other.setReachable(false);
-      return openSimRuntime(other);
+      return openSimContainerEngine(other);
     },
     project: make,
     async close() {
@@ -106,21 +107,21 @@ export function simWorld(): World {
 
 export function realWorld(): World {
   const clock = new RealClock();
-  const runtime = openRuntime({ run, clock });
-  const client: ApiClient = openApiClient(findHost(process.env), {
+  const runtime = openDockerEngine({ run, clock });
+  const client: ApiClient = openApiClient(resolveEngineHost(process.env), {
     deadlineMs: 30_000,
     maxBytes: 16 * 2 ** 20,
     maxSockets: 4,
   });
   const { names, make, remove } = projects();
-  const opened: Runtime[] = [];
+  const opened: ContainerEngine[] = [];
   const post = async (path: string, query: Record<string, string> = {}, body?: unknown) => {
     await client.send({ method: 'POST', path, query, body });
   };
   return {
     name: 'real engine',
     runtime,
-    person: {
+    operator: {
       kill: (id) => post(`/containers/${id}/kill`),
       stop: (id) => post(`/containers/${id}/stop`),
       pause: (id) => post(`/containers/${id}/pause`),
@@ -135,8 +136,8 @@ export function realWorld(): World {
           {},
           { Memory: 128 * 2 ** 20, MemorySwap: 256 * 2 ** 20, RestartPolicy: { Name: restart } },
         ),
-      makeNetwork: (name) => post('/networks/create', {}, { Name: name, Labels: testLabel }),
-      async makeContainer(name, labels) {
+      createNetwork: (name) => post('/networks/create', {}, { Name: name, Labels: testLabel }),
+      async createContainer(name, labels) {
         const { Id } = await client.json<{ Id: string }>({
           method: 'POST',
           path: '/containers/create',
@@ -164,8 +165,8 @@ export function realWorld(): World {
         return output;
       },
     },
-    lost() {
-      const other = openRuntime({ run, clock, host: 'unix:///nonexistent/windlass-test.sock' });
+    openUnreachable() {
+      const other = openDockerEngine({ run, clock, host: 'unix:///nonexistent/windlass-test.sock' });
       opened.push(other);
       return other;
     },

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
-import { hashesOf, hashWithIds } from '../../src/core/render/config-hash.ts';
+import { hashProject, hashWithIds } from '../../src/core/render/config-hash.ts';
 import type { EngineEvent, ObservedContainer } from '../../src/core/state/observed.ts';
 import type { LogLine, ResolveInput } from '../../src/ports/runtime.ts';
 import { freePort } from '../servers.ts';
@@ -171,7 +171,7 @@ describe.each([
         },
       );
       const model = await up(target, text);
-      const hashes = hashesOf(model);
+      const hashes = hashProject(model);
       const observed = await eventually(
         () => world.runtime.observe({ inspect: [target.project] }),
         (seen) =>
@@ -260,7 +260,7 @@ describe.each([
 
     test('a container that Compose did not create is observed too', async () => {
       const { project } = world.project();
-      const id = await world.person.makeContainer(`${project}-foreign`, {});
+      const id = await world.operator.createContainer(`${project}-foreign`, {});
       const observed = await world.runtime.observe({ inspect: 'known' });
       expect(observed.containers.find((container) => container.id === id)).toMatchObject({
         name: `${project}-foreign`,
@@ -274,7 +274,7 @@ describe.each([
     });
 
     test('an unreachable engine throws instead of returning empty results', async () => {
-      const lost = world.lost();
+      const lost = world.openUnreachable();
       expect((await catchFault(lost.observe({ inspect: 'all' }))).code).toBe('ENGINE_UNREACHABLE');
       expect((await catchFault(lost.start('x', signal()))).code).toBe('ENGINE_UNREACHABLE');
       expect((await catchFault(lost.down('wlt-none', signal()))).code).toBe('ENGINE_UNREACHABLE');
@@ -345,7 +345,7 @@ describe.each([
         text: file({ a: service({ environment: { A: 'a$$b<' }, ports: ['80'] }) }),
       });
       const again = await resolve({ ...target, text });
-      expect(hashesOf(again).services.get('a')?.hash).toBe(hashesOf(text).services.get('a')?.hash);
+      expect(hashProject(again).services.get('a')?.hash).toBe(hashProject(text).services.get('a')?.hash);
     });
 
     test.each([
@@ -400,7 +400,7 @@ describe.each([
         () => getContainer(target.project, 'job'),
         (job) => job.state === 'exited',
       );
-      await world.person.stop((await getContainer(target.project, 'stays')).id);
+      await world.operator.stop((await getContainer(target.project, 'stays')).id);
       const before = await containers(target.project, 'all');
       await up(target, text, { services: ['web'], force: true });
       const after = await containers(target.project, 'all');
@@ -492,7 +492,7 @@ describe.each([
 
     test('a manually created network of the same name is a conflict', async () => {
       const target = world.project();
-      await world.person.makeNetwork(`${target.project}_default`);
+      await world.operator.createNetwork(`${target.project}_default`);
       expect(await catchFault(up(target, file({ a: service() })))).toMatchObject({
         code: 'NETWORK_CONFLICT',
         data: { network: `${target.project}_default` },
@@ -513,7 +513,7 @@ describe.each([
       });
       const { volumes } = await world.runtime.observe({ inspect: 'known' });
       expect(volumes.find((volume) => volume.name === `${target.project}_data`)?.configHash).toBe(
-        hashesOf(model).volumes.get('data'),
+        hashProject(model).volumes.get('data'),
       );
     });
 
@@ -533,7 +533,7 @@ describe.each([
       await world.runtime.chownVolume(`${target.project}_data`, { mode: '2750', uid: 26, gid: 27 }, busybox, signal());
       await up(target, text);
       const a = await getContainer(target.project, 'a');
-      expect(await world.person.volumeOwner(`${target.project}_data`, a.id, '/data')).toBe('26 27 2750');
+      expect(await world.operator.volumeOwner(`${target.project}_data`, a.id, '/data')).toBe('26 27 2750');
       expect(
         (await world.runtime.observe({ inspect: 'known' })).containers.filter(
           (container) => container.labels['dev.windlass.helper'],
@@ -581,8 +581,8 @@ describe.each([
       ]);
       expect(all.find((container) => container.id === id)?.detail?.startedAt).toMatch(/^20/);
       const { seen, stop } = await listen();
-      await world.person.rename(id, `${name}-other`);
-      await world.person.kill(id);
+      await world.operator.rename(id, `${name}-other`);
+      await world.operator.kill(id);
       const containerEvents = await eventually(
         () => seen.filter((event) => event.id === id),
         (events) => events.some(({ action }) => action === 'die'),
@@ -624,7 +624,7 @@ describe.each([
     test('down removes networks and containers, including those that Compose ignores, and keeps volumes', async () => {
       const target = world.project();
       await up(target, file({ a: service({ volumes: ['data:/data'] }) }, { volumes: { data: { labels: testLabel } } }));
-      await world.person.makeContainer(`${target.project}-unseen`, {
+      await world.operator.createContainer(`${target.project}-unseen`, {
         'com.docker.compose.project': target.project,
         'com.docker.compose.service': 'z',
       });
@@ -683,7 +683,7 @@ describe.each([
       const { id } = await getContainer(target.project, 'a');
       // A stop right after an operation by Windlass would be attributed to that operation.
       await new Promise((resolve) => setTimeout(resolve, 600));
-      await world.person.stop(id);
+      await world.operator.stop(id);
       const stopped = await eventually(
         () => getContainer(target.project, 'a'),
         (a) => a.state === 'exited' && a.stoppedByHand,
@@ -708,7 +708,7 @@ describe.each([
     test('a killed container is seen with its exit code, in an event of its project', async () => {
       const { seen, stop } = await listen();
       const { id } = await getContainer(target.project, 'a');
-      await world.person.kill(id);
+      await world.operator.kill(id);
       await eventually(() => seen.some((event) => event.id === id && event.action === 'die'), Boolean);
       expect(seen[0]).toMatchObject({ project: '', action: 'connected' });
       expect(seen.find((event) => event.id === id && event.action === 'die')).toMatchObject({
@@ -730,7 +730,7 @@ describe.each([
 
     test('a paused container makes up fail and is unpaused', async () => {
       const { id } = await getContainer(target.project, 'a');
-      await world.person.pause(id);
+      await world.operator.pause(id);
       expect((await getContainer(target.project, 'a')).state).toBe('paused');
       expect(await catchFault(up(target, text))).toMatchObject({ code: 'ENGINE_REFUSED', data: { reason: 'paused' } });
       await world.runtime.unpause(id, signal());
@@ -739,7 +739,7 @@ describe.each([
 
     test('a renamed container is seen, missed by up, and renamed back', async () => {
       const { id, name } = await getContainer(target.project, 'a');
-      await world.person.rename(id, `${target.project}-elsewhere`);
+      await world.operator.rename(id, `${target.project}-elsewhere`);
       await up(target, text);
       expect(await getContainer(target.project, 'a')).toMatchObject({ id, name: `${target.project}-elsewhere` });
       await world.runtime.rename(id, name, signal());
@@ -748,9 +748,9 @@ describe.each([
 
     test('a disconnected container is seen and connected again with its aliases', async () => {
       const { id } = await getContainer(target.project, 'a');
-      await world.person.disconnect(id, network());
+      await world.operator.disconnect(id, network());
       expect((await getContainer(target.project, 'a')).networks).toEqual([]);
-      await world.person.connect(id, network());
+      await world.operator.connect(id, network());
       expect((await getContainer(target.project, 'a', 'all')).detail?.aliases[network()]).not.toContain('other');
       await world.runtime.disconnect(id, network(), signal());
       await world.runtime.connect(id, network(), ['a', 'other'], signal());
@@ -763,7 +763,7 @@ describe.each([
       const { id, detail } = await getContainer(target.project, 'a', 'all');
       const wanted = detail!.resources;
       expect(wanted).toMatchObject({ memoryBytes: 64 * 2 ** 20, restart: 'no' });
-      await world.person.update(id, 'always');
+      await world.operator.update(id, 'always');
       expect((await getContainer(target.project, 'a', 'all')).detail?.resources).toMatchObject({
         memoryBytes: 128 * 2 ** 20,
         restart: 'always',
@@ -782,7 +782,7 @@ describe.each([
       const { seen, stop } = await listen();
       await getContainer(target.project, 'a', 'all');
       expect((await getContainer(target.project, 'a')).detail).not.toBeNull();
-      await world.person.update(id, 'always');
+      await world.operator.update(id, 'always');
       await eventually(
         () => seen.some((event) => event.project === target.project && event.action === 'update'),
         Boolean,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'vitest';
 import { openVault } from '../../src/adapters/vault/embedded.ts';
-import { identityFile } from '../../src/adapters/vault/identity.ts';
+import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { clock, redactor, testVault } from './vault-contract.ts';
 
 describe('the embedded vault', () => {
@@ -13,7 +13,7 @@ describe('the embedded vault', () => {
     const opened: { close(): void }[] = [];
     return {
       open() {
-        const vault = openVault({ directory, clock, redactor, identity: identityFile({ directory, redactor }) });
+        const vault = openVault({ directory, clock, redactor, identity: openAgeIdentity({ directory, redactor }) });
         opened.push(vault);
         return vault;
       },

@@ -3,13 +3,13 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { leaseName } from '../../src/operations/leases.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { Surface } from '../../src/surface.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { App } from '../../src/surface.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -24,7 +24,7 @@ afterEach(async () => {
 });
 
 /** Advances the simulated clock, which pauses during real file I/O. */
-async function advance(sim: SimHouse, ms: number): Promise<void> {
+async function advance(sim: SimEnvironment, ms: number): Promise<void> {
   for (let remainingMs = ms; remainingMs > 0; remainingMs -= 10_000) {
     await sim.clock.advance(Math.min(10_000, remainingMs));
     for (let quiet = 0; quiet < 3; quiet++) {
@@ -35,7 +35,7 @@ async function advance(sim: SimHouse, ms: number): Promise<void> {
 }
 
 async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/stack.yaml': stack(HOURLY) }) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   cleanups.push(async () => sim.dispose());
   const archives = new SimArchives(sim);
   for (const name of ['shop', 'blog']) archives.volumes.set(`${name}_data`, { file: `of ${name}` });
@@ -43,7 +43,7 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
   const log: string[] = [];
   const start = async (): Promise<Controller> => {
     const controller = new Controller({
-      house: sim.house,
+      deps: sim.deps,
       pollMs: HOUR,
       intervalMs: HOUR,
       log: (line) => void log.push(line),
@@ -56,11 +56,11 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
   // After this, the stack is deployed and it is a few minutes past the hour.
   await advance(sim, 5 * MINUTE);
   const archiveHours = async (name = 'shop'): Promise<readonly number[]> =>
-    (await new Archives(sim.house).list(name))
+    (await new ArchiveCatalog(sim.deps).list(name))
       .map(({ listed }) => (listed.kind === 'archive' ? Math.floor((listed.madeAtMs / HOUR) % 24) : -1))
       .reverse();
   const backups = (name = 'shop') =>
-    sim.house.store
+    sim.deps.store
       .runs({ stack: name, limit: 100 })
       .filter((run) => run.operation === 'backup')
       .reverse();
@@ -108,7 +108,7 @@ describe('a schedule', () => {
   it('is satisfied by a manual backup after the scheduled time, but not before it', async () => {
     const { sim, start, controller, backups } = await setUp();
     await advance(sim, 40 * MINUTE);
-    const backUpManually = () => sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal }));
+    const backUpManually = () => sim.run(backup(sim.ctx, 'shop', { signal: new AbortController().signal }));
     await backUpManually();
     await advance(sim, 25 * MINUTE);
     expect(backups().map((run) => run.trigger)).toEqual(['cli', 'schedule']);
@@ -141,7 +141,7 @@ describe('a schedule', () => {
   it('waits while another process holds the lease', async () => {
     const { sim, archiveHours, backups, log } = await setUp();
     await advance(sim, 50 * MINUTE);
-    const { store, clock } = sim.house;
+    const { store, clock } = sim.deps;
     store.acquire(leaseName('shop'), 'somebody', 20 * MINUTE, clock.nowMs());
     await advance(sim, 15 * MINUTE);
     expect(await archiveHours()).toEqual([]);
@@ -167,10 +167,10 @@ describe('a scheduled backup that fails', () => {
       expect(pause).toBeLessThanOrEqual(1.2 * 2 ** index + 1.5);
     }
     expect(await archiveHours()).toEqual([1, 2]);
-    const events = () => sim.house.store.events({ stack: 'shop' }).filter((event) => event.reason === 'BackupFailed');
+    const events = () => sim.deps.store.events({ stack: 'shop' }).filter((event) => event.reason === 'BackupFailed');
     expect(events()).toMatchObject([{ level: 'error', message: 'file: permission denied' }]);
-    const app = new Surface(sim.house);
-    const status = await app.statusOf('shop');
+    const app = new App(sim.deps);
+    const status = await app.getStackStatus('shop');
     expect(status.backup).toMatchObject({
       schedule: '0 * * * *',
       failing: { failures: failed.length, code: 'PAYLOAD_FAILED' },
@@ -183,7 +183,7 @@ describe('a scheduled backup that fails', () => {
     archives.broken.clear();
     await advance(sim, HOUR);
     expect((await archiveHours()).length).toBe(2);
-    expect((await app.statusOf('shop')).backup?.failing).toBeNull();
+    expect((await app.getStackStatus('shop')).backup?.failing).toBeNull();
     expect(events()).toHaveLength(1);
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['running']);
   });
@@ -238,14 +238,14 @@ it.each(['a request', 'another process'])(
       await sim.clock.sleep(25_000);
       isReading = false;
     };
-    const { house: deps } = sim;
+    const { deps } = sim;
     // Leases are attributed to a process by their store object.
     const otherProcess = {
       ...deps,
       store: Object.create(deps.store),
       settings: { ...deps.settings, owner: 'another' },
     };
-    const ctx = initiator === 'a request' ? sim.bench : new Workbench(otherProcess);
+    const ctx = initiator === 'a request' ? sim.ctx : new OperationContext(otherProcess);
     const pendingBackup = backup(ctx, 'shop', { signal: new AbortController().signal });
     while (!isReading) await advance(sim, 1);
     await advance(sim, 20_000);
@@ -256,7 +256,7 @@ it.each(['a request', 'another process'])(
     await advance(sim, 15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);
     expect(sim.world.container('shop-web-1').state).toBe('running');
-    const { conditions } = new Surface(deps).status().find(({ name }) => name === 'shop')!;
+    const { conditions } = new App(deps).status().find(({ name }) => name === 'shop')!;
     expect(conditions.find(({ type }) => type === 'Ready')?.status).toBe('True');
     expect(conditions.find(({ type }) => type === 'Reconciling')?.status).toBe('False');
     expect(log.filter(isDeployOrDrift)).toEqual([]);

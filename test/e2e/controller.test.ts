@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PROGRAM } from '../program.ts';
-import { containersOf, docker, Fleet, inspect, type Running, until } from './fleet.ts';
+import { containersOf, docker, Fleet, inspect, type RunningController, until } from './fleet.ts';
 
 const service = (image: string, more = '') => `    image: ${image}
     command: sleep 2147483647
@@ -39,7 +39,7 @@ describe('the controller', () => {
   const D = 'wlt-ctl-d';
   const DRIFTING = ['stopped', 'paused', 'renamed', 'disconnected'].map((how) => `wlt-ctl-${how}`);
   let fleet: Fleet;
-  let controller: Running;
+  let controller: RunningController;
   const ready = async (stack: string, ...more: string[]) => {
     const waited = await fleet.windlass('wait', stack, '--revision', 'head', '--timeout', '60s', ...more);
     expect(waited.code, waited.out + waited.err).toBe(0);

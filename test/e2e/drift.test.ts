@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Change } from '../../src/core/diff/change.ts';
 import { containersOf, docker, Fleet, inspect } from './fleet.ts';
-import { repairs } from './repairs.ts';
+import { expectRepaired } from './repairs.ts';
 
 const P = 'wlt-drift';
 const compose = `
@@ -51,7 +51,7 @@ describe('drift on the real engine', () => {
   ): Promise<void> {
     const readOneShotStart = () => inspect(`${P}-once-1`).State.StartedAt;
     const ran = readOneShotStart();
-    await repairs(fleet, P, act, [change], recreated);
+    await expectRepaired(fleet, P, act, [change], recreated);
     // A repair must not rerun the one-shot service.
     if (!recreated.includes(`${P}-once-1`)) expect(readOneShotStart()).toBe(ran);
   }

@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { PROGRAM } from '../program.ts';
 
-export interface Ran {
+export interface CommandOutput {
   readonly code: number;
   readonly out: string;
   readonly err: string;
 }
 
-export interface Running {
+export interface RunningController {
   readonly pid: number;
   readonly lines: readonly string[];
   /** Resolves with the first past or future line that matches. */
@@ -57,7 +57,7 @@ export class Fleet {
   readonly clone: string;
   readonly state: string;
   readonly #projects = new Set<string>();
-  readonly #running: Running[] = [];
+  readonly #running: RunningController[] = [];
 
   constructor() {
     this.dir = mkdtempSync(join(tmpdir(), 'wlt-'));
@@ -125,7 +125,7 @@ export class Fleet {
     return [PROGRAM, ...args, '--source', this.bare, '--state', this.state, '--settle', '1s'];
   }
 
-  windlass(...args: string[]): Promise<Ran> {
+  windlass(...args: string[]): Promise<CommandOutput> {
     return new Promise((done) => {
       execFile(
         process.execPath,
@@ -153,7 +153,7 @@ export class Fleet {
   }
 
   /** Starts `windlass run` in the background. */
-  start(...args: string[]): Running {
+  start(...args: string[]): RunningController {
     const child = spawn(process.execPath, this.#args(['run', ...args]), {
       cwd: this.dir,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -170,7 +170,7 @@ export class Fleet {
     child.stdout.on('data', onData);
     child.stderr.on('data', onData);
     const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
-    const running: Running = {
+    const running: RunningController = {
       pid: child.pid ?? -1,
       lines,
       line: (pattern, timeoutMs = 60_000) =>

@@ -23,7 +23,7 @@ export async function expectPlanned(
 /**
  * After `act`, the plan has the expected changes, one apply repairs them, and only the `recreated` containers are new.
  */
-export async function repairs(
+export async function expectRepaired(
   fleet: Fleet,
   project: string,
   act: () => void,

@@ -5,9 +5,9 @@ import { planRecover, type RecoverPlan } from '../../src/operations/archive/plan
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { recover } from '../../src/operations/archive/recover.ts';
 import { restore, resumeRestore } from '../../src/operations/archive/restore.ts';
-import { restoreRecord } from '../../src/operations/archive/restore-record.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { openHouse } from '../../src/wire.ts';
+import { getRestoreRecord } from '../../src/operations/archive/restore-record.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { openDependencies } from '../../src/wire.ts';
 
 const [stateDir = '', url = '', stack = '', target = '', archive = '', id = '', killAt = 'Infinity'] =
   process.argv.slice(2);
@@ -31,17 +31,17 @@ const withKillPoint = <T extends object>(inner: T): T =>
     },
   });
 
-const deps = await openHouse({
+const deps = await openDependencies({
   stateDir,
   source: { name: 'main', url, ref: 'main' },
   settleMs: 100,
   settleSamples: 2,
 });
-const { store, runtime, payloads, vault, files } = deps;
-const ctx = new Workbench({
+const { store, engine: runtime, payloads, vault, files } = deps;
+const ctx = new OperationContext({
   ...deps,
   store: withKillPoint(store),
-  runtime: withKillPoint(runtime),
+  engine: withKillPoint(runtime),
   files: withKillPoint(files),
   payloads: payloads && withKillPoint(payloads),
   vault: vault && withKillPoint(vault),
@@ -61,7 +61,7 @@ try {
     }
     calls = 0;
     await recover(ctx, plan, { signal, backup, id });
-  } else if (restoreRecord(deps, id)) await resumeRestore(ctx, id, { signal, backup });
+  } else if (getRestoreRecord(deps, id)) await resumeRestore(ctx, id, { signal, backup });
   else {
     const result = await planRestore(ctx, { stack, archive, safety: 'none' }, signal);
     if (result.kind === 'wait') throw new Error(result.why);

@@ -13,8 +13,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openHouse } from '../../src/wire.ts';
-import { People } from '../cli/trust-people.ts';
+import { openDependencies } from '../../src/wire.ts';
+import { SigningFixture } from '../cli/trust-people.ts';
 import { PROGRAM } from '../program.ts';
 import { containersOf, docker, inspect, sleep, until } from './fleet.ts';
 
@@ -46,7 +46,7 @@ volumes:
 };
 
 type StackFields = Record<string, string>;
-const people = new People();
+const people = new SigningFixture();
 const bare = people.file('fleet.git');
 let anchor = '';
 let machine = '';
@@ -157,7 +157,7 @@ async function collectState(as: (name: string) => string): Promise<StackFields> 
   const put = (field: string, value: unknown): void => {
     side[plain(field)] = plain(typeof value === 'string' ? value : JSON.stringify(value));
   };
-  const deps = await openHouse({ stateDir: machine, source: { name: 'main', url: bare, ref: 'main' } });
+  const deps = await openDependencies({ stateDir: machine, source: { name: 'main', url: bare, ref: 'main' } });
   for (const name of FIRST) {
     const stack = as(name);
     for (const container of Object.keys(containersOf(stack))) {
@@ -248,10 +248,10 @@ function report(title: string, left: StackFields, right: StackFields): readonly 
 /** Creates a request on a branch, has two others approve it, and merges it. */
 async function submitRequest(id: string, ...args: string[]): Promise<void> {
   people.git('switch', '-q', '-c', `pr-${id}`);
-  const result = await people.say('anna', 'request', ...args, '--reason', 'the host burned down', '--id', id);
+  const result = await people.runAs('anna', 'request', ...args, '--reason', 'the host burned down', '--id', id);
   expect([result.code, result.err]).toEqual([0, expect.any(String)]);
   for (const name of ['bert', 'cleo'] as const) {
-    const approved = await people.say(name, 'approve', id);
+    const approved = await people.runAs(name, 'approve', id);
     expect([approved.code, approved.err]).toEqual([0, expect.any(String)]);
   }
   people.git('switch', '-q', 'main');
@@ -278,7 +278,7 @@ beforeAll(async () => {
   people.git('remote', 'add', 'origin', bare);
   for (const [path, text] of Object.entries(FILES)) people.commitFile(path, text);
   const admins = ['anna', 'bert', 'cleo'].flatMap((admin) => ['--admin', `${admin}=${people.file(`${admin}.pub`)}`]);
-  people.be('anna');
+  people.signAs('anna');
   const result = await people.windlass(['trust', 'init', ...admins, '--threshold', '2']);
   expect([result.code, result.err]).toEqual([0, expect.any(String)]);
   anchor = result.out;

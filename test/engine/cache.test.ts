@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { PlanCache, planKey } from '../../src/engine/cache.ts';
-import { errorOf, gate, planOf, settle, step } from './fixture.ts';
+import { catchRejection, createSinglePhasePlan, gate, settle, step } from './fixture.ts';
 
 const hosts = planKey<string>('host');
 const exists = planKey<boolean>('exists');
@@ -62,7 +62,7 @@ describe('the plan cache', () => {
   test('keeps neither a failed load nor the value it was to replace', async () => {
     const cache = new PlanCache();
     cache.set(hosts, 'old');
-    await errorOf(
+    await catchRejection(
       cache.read(hosts, { fresh: true }, () => {
         throw new Error('down');
       }),
@@ -86,7 +86,7 @@ describe('the plan cache', () => {
 
   test('is shared by probe and execute, so a value is loaded once', async () => {
     let looks = 0;
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', [], {
         check: (ctx) =>
           ctx.cache.read(exists.at('a'), ctx, () => {
@@ -129,7 +129,7 @@ describe('a registered resource', () => {
 
   test.each(['ok', 'error'] as const)('is closed at the end of a run that ends with %s', async (how) => {
     const closed: string[] = [];
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', [], {
         execute(ctx) {
           ctx.cache.registerCloser(() => closed.push('closed'));
@@ -144,7 +144,7 @@ describe('a registered resource', () => {
 
   test('that fails to close fails a successful run but does not hide an earlier error', async () => {
     const failing = (boom?: Error) =>
-      planOf([
+      createSinglePhasePlan([
         step('s', [], {
           execute(ctx) {
             ctx.cache.registerCloser(() => Promise.reject(new Error('stuck')));
@@ -162,7 +162,7 @@ describe('a registered resource', () => {
 
   test('is closed by a probe unless the caller supplied the cache', async () => {
     let closed = 0;
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', [], {
         check(ctx) {
           ctx.cache.registerCloser(() => closed++);

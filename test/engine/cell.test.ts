@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { VerifyError } from '../../src/engine/cell.ts';
 import { NoopStep, type StepContext } from '../../src/engine/step.ts';
-import { planOf, settle, step } from './fixture.ts';
+import { createSinglePhasePlan, settle, step } from './fixture.ts';
 
 const run = (over: Parameters<typeof step>[2] = {}) => {
   const log: string[] = [];
-  return planOf([step('s', log, over), step('next', log, { check: () => true })])
+  return createSinglePhasePlan([step('s', log, over), step('next', log, { check: () => true })])
     .build()
     .run()
     .then((outcome) => ({ ...outcome, log: log.map((line) => line.slice(2)) }));
@@ -104,7 +104,7 @@ describe('a cell', () => {
   test('passes the phase, slot and time to its step, and ignores notes after it has ended', async () => {
     let kept: StepContext | undefined;
     const notes: string[] = [];
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', [], {
         execute(ctx) {
           kept = ctx;
@@ -123,7 +123,7 @@ describe('a cell', () => {
   });
 
   test('of the noop step is always satisfied', async () => {
-    const { cells } = await planOf([new NoopStep('placeholder')])
+    const { cells } = await createSinglePhasePlan([new NoopStep('placeholder')])
       .build()
       .execute();
     expect(cells.map((cell) => cell.outcome)).toEqual(['satisfied']);

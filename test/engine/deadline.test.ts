@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { DeadlineError } from '../../src/engine/deadline.ts';
 import type { Step } from '../../src/engine/step.ts';
-import { gate, HandClock, planOf, settle, step } from './fixture.ts';
+import { createSinglePhasePlan, gate, ManualClock, settle, step } from './fixture.ts';
 
 const start = (over: Partial<Step>, options: object = {}) => {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const log: string[] = [];
-  const plan = planOf([step('slow', log, { deadlineMs: 1_000, ...over }), step('next', log)]).build();
+  const plan = createSinglePhasePlan([step('slow', log, { deadlineMs: 1_000, ...over }), step('next', log)]).build();
   return { clock, log, ended: plan.run({ clock, ...options }) };
 };
 
@@ -88,9 +88,9 @@ describe('a deadline', () => {
   });
 
   test('is for the whole cell, not for each of its methods', async () => {
-    const wait = (clock: HandClock) => new Promise<void>((resolve) => void clock.setTimeout(resolve, 600));
-    const clock = new HandClock();
-    const ended = planOf([
+    const wait = (clock: ManualClock) => new Promise<void>((resolve) => void clock.setTimeout(resolve, 600));
+    const clock = new ManualClock();
+    const ended = createSinglePhasePlan([
       step('s', [], {
         deadlineMs: 1_000,
         async check() {
@@ -118,8 +118,8 @@ describe('a deadline', () => {
   });
 
   test('does not stop other targets', async () => {
-    const clock = new HandClock();
-    const ended = planOf(
+    const clock = new ManualClock();
+    const ended = createSinglePhasePlan(
       [step('s', [], { deadlineMs: 10, execute: (_ctx, target) => (target.id === 'a' ? gate().promise : undefined) })],
       ['a', 'b', 'c'],
       1,
@@ -131,8 +131,8 @@ describe('a deadline', () => {
   });
 
   test('in a probe becomes the status', async () => {
-    const clock = new HandClock();
-    const probing = planOf([step('s', [], { deadlineMs: 10, check: () => gate().promise as never })])
+    const clock = new ManualClock();
+    const probing = createSinglePhasePlan([step('s', [], { deadlineMs: 10, check: () => gate().promise as never })])
       .build()
       .probe({ clock, graceMs: 1 });
     await clock.advance(11);
@@ -177,7 +177,7 @@ describe('a deadline', () => {
       removeEventListener.apply(abort.signal, args);
     };
     const ids = Array.from({ length: 40 }, (_, at) => `t${at}`);
-    await planOf([step('s', [], { deadlineMs: 1_000, execute: () => settle() })], ids, 40)
+    await createSinglePhasePlan([step('s', [], { deadlineMs: 1_000, execute: () => settle() })], ids, 40)
       .build()
       .execute({ signal: abort.signal });
     await settle();
@@ -187,7 +187,7 @@ describe('a deadline', () => {
   });
 
   test('beyond the maximum timer delay does not expire immediately', async () => {
-    const { error } = await planOf([step('s', [], { deadlineMs: 2 ** 40, execute: () => settle() })])
+    const { error } = await createSinglePhasePlan([step('s', [], { deadlineMs: 2 ** 40, execute: () => settle() })])
       .build()
       .run();
     expect(error).toBeUndefined();
@@ -198,7 +198,7 @@ test('a run leaves no timer behind', async () => {
   const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
   const before = timers();
   const ids = Array.from({ length: 50 }, (_, at) => `t${at}`);
-  await planOf([step('s', [], { deadlineMs: 60_000 })], ids)
+  await createSinglePhasePlan([step('s', [], { deadlineMs: 60_000 })], ids)
     .build()
     .execute();
   expect(timers() - before).toBeLessThan(10); // the test runner has some of its own

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { assertFresh, canonicalJson, planDigest, StalePlanError } from '../../src/engine/digest.ts';
-import { planOf, step } from './fixture.ts';
+import { createSinglePhasePlan, step } from './fixture.ts';
 
 describe('canonical JSON', () => {
   test.each<[unknown, string]>([
@@ -36,7 +36,7 @@ describe('canonical JSON', () => {
 });
 
 describe('the digest of a plan', () => {
-  const plan = planOf([step('s')])
+  const plan = createSinglePhasePlan([step('s')])
     .build()
     .toData();
   const digest = planDigest({ plan, desired: 'd1', observed: { z: 1, a: 2 } });
@@ -52,7 +52,7 @@ describe('the digest of a plan', () => {
     [
       'its steps',
       {
-        plan: planOf([step('other')])
+        plan: createSinglePhasePlan([step('other')])
           .build()
           .toData(),
         desired: 'd1',

@@ -8,7 +8,7 @@ export const settle = async () => {
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
 };
 
-export class HandClock implements Clock {
+export class ManualClock implements Clock {
   #now = 0;
   #timers: { readonly at: number; readonly run: () => void }[] = [];
 
@@ -78,7 +78,7 @@ export function step(name: string, log: string[] = [], over: Partial<Step> = {})
 export const targets = (...ids: string[]): Target[] => ids.map((id) => ({ id, payload: null }));
 
 /** A plan of one phase named `only`. */
-export function planOf(steps: readonly Step[], ids: readonly string[] = ['a'], concurrency = 4): Plan {
+export function createSinglePhasePlan(steps: readonly Step[], ids: readonly string[] = ['a'], concurrency = 4): Plan {
   const plan = new Plan('test');
   const phase = plan
     .addPhase('only')
@@ -91,7 +91,7 @@ export function planOf(steps: readonly Step[], ids: readonly string[] = ['a'], c
 /** A promise that is settled from outside. */
 export const gate = () => Promise.withResolvers<void>();
 
-export async function errorOf(promise: Promise<unknown>): Promise<Error> {
+export async function catchRejection(promise: Promise<unknown>): Promise<Error> {
   try {
     await promise;
   } catch (error) {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { JournalError, type JournalRecord } from '../../src/engine/journal.ts';
-import { gate, HandClock, planOf, settle, step } from './fixture.ts';
+import { createSinglePhasePlan, gate, ManualClock, settle, step } from './fixture.ts';
 
 const journal = (log: (string | JournalRecord)[]) => ({
   async record(entry: JournalRecord) {
@@ -12,7 +12,7 @@ const journal = (log: (string | JournalRecord)[]) => ({
 describe('the journal', () => {
   test('records the start before execute and the end after verify', async () => {
     const log: string[] = [];
-    await planOf([step('s', log, { check: () => false, verify() {} })])
+    await createSinglePhasePlan([step('s', log, { check: () => false, verify() {} })])
       .build()
       .execute({ journal: journal(log) });
     expect(log).toEqual([
@@ -27,10 +27,10 @@ describe('the journal', () => {
 
   test('receives the plan, phase, time and error', async () => {
     const entries: JournalRecord[] = [];
-    const plan = planOf([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]).build();
+    const plan = createSinglePhasePlan([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]).build();
     await plan.run({
       planId: 'run-7',
-      clock: new HandClock(),
+      clock: new ManualClock(),
       journal: { record: (entry) => void entries.push(entry) },
     });
     const where = { plan: 'run-7', phase: 'only', target: 'a', step: 's', at: 0 };
@@ -42,7 +42,7 @@ describe('the journal', () => {
 
   test('omits cells that change nothing', async () => {
     const log: string[] = [];
-    await planOf([step('s', [], { check: () => true }), step('t', [], { applicable: () => false })])
+    await createSinglePhasePlan([step('s', [], { check: () => true }), step('t', [], { applicable: () => false })])
       .build()
       .execute({ journal: journal(log) });
     expect(log).toEqual([]);
@@ -55,7 +55,7 @@ describe('the journal', () => {
       abort.abort();
       return false;
     };
-    await planOf([step('s', [], { check })])
+    await createSinglePhasePlan([step('s', [], { check })])
       .build()
       .run({ signal: abort.signal, journal: journal(log) });
     expect(log).toEqual([]);
@@ -64,7 +64,7 @@ describe('the journal', () => {
   test('that fails at the start keeps the cell from executing', async () => {
     const log: string[] = [];
     const cause = new Error('disk full');
-    const { error } = await planOf([step('s', log)])
+    const { error } = await createSinglePhasePlan([step('s', log)])
       .build()
       .run({ journal: { record: () => Promise.reject(cause) } });
     expect(error).toBeInstanceOf(JournalError);
@@ -83,19 +83,19 @@ describe('the journal', () => {
       },
     };
     const log: string[] = [];
-    const { error } = await planOf([step('s', log), step('t', log)])
+    const { error } = await createSinglePhasePlan([step('s', log), step('t', log)])
       .build()
       .run({ journal: failsAtEnd });
     expect(error).toBeInstanceOf(JournalError);
     expect(log.some((line) => line.startsWith('a t'))).toBe(false);
-    const broken = planOf([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]).build();
+    const broken = createSinglePhasePlan([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]).build();
     expect((await broken.run({ journal: failsAtEnd })).error?.message).toBe('boom');
   });
 
   test('records that work past its deadline may still be running', async () => {
     const log: string[] = [];
-    const clock = new HandClock();
-    const ended = planOf([step('s', [], { deadlineMs: 5, execute: () => gate().promise })])
+    const clock = new ManualClock();
+    const ended = createSinglePhasePlan([step('s', [], { deadlineMs: 5, execute: () => gate().promise })])
       .build()
       .run({ clock, graceMs: 5, journal: journal(log) });
     for (let turn = 0; turn < 3; turn++) await settle(); // the start is written, and execute runs
@@ -109,7 +109,7 @@ describe('the journal', () => {
     const log: string[] = [];
     const abort = new AbortController();
     const told = journal(log);
-    await planOf([step('s', log)])
+    await createSinglePhasePlan([step('s', log)])
       .build()
       .run({
         signal: abort.signal,

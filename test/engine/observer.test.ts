@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { multiplex, type Observer } from '../../src/engine/observer.ts';
 import { silentObserver } from '../../src/engine/observers/silent.ts';
-import { planOf, settle, step } from './fixture.ts';
+import { createSinglePhasePlan, settle, step } from './fixture.ts';
 
 const recording = (seen: string[]): Observer => ({
   onRunStart: (operation, phases) => void seen.push(`run ${operation} ${JSON.stringify(phases)}`),
@@ -18,7 +18,7 @@ const recording = (seen: string[]): Observer => ({
 });
 
 const plan = () =>
-  planOf([
+  createSinglePhasePlan([
     step('s', [], {
       execute(ctx) {
         ctx.note('pulling');
@@ -76,7 +76,7 @@ describe('observers', () => {
 
   test('receive the notes of a barrier', async () => {
     const seen: string[] = [];
-    const waiting = planOf([step('s')]);
+    const waiting = createSinglePhasePlan([step('s')]);
     waiting.phases[0]!.barrier = { name: 'ready', evaluate: (ctx) => ctx.note('1 of 2') };
     await waiting.build().execute({ progress: recording(seen) });
     expect(seen).toContain('note only * ready -1 1 of 2');

@@ -3,11 +3,11 @@ import { planKey } from '../../src/engine/cache.ts';
 import { CancelledError } from '../../src/engine/fan-out.ts';
 import { DeclinedError, execWithConfirm } from '../../src/engine/pipeline.ts';
 import { BuildError, Plan } from '../../src/engine/plan.ts';
-import { errorOf, planOf, step } from './fixture.ts';
+import { catchRejection, createSinglePhasePlan, step } from './fixture.ts';
 
 const setUp = () => {
   const log: string[] = [];
-  return { log, plan: planOf([step('s', log)]), out: { write: (text: string) => log.push(text) } };
+  return { log, plan: createSinglePhasePlan([step('s', log)]), out: { write: (text: string) => log.push(text) } };
 };
 
 describe('the pipeline', () => {
@@ -44,7 +44,7 @@ describe('the pipeline', () => {
 
   test('executes nothing and throws DeclinedError when declined', async () => {
     const { log, plan } = setUp();
-    expect(await errorOf(execWithConfirm(plan, { confirm: () => false }))).toBeInstanceOf(DeclinedError);
+    expect(await catchRejection(execWithConfirm(plan, { confirm: () => false }))).toBeInstanceOf(DeclinedError);
     expect(log).not.toContain('a s execute');
   });
 
@@ -68,16 +68,16 @@ describe('the pipeline', () => {
   });
 
   test('rejects with the error from the build, the confirmation or the run', async () => {
-    expect(await errorOf(execWithConfirm(new Plan()))).toBeInstanceOf(BuildError);
+    expect(await catchRejection(execWithConfirm(new Plan()))).toBeInstanceOf(BuildError);
     const asked = execWithConfirm(setUp().plan, { confirm: () => Promise.reject(new Error('no terminal')) });
-    expect((await errorOf(asked)).message).toBe('no terminal');
-    const broken = planOf([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]);
-    expect((await errorOf(execWithConfirm(broken))).message).toBe('boom');
+    expect((await catchRejection(asked)).message).toBe('no terminal');
+    const broken = createSinglePhasePlan([step('s', [], { execute: () => Promise.reject(new Error('boom')) })]);
+    expect((await catchRejection(execWithConfirm(broken))).message).toBe('boom');
   });
 
   test('that is stopped while it probes does not ask', async () => {
     const stop = new AbortController();
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', [], {
         check() {
           stop.abort();
@@ -88,7 +88,7 @@ describe('the pipeline', () => {
     const confirm = () => {
       throw new Error('must not be asked');
     };
-    expect(await errorOf(execWithConfirm(plan, { stop: stop.signal, confirm }))).toBeInstanceOf(CancelledError);
+    expect(await catchRejection(execWithConfirm(plan, { stop: stop.signal, confirm }))).toBeInstanceOf(CancelledError);
   });
 
   test('shares one cache and closes it once, also when declined', async () => {
@@ -96,7 +96,7 @@ describe('the pipeline', () => {
     for (const answer of [true, false]) {
       let closed = 0;
       let looks = 0;
-      const plan = planOf([
+      const plan = createSinglePhasePlan([
         step('s', [], {
           check: async (ctx) => {
             await ctx.cache.read(seen, ctx, () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { BuildError, Plan, type PlanData } from '../../src/engine/plan.ts';
 import { type Barrier, NoopStep, type Step } from '../../src/engine/step.ts';
-import { planOf, step, targets } from './fixture.ts';
+import { createSinglePhasePlan, step, targets } from './fixture.ts';
 
 const problems = (plan: Plan): readonly string[] => {
   try {
@@ -13,7 +13,7 @@ const problems = (plan: Plan): readonly string[] => {
 };
 
 const broken = (change: (plan: Plan, phase: ReturnType<Plan['addPhase']>) => void): readonly string[] => {
-  const plan = planOf([new NoopStep('look')]);
+  const plan = createSinglePhasePlan([new NoopStep('look')]);
   change(plan, plan.phases[0]!);
   return problems(plan);
 };
@@ -108,7 +108,7 @@ describe('a plan that is built', () => {
   });
 
   test('reports planning once per phase and step, even if an observer throws', () => {
-    const plan = planOf([new NoopStep('one'), new NoopStep('two')], ['a', 'b', 'c']);
+    const plan = createSinglePhasePlan([new NoopStep('one'), new NoopStep('two')], ['a', 'b', 'c']);
     plan
       .addPhase('later')
       .addTargets(...targets('a'))
@@ -124,7 +124,7 @@ describe('a plan that is built', () => {
   });
 
   test('is unaffected by later changes to the builder', () => {
-    const plan = planOf([new NoopStep('look')]);
+    const plan = createSinglePhasePlan([new NoopStep('look')]);
     const built = plan.build();
     plan.phases[0]!.addTargets(...targets('b'));
     plan.addPhase('late');

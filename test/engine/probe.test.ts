@@ -4,7 +4,7 @@ import { columnsOf } from '../../src/engine/display.ts';
 import { CancelledError } from '../../src/engine/fan-out.ts';
 import { Plan } from '../../src/engine/plan.ts';
 import { countPreview, formatStyledPreview } from '../../src/engine/preview.ts';
-import { errorOf, planOf, step, targets } from './fixture.ts';
+import { catchRejection, createSinglePhasePlan, step, targets } from './fixture.ts';
 
 const fail = (message: string) => () => {
   throw new Error(message);
@@ -41,14 +41,14 @@ describe('a probe', () => {
   });
 
   test('reports `would execute` in a dry run', async () => {
-    const preview = await planOf([step('s')])
+    const preview = await createSinglePhasePlan([step('s')])
       .build()
       .probe({ dryRun: true });
     expect(preview).toEqual([{ phase: 'only', targetId: 'a', step: 's', touches: 'runtime', status: 'would execute' }]);
   });
 
   test('includes the title, note, detail and error', async () => {
-    const [seen, broken] = await planOf([
+    const [seen, broken] = await createSinglePhasePlan([
       step('s', [], { title: 'See', touches: 'data', check: () => ({ satisfied: true, note: 'n', detail: [1] }) }),
       step('t', [], { check: fail('x') }),
     ])
@@ -61,7 +61,7 @@ describe('a probe', () => {
   test('rejects and stops checking when cancelled', async () => {
     const abort = new AbortController();
     const log: string[] = [];
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', log, {
         check() {
           abort.abort();
@@ -70,12 +70,14 @@ describe('a probe', () => {
       }),
       step('t', log),
     ]);
-    expect(await errorOf(plan.build().probe({ signal: abort.signal }))).toBeInstanceOf(CancelledError);
+    expect(await catchRejection(plan.build().probe({ signal: abort.signal }))).toBeInstanceOf(CancelledError);
     expect(log).toEqual(['a s applicable', 'a s check']);
   });
 
   test('refuses to skip a phase that does not exist', async () => {
-    expect((await errorOf(everyStatus().probe({ skipPhases: ['layer 3'] }))).message).toContain('"layer 1", "layer 2"');
+    expect((await catchRejection(everyStatus().probe({ skipPhases: ['layer 3'] }))).message).toContain(
+      '"layer 1", "layer 2"',
+    );
   });
 });
 
@@ -106,7 +108,7 @@ describe('a preview', () => {
   });
 
   test('styled is a tree in colour', async () => {
-    const styled = await planOf([step('s')], ['a', 'b'])
+    const styled = await createSinglePhasePlan([step('s')], ['a', 'b'])
       .build()
       .describeStyled(60, { dryRun: true });
     expect(styled).toContain('\x1b[33mwould execute\x1b[0m');
@@ -132,7 +134,7 @@ describe('a preview', () => {
   });
 
   test('lets no error or note move the cursor', async () => {
-    const plan = planOf([step('s', [], { check: fail('bad\x1b[2J\r\nnews') })]).build();
+    const plan = createSinglePhasePlan([step('s', [], { check: fail('bad\x1b[2J\r\nnews') })]).build();
     expect(await plan.describe()).toContain('check: bad news');
     expect(await plan.describe()).not.toContain('\x1b');
   });

@@ -5,7 +5,7 @@ import { RunOptionsError } from '../../src/engine/options.ts';
 import { Plan } from '../../src/engine/plan.ts';
 import { BarrierError } from '../../src/engine/run.ts';
 import { NoopStep } from '../../src/engine/step.ts';
-import { errorOf, gate, planOf, settle, step, targets } from './fixture.ts';
+import { catchRejection, createSinglePhasePlan, gate, settle, step, targets } from './fixture.ts';
 
 const twoPhases = (log: string[], first: Parameters<typeof step>[2] = {}, ids = ['a', 'b']) => {
   const plan = new Plan('test');
@@ -37,7 +37,7 @@ describe('order', () => {
 
   test('steps of a target run one after the other', async () => {
     const log: string[] = [];
-    await planOf([step('one', log), step('two', log)])
+    await createSinglePhasePlan([step('one', log), step('two', log)])
       .build()
       .execute();
     expect(log.map((line) => line.split(' ')[1])).toEqual([...Array(4).fill('one'), ...Array(4).fill('two')]);
@@ -60,7 +60,7 @@ describe('order', () => {
       },
     };
     const ids = Array.from({ length: 20 }, (_, at) => `t${at}`);
-    await planOf([step('s', [], { execute: () => settle() })], ids, 3)
+    await createSinglePhasePlan([step('s', [], { execute: () => settle() })], ids, 3)
       .build()
       .execute({ progress: observer });
     expect(most).toBe(3);
@@ -68,7 +68,7 @@ describe('order', () => {
   });
 
   test('results are in plan order regardless of completion order', async () => {
-    const { cells } = await planOf(
+    const { cells } = await createSinglePhasePlan(
       [step('s', [], { execute: (_c, t) => (t.id === 'a' ? settle() : undefined) })],
       ['a', 'b'],
     )
@@ -91,13 +91,13 @@ describe('failure', () => {
       ['a', 'b', 'c'],
     );
     plan.phases[0]!.concurrency = 1;
-    expect((await errorOf(plan.build().execute())).message).toBe('a broke');
+    expect((await catchRejection(plan.build().execute())).message).toBe('a broke');
     expect(log.filter((line) => line.endsWith('execute'))).toEqual(['a s execute', 'b s execute', 'c s execute']);
   });
 
   test('the first target error by time of completion wins', async () => {
     const late = gate();
-    const running = planOf(
+    const running = createSinglePhasePlan(
       [
         step('s', [], {
           async execute(_ctx, target) {
@@ -130,7 +130,7 @@ describe('a barrier', () => {
         throw cause;
       },
     };
-    const error = await errorOf(plan.build().execute());
+    const error = await catchRejection(plan.build().execute());
     expect(error).toBeInstanceOf(BarrierError);
     expect(error.message).toBe('barrier "quorum": 1 of 2');
     expect(error.cause).toBe(cause);
@@ -147,15 +147,15 @@ describe('a barrier', () => {
 
   test('is not evaluated when a target failed', async () => {
     let asked = 0;
-    const plan = planOf([step('s', [], { check: () => Promise.reject(new Error('no')) })]);
+    const plan = createSinglePhasePlan([step('s', [], { check: () => Promise.reject(new Error('no')) })]);
     plan.phases[0]!.barrier = { name: 'b', evaluate: () => void asked++ };
-    await errorOf(plan.build().execute());
+    await catchRejection(plan.build().execute());
     expect(asked).toBe(0);
   });
 
   test('may trust cached readings when its phase changed nothing', async () => {
     let fresh: boolean | undefined;
-    const plan = planOf([new NoopStep('n')]);
+    const plan = createSinglePhasePlan([new NoopStep('n')]);
     plan.phases[0]!.barrier = {
       name: 'b',
       evaluate(ctx) {
@@ -173,7 +173,7 @@ describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
     const work = gate();
     const abort = new AbortController();
     let seen: AbortSignal | undefined;
-    const plan = planOf(
+    const plan = createSinglePhasePlan(
       [
         step('one', log, {
           execute(ctx) {
@@ -186,7 +186,7 @@ describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
       ['a', 'b'],
       1,
     );
-    const running = errorOf(plan.build().execute({ [how]: abort.signal }));
+    const running = catchRejection(plan.build().execute({ [how]: abort.signal }));
     await settle();
     abort.abort(new Error('Ctrl-C'));
     await settle();
@@ -206,8 +206,8 @@ describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
 
   test('before the start runs nothing', async () => {
     const log: string[] = [];
-    const error = await errorOf(
-      planOf([step('s', log)])
+    const error = await catchRejection(
+      createSinglePhasePlan([step('s', log)])
         .build()
         .execute({ [how]: AbortSignal.abort() }),
     );
@@ -219,7 +219,7 @@ describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
     const log: string[] = [];
     const abort = new AbortController();
     const ended: string[] = [];
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', log, {
         check() {
           abort.abort();
@@ -241,14 +241,14 @@ describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
     const abort = new AbortController();
     const plan = twoPhases(log, { execute: () => abort.abort() }, ['a']);
     plan.phases[0]!.barrier = { name: 'b', evaluate: () => void log.push('barrier') };
-    await errorOf(plan.build().execute({ [how]: abort.signal }));
+    await catchRejection(plan.build().execute({ [how]: abort.signal }));
     expect(log.at(-1)).toBe('a s check');
   });
 
   test('keeps the error of a target that failed on the way', async () => {
     const abort = new AbortController();
     const boom = new Error('boom');
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('s', [], {
         execute() {
           abort.abort();
@@ -256,7 +256,7 @@ describe.each(['signal', 'stop'] as const)('cancellation by %s', (how) => {
         },
       }),
     ]);
-    const error = (await errorOf(plan.build().execute({ [how]: abort.signal }))) as CancelledError;
+    const error = (await catchRejection(plan.build().execute({ [how]: abort.signal }))) as CancelledError;
     expect(error).toBeInstanceOf(CancelledError);
     expect(error.cause).toBe(boom);
     expect(error.failed).toHaveLength(1);
@@ -278,7 +278,7 @@ describe('options of a run', () => {
 
   test('a phase to skip that does not exist is refused before anything runs, and the cache is closed', async () => {
     const log: string[] = [];
-    const error = await errorOf(
+    const error = await catchRejection(
       twoPhases(log)
         .build()
         .execute({ skipPhases: ['on'] }),
@@ -290,7 +290,7 @@ describe('options of a run', () => {
 
   test('a dry run probes and neither executes nor verifies', async () => {
     const log: string[] = [];
-    const { preview, cells } = await planOf([step('s', log, { verify() {} })])
+    const { preview, cells } = await createSinglePhasePlan([step('s', log, { verify() {} })])
       .build()
       .execute({ dryRun: true });
     expect(log).toEqual(['a s applicable', 'a s check']);

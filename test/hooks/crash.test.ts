@@ -38,7 +38,7 @@ async function countCalls(retries: number): Promise<number> {
   return world.process.calls;
 }
 
-const ended = (world: FakeWorld, job: string) => world.story.filter((line) => line === `${job} ended 0`).length;
+const ended = (world: FakeWorld, job: string) => world.effects.filter((line) => line === `${job} ended 0`).length;
 
 function expectRecovered(world: FakeWorld, [result]: readonly HookResult[]): void {
   expect(world.counts.get('keycloak')).toBe(2);
@@ -66,8 +66,8 @@ describe('a controller crash during the Keycloak sequence', async () => {
         for (const when of ['before', 'after'] as const) {
           const world = keycloak();
           world.restart({ at: callNumber, when });
-          await world.runOrDie(world.start(plan(world, retries)).result);
-          expect(world.process.dead, `call ${callNumber}`).toBe(true);
+          await world.runUntilCrash(world.start(plan(world, retries)).result);
+          expect(world.process.hasCrashed, `call ${callNumber}`).toBe(true);
           // Alternate between a short and a long downtime.
           await world.clock.advance(callNumber % 2 === 0 ? 10 : 60_000);
           world.restart();
@@ -84,9 +84,9 @@ describe('a controller crash during the Keycloak sequence', async () => {
       for (let secondCrashCall = 1; secondCrashCall <= 12; secondCrashCall++) {
         const world = keycloak();
         world.restart({ at: callNumber, when: secondCrashCall % 2 === 0 ? 'before' : 'after' });
-        await world.runOrDie(world.start(plan(world)).result);
+        await world.runUntilCrash(world.start(plan(world)).result);
         world.restart({ at: secondCrashCall, when: callNumber % 2 === 0 ? 'before' : 'after' });
-        await world.runOrDie(world.resume());
+        await world.runUntilCrash(world.resume());
         world.restart();
         const results = await world.run(world.resume());
         expect(world.counts.get('keycloak')).toBe(2);

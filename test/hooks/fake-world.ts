@@ -2,7 +2,7 @@
 import { SimulatedClock } from '../../src/adapters/clock/simulated-clock.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { HookAction } from '../../src/core/hook/action.ts';
-import { type JobSpec, jobOf } from '../../src/core/hook/job.ts';
+import { type JobSpec, toJobSpec } from '../../src/core/hook/job.ts';
 import type { HookPhase } from '../../src/core/hook/phase.ts';
 import { planActions } from '../../src/core/hook/plan-actions.ts';
 import type { HookRun, HookState } from '../../src/core/hook/run-state.ts';
@@ -11,14 +11,14 @@ import type { Job } from '../../src/core/spec/job.ts';
 import type { HookResult } from '../../src/hooks/result.ts';
 import { type HookHandle, resumeHooks, startHook } from '../../src/hooks/run.ts';
 import type { HookDeps, HookLimits } from '../../src/hooks/session.ts';
-import type { HookJournal, HookPorts, JobRequest, KeptLog, RanOnce } from '../../src/ports/hooks.ts';
+import type { HookJournal, HookPorts, JobRequest, OnceRecord, StoredActionLog } from '../../src/ports/hooks.ts';
 import type { LogLine } from '../../src/ports/runtime.ts';
-import { cluster } from '../../src/refs/cluster.ts';
-import { dns } from '../../src/refs/dns.ts';
-import { hook } from '../../src/refs/hook.ts';
-import { node } from '../../src/refs/node.ts';
+import { createClusterResolver } from '../../src/refs/cluster.ts';
+import { createDnsResolver } from '../../src/refs/dns.ts';
+import { resolveHookRef } from '../../src/refs/hook.ts';
+import { createNodeResolver } from '../../src/refs/node.ts';
 import { createRefs } from '../../src/refs/registry.ts';
-import { stack } from '../../src/refs/stack.ts';
+import { createStackResolver } from '../../src/refs/stack.ts';
 
 /** Simulates a crash. It is not a Fault, because a crashed process cannot handle errors. */
 export class CrashError extends Error {
@@ -30,7 +30,7 @@ export interface JobScript {
   readonly exitCode?: number;
   readonly durationMs?: number;
   /** The lines that the job prints when it is killed. */
-  readonly lastWords?: readonly string[];
+  readonly shutdownLines?: readonly string[];
   /** A kill has no effect. */
   readonly unkillable?: boolean;
   /** A side effect that runs when the job exits. */
@@ -48,20 +48,20 @@ interface FakeContainer {
   endsAtMs: number;
 }
 
-export const at = (text: string): LogLine => ({ stream: 'stdout', text });
+export const stdoutLine = (text: string): LogLine => ({ stream: 'stdout', text });
 
 export class FakeWorld {
   readonly clock = new SimulatedClock({ seed: 1 });
   /** The running replicas of each service. Like the other state here, they survive a controller crash. */
   readonly counts = new Map<string, number>();
   /** The number of containers of each service, including stopped ones. */
-  readonly there = new Map<string, number>();
+  readonly containerCounts = new Map<string, number>();
   readonly containers = new Map<string, FakeContainer>();
   readonly runs = new Map<string, string>();
-  readonly ran = new Map<string, RanOnce>();
-  readonly logs = new Map<string, KeptLog>();
+  readonly ran = new Map<string, OnceRecord>();
+  readonly logs = new Map<string, StoredActionLog>();
   /** The observable effects, in order. */
-  readonly story: string[] = [];
+  readonly effects: string[] = [];
   readonly scripts = new Map<string, JobScript | ((world: FakeWorld, request: JobRequest) => JobScript)>();
   reachable = true;
   unhealthy: string[] = [];
@@ -80,13 +80,13 @@ export class FakeWorld {
   constructor(counts: Readonly<Record<string, number>> = {}) {
     for (const [service, count] of Object.entries(counts)) {
       this.counts.set(service, count);
-      this.there.set(service, count);
+      this.containerCounts.set(service, count);
     }
   }
 
   /** Replaces the process with a new one, which crashes before or after call number `crash.at`. */
   restart(crash: { readonly at: number; readonly when: 'before' | 'after' } | null = null): FakeProcess {
-    this.process.dead = true;
+    this.process.hasCrashed = true;
     this.process = new FakeProcess(this, crash);
     return this.process;
   }
@@ -96,7 +96,7 @@ export class FakeWorld {
       if (container.state === 'running' && container.endsAtMs <= this.clock.nowMs()) {
         container.state = 'ended';
         container.exitCode = container.script.exitCode ?? 0;
-        this.story.push(`${container.job} ended ${container.exitCode}`);
+        this.effects.push(`${container.job} ended ${container.exitCode}`);
         container.script.effect?.(this);
       }
   }
@@ -132,10 +132,10 @@ export class FakeWorld {
   }
 
   /** Works like `run`, but returns null if the process crashes. */
-  async runOrDie<T>(work: Promise<T>): Promise<T | null> {
+  async runUntilCrash<T>(work: Promise<T>): Promise<T | null> {
     const { process } = this;
     const crash = new Promise<null>((resolve) => {
-      process.onDeath = () => resolve(null);
+      process.onCrash = () => resolve(null);
     });
     const alive = work.catch((error: unknown) => {
       if (error instanceof CrashError) return null;
@@ -148,7 +148,7 @@ export class FakeWorld {
     return new Map(
       Object.entries(declared).map(([name, job]) => [
         name,
-        jobOf(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', ...job } as Job),
+        toJobSpec(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', ...job } as Job),
       ]),
     );
   }
@@ -191,9 +191,9 @@ export const RUN: HookRun = {
 export class FakeProcess {
   readonly world: FakeWorld;
   readonly crash: { readonly at: number; readonly when: 'before' | 'after' } | null;
-  dead = false;
+  hasCrashed = false;
   calls = 0;
-  onDeath: () => void = () => {};
+  onCrash: () => void = () => {};
   readonly notes: string[] = [];
 
   constructor(world: FakeWorld, crash: { readonly at: number; readonly when: 'before' | 'after' } | null) {
@@ -201,27 +201,27 @@ export class FakeProcess {
     this.crash = crash;
   }
 
-  die(): void {
-    this.dead = true;
-    this.onDeath();
+  kill(): void {
+    this.hasCrashed = true;
+    this.onCrash();
   }
 
   #throwCrash(): never {
-    this.die();
+    this.kill();
     throw new CrashError('the process has crashed');
   }
 
   enter(name: string): () => void {
-    if (this.dead) throw new CrashError('the process has crashed');
+    if (this.hasCrashed) throw new CrashError('the process has crashed');
     this.calls++;
     this.world.calls++;
     this.world.settle();
     this.world.onCall(name);
-    if (this.dead) throw new CrashError('the process has crashed');
+    if (this.hasCrashed) throw new CrashError('the process has crashed');
     const isHere = this.crash?.at === this.calls;
     if (isHere && this.crash?.when === 'before') this.#throwCrash();
     return () => {
-      if (this.dead) throw new CrashError('the process has crashed');
+      if (this.hasCrashed) throw new CrashError('the process has crashed');
       if (isHere) this.#throwCrash();
     };
   }
@@ -274,24 +274,24 @@ export class FakeProcess {
       this.#call('scale', signal, () => {
         const fault = this.world.scaleFault?.(service, count);
         if (fault) throw fault;
-        if (this.world.counts.get(service) !== count) this.world.story.push(`${service} ${count}`);
+        if (this.world.counts.get(service) !== count) this.world.effects.push(`${service} ${count}`);
         this.world.counts.set(service, count);
-        this.world.there.set(service, Math.max(count, this.world.there.get(service) ?? 0));
+        this.world.containerCounts.set(service, Math.max(count, this.world.containerCounts.get(service) ?? 0));
       }),
     numbers: (service, signal) =>
       this.#call('numbers', signal, () =>
-        Array.from({ length: this.world.there.get(service) ?? 0 }, (_, index) => index + 1),
+        Array.from({ length: this.world.containerCounts.get(service) ?? 0 }, (_, index) => index + 1),
       ),
     removeOthers: (service, numbers, signal) =>
       this.#call('removeOthers', signal, () => {
         const fault = this.world.removeFault?.(service);
         if (fault) throw fault;
-        this.world.there.set(service, Math.max(...numbers, this.world.counts.get(service) ?? 0));
+        this.world.containerCounts.set(service, Math.max(...numbers, this.world.counts.get(service) ?? 0));
       }),
     unhealthy: (_services, signal) => this.#call('unhealthy', signal, () => this.world.unhealthy),
     startJob: (request, signal) =>
       this.#call('startJob', signal, () => {
-        const { containers, scripts, clock, story } = this.world;
+        const { containers, scripts, clock, effects: story } = this.world;
         if (containers.has(request.name)) return;
         for (const [name, container] of containers) if (container.owner === request.owner) containers.delete(name);
         const configured = scripts.get(request.job.name) ?? {};
@@ -312,14 +312,14 @@ export class FakeProcess {
       this.#call('watchJob', signal, async () => {
         const found = this.world.containers.get(name);
         if (!found) throw new Fault('ENGINE_REFUSED', `no such container ${name}`);
-        for (const line of found.script.lines ?? []) onLine(at(line));
+        for (const line of found.script.lines ?? []) onLine(stdoutLine(line));
         while (found.state !== 'ended') {
           await this.world.clock.sleep(Math.min(1_000, Math.max(1, found.endsAtMs - this.world.clock.nowMs())), signal);
-          if (this.dead) throw new CrashError('the process has crashed');
+          if (this.hasCrashed) throw new CrashError('the process has crashed');
           if (!this.world.reachable) throw new Fault('ENGINE_UNREACHABLE', 'no engine connection');
           this.world.settle();
         }
-        if (found.exitCode === 137) for (const line of found.script.lastWords ?? []) onLine(at(line));
+        if (found.exitCode === 137) for (const line of found.script.shutdownLines ?? []) onLine(stdoutLine(line));
         return found.exitCode;
       }),
     findJob: (name, signal) =>
@@ -340,27 +340,27 @@ export class FakeProcess {
         }
         found.state = 'ended';
         found.exitCode = 137;
-        this.world.story.push(`${found.job} killed`);
+        this.world.effects.push(`${found.job} killed`);
       }),
     removeJob: (name, signal) =>
       this.#call('removeJob', signal, () => {
-        this.world.story.push(`${this.world.containers.get(name)?.job} removed`);
+        this.world.effects.push(`${this.world.containers.get(name)?.job} removed`);
         this.world.containers.delete(name);
       }),
     exec: (request, onLine, signal) =>
       this.#call('exec', signal, async () => {
-        this.world.story.push(`exec ${request.command.join(' ')}`);
-        onLine(at('hello'));
+        this.world.effects.push(`exec ${request.command.join(' ')}`);
+        onLine(stdoutLine('hello'));
         return this.world.exec(request.command, signal);
       }),
     endExec: ({ service }, signal) =>
-      this.#call('endExec', signal, () => void this.world.story.push(`exec in ${service} ended`)),
+      this.#call('endExec', signal, () => void this.world.effects.push(`exec in ${service} ended`)),
     http: (call, signal) =>
       this.#call('http', signal, () => {
-        this.world.story.push(`${call.method} ${call.url}`);
+        this.world.effects.push(`${call.method} ${call.url}`);
         return { status: this.world.httpStatus, body: 'answer' };
       }),
-    backup: (_reason, signal) => this.#call('backup', signal, () => void this.world.story.push('backup')),
+    backup: (_reason, signal) => this.#call('backup', signal, () => void this.world.effects.push('backup')),
   };
 
   deps(limits: Partial<HookLimits> = {}): HookDeps {
@@ -369,11 +369,11 @@ export class FakeProcess {
       journal: this.journal,
       clock: this.world.clock,
       refs: createRefs({
-        hook,
-        node: node(() => ({ ip: '10.0.0.7' })),
-        cluster: cluster(() => ({ 'node-count': 3 })),
-        dns: dns(async () => ['10.0.0.9']),
-        stack: stack({ knows: (name) => name === 'pg', revision: () => 'rev', containerId: () => null }),
+        hook: resolveHookRef,
+        node: createNodeResolver(() => ({ ip: '10.0.0.7' })),
+        cluster: createClusterResolver(() => ({ 'node-count': 3 })),
+        dns: createDnsResolver(async () => ['10.0.0.9']),
+        stack: createStackResolver({ exists: (name) => name === 'pg', revision: () => 'rev', containerId: () => null }),
       }),
       redact: (text) => text.replaceAll('hunter2', '[redacted]'),
       note: (line) => this.notes.push(line),

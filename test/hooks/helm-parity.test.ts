@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { PHASES } from '../../src/core/hook/phase.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const TABLE = readFileSync(join(ROOT, 'src/hooks/README.md'), 'utf8');
@@ -42,7 +42,7 @@ describe('the Helm comparison table', () => {
 
 describe('hook resources', () => {
   it('a retained job container does not count as drift', async () => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     try {
       sim.source.push({
         'stacks/shop/compose.yaml': 'services:\n  web:\n    image: windlass-test/busybox:1\n',

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { HookState } from '../../src/core/hook/run-state.ts';
-import { storeJournal } from '../../src/hooks/journal.ts';
+import { createHookJournal } from '../../src/hooks/journal.ts';
 import { RUN } from './fake-world.ts';
 
 function memory() {
@@ -15,7 +15,7 @@ function memory() {
 }
 
 it('keeps runs until they are cleared, and keeps their logs afterwards', () => {
-  const journal = storeJournal(memory());
+  const journal = createHookJournal(memory());
   const state = { version: 1, run: RUN } as unknown as HookState;
   expect(journal.load('k')).toBeNull();
   journal.save('k', state);
@@ -32,7 +32,7 @@ it('keeps runs until they are cleared, and keeps their logs afterwards', () => {
 });
 
 it('keeps the `once` marker only for the latest definition of an action', () => {
-  const journal = storeJournal(memory());
+  const journal = createHookJournal(memory());
   const ran = { digest: 'd', halted: false, outputs: {} };
   journal.saveRanOnce('sso/post_install/3/aaa', ran);
   journal.saveRanOnce('sso/post_install/3/then/1/ccc', ran);

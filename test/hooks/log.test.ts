@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { REDACTED, Redactor } from '../../src/adapters/process/redact.ts';
 import { ActionLog } from '../../src/hooks/log.ts';
-import { at } from './fake-world.ts';
+import { stdoutLine } from './fake-world.ts';
 
 function createLog(lines: Iterable<string>): ActionLog {
   const redactor = new Redactor();
   redactor.add('correct-horse');
   const log = new ActionLog((text) => redactor.redact(text));
-  for (const line of lines) log.take(at(line));
+  for (const line of lines) log.appendOutput(stdoutLine(line));
   return log;
 }
 
@@ -30,7 +30,7 @@ describe('a secret that a job prints over two lines', () => {
   it('is redacted when it is registered after being printed', () => {
     const redactor = new Redactor();
     const log = new ActionLog((text) => redactor.redact(text));
-    log.take(at('the password is correct-horse'));
+    log.appendOutput(stdoutLine('the password is correct-horse'));
     redactor.add('correct-horse');
     expect(log.text()).toBe(`the password is ${REDACTED}`);
   });

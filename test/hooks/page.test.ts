@@ -5,16 +5,16 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { MAX_OUTPUT_LENGTH, MAX_OUTPUTS } from '../../src/core/hook/signal.ts';
 import { checkText } from '../../src/core/spec/check.ts';
 import { ACTIONS, OPERATIONS, PHASES } from '../../src/core/spec/hooks.ts';
-import { schemaOf } from '../../src/core/spec/kind.ts';
+import { getJsonSchema } from '../../src/core/spec/kind.ts';
 import { ActionLog } from '../../src/hooks/log.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const HOOKS = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/hooks.md'), 'utf8');
 const prose = HOOKS.replaceAll(/```[\s\S]*?```/g, '');
 const terms = new Set([...prose.matchAll(/`([^`]+)`/g)].flatMap((match) => match[1]!.split(/[:\s]/)));
 const examples = [...HOOKS.matchAll(/```yaml\n([\s\S]*?)```/g)].map((match) => match[1]!);
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
@@ -35,13 +35,13 @@ describe('the hooks documentation', () => {
   });
 
   it('names every field of a job', () => {
-    const { properties } = schemaOf('Job') as { readonly properties: Readonly<Record<string, unknown>> };
+    const { properties } = getJsonSchema('Job') as { readonly properties: Readonly<Record<string, unknown>> };
     const fields = Object.keys(properties).filter((key) => key !== 'apiVersion' && key !== 'kind');
     expect(fields.filter((key) => !terms.has(key))).toEqual([]);
   });
 
   it('states the actual limits', () => {
-    const { $defs, properties } = schemaOf('Stack') as {
+    const { $defs, properties } = getJsonSchema('Stack') as {
       readonly $defs: unknown;
       readonly properties: Readonly<
         Record<string, { readonly properties?: Readonly<Record<string, { maxItems?: number }>> }>
@@ -51,7 +51,7 @@ describe('the hooks documentation', () => {
     const actions = properties['hooks']?.properties?.['test']?.maxItems;
     const logLines = (count: number, name: (index: number) => string) => {
       const log = new ActionLog((text) => text);
-      for (let index = 0; index < count; index++) log.take({ stream: 'stdout', text: name(index) });
+      for (let index = 0; index < count; index++) log.appendOutput({ stream: 'stdout', text: name(index) });
       return log.text();
     };
     const lines = logLines(10_000, (index) => `${index}`)
@@ -79,7 +79,7 @@ describe('the hooks documentation', () => {
   it('shows an example that runs', async () => {
     const [stack = '', job = ''] = examples;
     expect(checkText('Job', 'migrate.job.yaml', job).diagnostics).toEqual([]);
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     const image = (version: number) => ({
       'stacks/shop/compose.yaml': `services:\n  web:\n    image: windlass-test/web:${version}\n  worker:\n    image: windlass-test/busybox:1\n`,
@@ -91,7 +91,7 @@ describe('the hooks documentation', () => {
     await sim.apply();
     sim.source.push(image(2));
     await sim.apply();
-    const [run] = sim.house.store.runs({ stack: 'shop', limit: 1 });
+    const [run] = sim.deps.store.runs({ stack: 'shop', limit: 1 });
     expect(run?.outcome).toBe('succeeded');
     expect(run?.hooks?.map((record) => `${record.phase} ${record.outcome}`)).toEqual([
       'pre_update succeeded',

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { PHASES } from '../../src/core/hook/phase.ts';
-import { HALT, setLine } from '../../src/core/hook/signal.ts';
+import { formatSetSignal, HALT } from '../../src/core/hook/signal.ts';
 import { encodeToken } from '../../src/core/render/token.ts';
 import { resumeHooks, startHook } from '../../src/hooks/run.ts';
 import { FakeWorld, RUN } from './fake-world.ts';
@@ -18,7 +18,7 @@ describe('a hook run', () => {
     });
     const result = await world.run(world.start(actions).result);
     expect(result.outcome).toBe('succeeded');
-    expect(world.story).toEqual(['check started', 'check ended 0', 'app 0', 'work started', 'work ended 0', 'app 2']);
+    expect(world.effects).toEqual(['check started', 'check ended 0', 'app 0', 'work started', 'work ended 0', 'app 2']);
   });
 
   it('skips the remaining actions and succeeds on the halt signal', async () => {
@@ -27,7 +27,7 @@ describe('a hook run', () => {
     const actions = world.plan('post_install', [{ job: 'check' }, ...around], { check: {}, work: {}, after: {} });
     const result = await world.run(world.start(actions).result);
     expect(result).toMatchObject({ outcome: 'halted', isGood: true, fault: null });
-    expect(world.story).toEqual(['check started', 'check ended 0']);
+    expect(world.effects).toEqual(['check started', 'check ended 0']);
     expect(result.state.captured).toEqual({});
   });
 
@@ -40,7 +40,7 @@ describe('a hook run', () => {
 
   it('passes outputs to later actions and branches on them', async () => {
     const world = new FakeWorld({ app: 1 });
-    world.scripts.set('check', { lines: [setLine('state', 'diverged')] });
+    world.scripts.set('check', { lines: [formatSetSignal('state', 'diverged')] });
     const actions = world.plan(
       'post_install',
       [
@@ -74,7 +74,7 @@ describe('a hook run', () => {
 
   it('accepts service and output names that are also Object.prototype properties', async () => {
     const world = new FakeWorld({ constructor: 2 });
-    world.scripts.set('check', { lines: [setLine('toString', 'on'), setLine('__proto__', 'own')] });
+    world.scripts.set('check', { lines: [formatSetSignal('toString', 'on'), formatSetSignal('__proto__', 'own')] });
     const names = ['constructor', 'valueOf', '__proto__', 'toString'];
     const actions = world.plan('post_install', [{ scale: { constructor: 0 } }, { job: 'check' }, { job: 'work' }], {
       check: {},
@@ -94,7 +94,7 @@ describe('a hook run', () => {
 
   it('rejects an output that contains a secret', async () => {
     const world = new FakeWorld();
-    world.scripts.set('check', { lines: [setLine('password', 'hunter2')] });
+    world.scripts.set('check', { lines: [formatSetSignal('password', 'hunter2')] });
     const { state, outcome } = await world.run(
       world.start(world.plan('test', [{ job: 'check' }], { check: {} })).result,
     );
@@ -131,18 +131,18 @@ describe('a hook run', () => {
 
   it('runs a `once: revision` action once per desired state and keeps its outputs', async () => {
     const world = new FakeWorld();
-    world.scripts.set('seed', { lines: [setLine('key', 'k1')] });
+    world.scripts.set('seed', { lines: [formatSetSignal('key', 'k1')] });
     const actions = world.plan('post_install', [{ job: 'seed', once: 'revision' }, { job: 'work' }], {
       seed: {},
       work: { environment: { KEY: 'ref+hook://outputs/key' } },
     });
     for (const attempt of [1, 2]) await world.run(world.start(actions, { run: { attempt } }).result);
-    expect(world.story.filter((line) => line === 'seed started')).toHaveLength(1);
+    expect(world.effects.filter((line) => line === 'seed started')).toHaveLength(1);
     expect([...world.containers.values()].find((container) => container.job === 'work')?.environment).toEqual({
       KEY: 'k1',
     });
     await world.run(world.start(actions, { run: { digest: 'd2' } }).result);
-    expect(world.story.filter((line) => line === 'seed started')).toHaveLength(2);
+    expect(world.effects.filter((line) => line === 'seed started')).toHaveLength(2);
   });
 
   it.each([
@@ -157,7 +157,7 @@ describe('a hook run', () => {
     await world.run(
       world.start(world.plan('test', [{ job: 'work' }], { work: { delete_policy: policy as 'failed' } })).result,
     );
-    expect(world.story.filter((line) => line.endsWith('removed'))).toEqual(removed);
+    expect(world.effects.filter((line) => line.endsWith('removed'))).toEqual(removed);
     expect([...world.logs.keys()]).toEqual(['test/1']);
   });
 
@@ -170,16 +170,16 @@ describe('a hook run', () => {
     await world.run(
       world.start(world.plan('test', [{ job: 'work', timeout: '30s' }], { work: { delete_policy: policy } })).result,
     );
-    expect(world.story).toEqual(story);
+    expect(world.effects).toEqual(story);
   });
 
   it('removes the container on resume if a crash prevented its removal', async () => {
     const world = new FakeWorld();
     world.onCall = (name) => {
-      if (name === 'removeJob') world.process.die();
+      if (name === 'removeJob') world.process.kill();
     };
     const actions = world.plan('test', [{ job: 'work' }], { work: { delete_policy: 'succeeded' } });
-    await world.runOrDie(world.start(actions).result);
+    await world.runUntilCrash(world.start(actions).result);
     expect(world.containers.size).toBe(1);
     world.onCall = () => {};
     world.restart();
@@ -219,7 +219,7 @@ describe('a hook run', () => {
     const before = world.clock.nowMs();
     const { outcome } = await world.run(world.start(actions).result);
     expect(outcome).toBe('succeeded');
-    expect(world.story).toEqual(['exec flush the cache', 'POST http://127.0.0.1/', 'backup']);
+    expect(world.effects).toEqual(['exec flush the cache', 'POST http://127.0.0.1/', 'backup']);
     expect(world.clock.nowMs() - before).toBeGreaterThan(600_000);
   });
 
@@ -293,11 +293,11 @@ describe('a run stops its job, restores replica counts and records the cause', (
     expect(result.state.ended).toMatchObject({ outcome, message });
     expect(world.counts.get('app')).toBe(2);
     expect(world.running()).toEqual([]);
-    expect(world.story.includes('after started')).toBe(outcome === 'succeeded');
+    expect(world.effects.includes('after started')).toBe(outcome === 'succeeded');
   });
 
   it('when the job prints during shutdown: the output is in the log, the record and the error', async () => {
-    const { world, result } = await run({ durationMs: 3_600_000, lines: ['begun'], lastWords: ['rolled back'] });
+    const { world, result } = await run({ durationMs: 3_600_000, lines: ['begun'], shutdownLines: ['rolled back'] });
     expect(result.state.ended).toMatchObject({ outcome: 'failed', message: TIMED_OUT });
     expect(result.state.records.find((record) => record.name === 'job work')?.tail).toEqual(['begun', 'rolled back']);
     expect(result.fault?.data['log']).toEqual(['begun', 'rolled back']);
@@ -336,7 +336,7 @@ describe('a run stops its job, restores replica counts and records the cause', (
     expect(result.state.ended).toMatchObject({ outcome: 'failed' });
     expect(result.state.ended?.message).toContain('may still be running');
     // No retry starts while the first attempt may still be running.
-    expect(world.story).toEqual(['app 0', 'work started', 'work killed', 'app 2']);
+    expect(world.effects).toEqual(['app 0', 'work started', 'work killed', 'app 2']);
   });
 
   it('when the job can never be stopped: the run ends as restoreFailed', async () => {
@@ -355,7 +355,7 @@ describe('a run stops its job, restores replica counts and records the cause', (
     const actions = world.plan('post_update', list, { work: {}, after: {} });
     const result = await world.run(world.start(actions).result);
     expect(result.outcome).toBe('restoreFailed');
-    expect(world.story).toEqual(['app 0', 'work started', 'app 2']);
+    expect(world.effects).toEqual(['app 0', 'work started', 'app 2']);
   });
 
   it('when the journal fails after an ignored failure: the journal error is the recorded cause', async () => {
@@ -377,7 +377,7 @@ describe('a run stops its job, restores replica counts and records the cause', (
     };
     const { state } = await world.run(world.start(actions).result);
     expect(state.ended).toMatchObject({ outcome: 'failed', message: 'the disk is full' });
-    expect(world.story).not.toContain('after started');
+    expect(world.effects).not.toContain('after started');
   });
 
   it('when restoring one service hangs: it times out and the others are restored', async () => {
@@ -407,7 +407,7 @@ describe('a run stops its job, restores replica counts and records the cause', (
     void world.clock.sleep(5_000).then(() => abort.abort(new Error('shutting down')));
     const result = await world.run(world.start(actions, { signal: abort.signal }).result);
     expect(result).toMatchObject({ outcome: 'cancelled', fault: { code: 'CANCELLED' } });
-    expect(world.story).toEqual(['app 0', 'work started', 'work killed', 'app 2']);
+    expect(world.effects).toEqual(['app 0', 'work started', 'work killed', 'app 2']);
   });
 });
 
@@ -417,7 +417,7 @@ describe('containers that a sequence added by scaling up', () => {
   it('are removed by the restore', async () => {
     const world = new FakeWorld({ app: 1 });
     expect((await world.run(world.start(up(world)).result)).outcome).toBe('succeeded');
-    expect([world.counts.get('app'), world.there.get('app')]).toEqual([1, 1]);
+    expect([world.counts.get('app'), world.containerCounts.get('app')]).toEqual([1, 1]);
   });
 
   it('are logged without failing the run if they cannot be removed', async () => {
@@ -458,7 +458,14 @@ describe('an engine outage during a sequence', () => {
       outage(world, method, 120_000);
       const result = await world.run(world.start(planSequence(world)).result);
       expect(result.outcome).toBe('succeeded');
-      expect(world.story).toEqual(['app 0', 'work started', 'work ended 0', 'app 2', 'after started', 'after ended 0']);
+      expect(world.effects).toEqual([
+        'app 0',
+        'work started',
+        'work ended 0',
+        'app 2',
+        'after started',
+        'after ended 0',
+      ]);
     },
   );
 
@@ -515,7 +522,7 @@ describe('an engine outage during a sequence', () => {
     'keeps exit code %i of a finished job even if the outage outlasts its timeout',
     async (exitCode, result, message) => {
       const world = new FakeWorld({ app: 2 });
-      world.scripts.set('work', { durationMs: 10_000, lines: ['begun', setLine('SAID', 'this')], exitCode });
+      world.scripts.set('work', { durationMs: 10_000, lines: ['begun', formatSetSignal('SAID', 'this')], exitCode });
       void world.clock.sleep(5_000).then(() => {
         world.reachable = false;
       });
@@ -527,7 +534,7 @@ describe('an engine outage during a sequence', () => {
       );
       expect(state.records).toMatchObject([{ result, message, exitCode, tries: 1 }]);
       expect(state.outputs).toEqual(exitCode === 0 ? { SAID: 'this' } : {});
-      expect(world.story).toEqual(['work started', `work ended ${exitCode}`]);
+      expect(world.effects).toEqual(['work started', `work ended ${exitCode}`]);
     },
   );
 
@@ -546,7 +553,7 @@ describe('an engine outage during a sequence', () => {
     expect(state.records).toMatchObject([
       { result: 'failed', message: expect.stringMatching(/timed out.* 30 s: no engine connection$/), tries: 1 },
     ]);
-    expect(world.story).toEqual(['work started', 'work killed']);
+    expect(world.effects).toEqual(['work started', 'work killed']);
   });
 
   it('is waited out while checking for a completed one-shot service', async () => {
@@ -554,7 +561,7 @@ describe('an engine outage during a sequence', () => {
     outage(world, 'hasFinished', 20_000);
     const result = await world.run(world.start(world.plan('test', [{ scale: { app: 1 } }])).result);
     expect(result.outcome).toBe('succeeded');
-    expect(world.story).toEqual(['app 1', 'app 0']);
+    expect(world.effects).toEqual(['app 1', 'app 0']);
   });
 
   it('ends as restoreFailed, with the services and counts, if the engine stays down', async () => {
@@ -564,12 +571,12 @@ describe('an engine outage during a sequence', () => {
     expect(outcome).toBe('restoreFailed');
     expect(fault).toMatchObject({ code: 'RESTORE_FAILED', data: { services: ['app=2'] } });
     expect(state.unrestored).toEqual([{ service: 'app', captured: 2, found: null, message: 'no engine connection' }]);
-    expect(world.story).toEqual(['app 0']);
+    expect(world.effects).toEqual(['app 0']);
     // Once the engine is reachable, only the restore runs. The sequence does not continue.
     world.reachable = true;
     const [again] = await world.run(world.resume());
     expect(again?.outcome).toBe('failed');
-    expect(world.story).toEqual(['app 0', 'app 2']);
+    expect(world.effects).toEqual(['app 0', 'app 2']);
   });
 
   it('kills an exec whose connection was lost', async () => {
@@ -580,7 +587,7 @@ describe('an engine outage during a sequence', () => {
     const { outcome } = await world.run(
       world.start(world.plan('test', [{ exec: { service: 'app', command: ['vacuum'] } }])).result,
     );
-    expect([outcome, ...world.story]).toEqual(['failed', 'exec vacuum', 'exec in app ended']);
+    expect([outcome, ...world.effects]).toEqual(['failed', 'exec vacuum', 'exec in app ended']);
   });
 });
 
@@ -647,9 +654,9 @@ describe('a manual change to a replica count during a sequence', () => {
       world.scripts.set('work', { durationMs: 10_000 });
       const actions = world.plan('post_update', [{ scale: { app: 1 } }, { job: 'work' }], { work: {} });
       world.onCall = (name) => {
-        if (name === 'watchJob') world.process.die();
+        if (name === 'watchJob') world.process.kill();
       };
-      await world.runOrDie(world.start(actions).result);
+      await world.runUntilCrash(world.start(actions).result);
       expect(world.running()).toEqual(['work']);
       world.onCall = () => {};
       world.counts.set('app', found);
@@ -682,7 +689,7 @@ describe('job output', () => {
       lines: {
         *[Symbol.iterator]() {
           for (let line = 1; line <= 100_000; line++) yield `line ${line} of a long story about hunter2`;
-          yield setLine('end', 'reached');
+          yield formatSetSignal('end', 'reached');
         },
       },
     });
@@ -726,8 +733,8 @@ describe('a newer revision during a phase', () => {
     '%s: finishes the current action, skips the rest and restores replica counts',
     async (phase) => {
       const { world, result, answer } = await during(phase);
-      expect([answer, result.outcome, result.isGood]).toEqual([true, 'superseded', false]);
-      expect(world.story).toEqual(['app 0', 'work started', 'work ended 0', 'app 2']);
+      expect([answer, result.outcome, result.isSuccessful]).toEqual([true, 'superseded', false]);
+      expect(world.effects).toEqual(['app 0', 'work started', 'work ended 0', 'app 2']);
       expect(world.journaled()[0]?.ended?.outcome).toBe('superseded');
     },
   );
@@ -735,7 +742,7 @@ describe('a newer revision during a phase', () => {
   it.each(['post_update', 'post_deployed'] as const)('%s: the sequence runs to completion first', async (phase) => {
     const { world, result, answer } = await during(phase);
     expect([answer, result.outcome]).toEqual([false, 'succeeded']);
-    expect(world.story.at(-1)).toBe('after ended 0');
+    expect(world.effects.at(-1)).toBe('after ended 0');
   });
 
   it('at the start: only the first action runs', async () => {
@@ -745,7 +752,7 @@ describe('a newer revision during a phase', () => {
     });
     handle.supersede();
     expect((await world.run(handle.result)).outcome).toBe('superseded');
-    expect(world.story).toEqual(['app 0', 'app 2']);
+    expect(world.effects).toEqual(['app 0', 'app 2']);
   });
 
   it('a cancel in any phase finishes the current action and restores replica counts', async () => {
@@ -754,7 +761,7 @@ describe('a newer revision during a phase', () => {
       const handle = world.start(world.plan(phase, around, { work: {}, after: {} }), { run: { phase } });
       void world.clock.sleep(50).then(() => handle.cancel());
       expect((await world.run(handle.result)).outcome).toBe('cancelled');
-      expect(world.story).toEqual(['app 0', 'work started', 'work ended 0', 'app 2']);
+      expect(world.effects).toEqual(['app 0', 'work started', 'work ended 0', 'app 2']);
     }
   });
 });
@@ -768,9 +775,9 @@ describe('a leftover job container from an earlier run', () => {
     world.scripts.set('work', script);
     const actions = world.plan('test', [{ job: 'work' }], { work: {} });
     world.onCall = (name) => {
-      if (name === 'watchJob') world.process.die();
+      if (name === 'watchJob') world.process.kill();
     };
-    await world.runOrDie(world.start(actions).result);
+    await world.runUntilCrash(world.start(actions).result);
     world.onCall = () => {};
     const [old] = [...world.containers.keys()];
     expect(old).toBeDefined();
@@ -790,11 +797,11 @@ describe('resuming at controller startup', () => {
     world.scripts.set('work', { durationMs: 10_000 });
     const actions = world.plan('post_update', around, { work: {}, after: {} });
     world.onCall = (name) => {
-      if (name === 'watchJob') world.process.die();
+      if (name === 'watchJob') world.process.kill();
     };
     for (const stack of ['one', 'two', 'three']) {
       world.restart();
-      await world.runOrDie(world.start(actions, { run: { stack, project: stack } }).result);
+      await world.runUntilCrash(world.start(actions, { run: { stack, project: stack } }).result);
     }
     world.onCall = () => {};
     await world.clock.advance(60_000);
@@ -816,14 +823,14 @@ describe('resuming at controller startup', () => {
     const world = new FakeWorld({ app: 2 });
     const actions = world.plan('pre_update', around, { work: {}, after: {} });
     world.onCall = (name) => {
-      if (name === 'watchJob') world.process.die();
+      if (name === 'watchJob') world.process.kill();
     };
-    await world.runOrDie(world.start(actions).result);
+    await world.runUntilCrash(world.start(actions).result);
     world.onCall = () => {};
     const { journal } = world.restart();
     const [result] = await world.run(
       resumeHooks(journal, () => world.process.deps(), {
-        decide: async () => ({ ending: 'failed', why: 'its commit is lost' }),
+        decide: async () => ({ ending: 'failed', message: 'its commit is lost' }),
       }),
     );
     expect(result?.state.ended).toMatchObject({
@@ -831,6 +838,6 @@ describe('resuming at controller startup', () => {
       message: 'its commit is lost',
     });
     expect(world.counts.get('app')).toBe(2);
-    expect(world.story).not.toContain('after started');
+    expect(world.effects).not.toContain('after started');
   });
 });

@@ -3,24 +3,24 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { dirname, join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { blobsOf } from '../../src/core/archive/manifest.ts';
+import { listManifestBlobs } from '../../src/core/archive/manifest.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { drill } from '../../src/operations/archive/drill.ts';
-import { keptData } from '../../src/operations/archive/generations.ts';
+import { listRetainedData } from '../../src/operations/archive/generations.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { readArchive, readWhole } from '../../src/operations/archive/read-archive.ts';
+import { readArchive, readArchiveBlob } from '../../src/operations/archive/read-archive.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { type HouseOptions, type OpenHouse, openHouse } from '../../src/wire.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { type DependencyOptions, type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-sealed';
 const { signal } = new AbortController();
 const fleet = new Fleet();
 const overlay = join(fleet.dir, 'overlay');
-const opened: OpenHouse[] = [];
+const opened: OpenDependencies[] = [];
 const ARCHIVED = 'fleet-old private-a-old private-b-old private-c-old private-d-old private-d-old rows-old';
-let ctx: Workbench;
+let ctx: OperationContext;
 let archive: string;
 
 function writeHostFiles(version: string): void {
@@ -44,11 +44,11 @@ const fleetFile = (version: string) => ({
 const readValues = (stack: string): string =>
   docker('exec', `${stack}-web-1`, 'sh', '-c', 'echo $VALUES $C $(cat /run/secrets/key /data/key* /data/rows)');
 
-async function open(options: Partial<HouseOptions>): Promise<Workbench> {
+async function open(options: Partial<DependencyOptions>): Promise<OperationContext> {
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
-  const deps = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 1, ...options });
+  const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 1, ...options });
   opened.push(deps);
-  return new Workbench(deps);
+  return new OperationContext(deps);
 }
 
 async function runCli(...args: string[]): Promise<void> {
@@ -62,16 +62,16 @@ async function restoreAs(target: string, context = ctx): Promise<void> {
   expect(JSON.stringify(planned)).not.toContain('private-');
   await restore(context, planned.plan, {
     signal,
-    backup: async (stack, purpose) => (await backup(context, stack, { signal, purpose, within: true })).archive,
+    backup: async (stack, purpose) => (await backup(context, stack, { signal, purpose, isNested: true })).archive,
   });
 }
 
 async function expectSealed(id: string): Promise<void> {
-  const archives = ctx.house.archives!;
+  const archives = ctx.deps.archives!;
   const read = await readArchive(archives, id);
   let content = JSON.stringify(read.manifest);
-  for (const { digest, sizeBytes } of blobsOf(read)) {
-    const bytes = await readWhole(archives.store, digest, sizeBytes);
+  for (const { digest, sizeBytes } of listManifestBlobs(read)) {
+    const bytes = await readArchiveBlob(archives.store, digest, sizeBytes);
     content += read.manifest.payloads.some(({ blob }) => blob.digest === digest) ? zstdDecompressSync(bytes) : bytes;
   }
   expect([content.includes('rows-old'), content.includes('private-')]).toEqual([true, false]);
@@ -141,7 +141,7 @@ it('restores in place without touching the overlay, and seals the files again in
   await restoreAs(STACK);
   expect(readValues(STACK)).toBe(ARCHIVED);
   expect(readFileSync(join(overlay, 'a/b/shop/data/rows'), 'utf8')).toBe('rows-new\n');
-  expect(keptData(ctx.house.store)).toEqual([]);
+  expect(listRetainedData(ctx.deps.store)).toEqual([]);
   ({ archive } = await backup(ctx, STACK, { signal }));
   await expectSealed(archive);
 });
@@ -159,8 +159,8 @@ it('restores on a machine that has only the archive and the age key', async () =
   const stateDir = join(fleet.dir, 'bare-state');
   mkdirSync(stateDir);
   copyFileSync(join(fleet.state, 'age.key'), join(stateDir, 'age.key'));
-  const { house: deps } = await open({ stateDir });
-  const bare = new Workbench({ ...deps, source: opened.at(-1)!.source, archives: ctx.house.archives });
+  const { deps } = await open({ stateDir });
+  const bare = new OperationContext({ ...deps, source: opened.at(-1)!.source, archives: ctx.deps.archives });
   await restoreAs(`${STACK}-bare`, bare);
   expect(readValues(`${STACK}-bare`)).toBe(ARCHIVED);
   expect(statSync(join(stateDir, 'stacks', `${STACK}-bare`)).mode & 0o777).toBe(0o700);

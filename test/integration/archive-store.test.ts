@@ -4,20 +4,27 @@ import type { RemoteObjects } from '../../src/adapters/archive/remote-objects.ts
 import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
 import type { S3Config } from '../../src/adapters/archive/s3-client.ts';
 import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
-import { fingerprintOf, pinnedKey } from '../../src/adapters/archive/sftp-host-key.ts';
-import type { SftpPlace } from '../../src/adapters/archive/sftp-link.ts';
+import { fingerprintHostKey, pinHostKey } from '../../src/adapters/archive/sftp-host-key.ts';
+import type { SftpConfig } from '../../src/adapters/archive/sftp-link.ts';
 import { SftpObjects } from '../../src/adapters/archive/sftp-objects.ts';
 import { type Harness, MIB, pathOf, testArchiveStore } from '../contract/archive-store-contract.ts';
-import { MINIO_KEYS, programOf, type Running, type ServerName, startMinio, startSshd } from '../servers.ts';
+import {
+  findServerProgram,
+  MINIO_KEYS,
+  type RunningServer,
+  type ServerName,
+  startMinio,
+  startSshd,
+} from '../servers.ts';
 
 /** Each server starts once for the whole file, and each harness uses its own folder on it. */
-const running = new Map<ServerName, Promise<Running>>();
+const running = new Map<ServerName, Promise<RunningServer>>();
 afterAll(async () => {
   for (const server of running.values()) await (await server).stop();
 });
 
-function onServer<R extends Running>(name: ServerName, start: (path: string) => Promise<R>): Promise<R> {
-  if (!running.has(name)) running.set(name, start(programOf(name).path));
+function onServer<R extends RunningServer>(name: ServerName, start: (path: string) => Promise<R>): Promise<R> {
+  if (!running.has(name)) running.set(name, start(findServerProgram(name).path));
   return running.get(name) as Promise<R>;
 }
 
@@ -65,19 +72,19 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       credentials: async () => MINIO_KEYS,
     };
     // The smallest part size that S3 allows makes the suite's largest blob use a multipart upload.
-    return remoteHarness(() => new S3Objects({ place, partBytes: 5 * MIB, copyPartBytes: 5 * MIB }), false);
+    return remoteHarness(() => new S3Objects({ config: place, partBytes: 5 * MIB, copyPartBytes: 5 * MIB }), false);
   },
   'sftp on OpenSSH': async () => {
     const { port, folder, username, clientKey, hostKey } = await onServer('sshd', startSshd);
-    const place: SftpPlace = {
+    const place: SftpConfig = {
       host: '127.0.0.1',
       port,
       username,
       path: join(folder, `store ${folders++}`, 'archives'),
-      hostKeys: async () => pinnedKey(fingerprintOf(hostKey)),
+      hostKeys: async () => pinHostKey(fingerprintHostKey(hostKey)),
       login: async () => ({ privateKey: clientKey }),
     };
-    return remoteHarness(() => new SftpObjects({ place }), true);
+    return remoteHarness(() => new SftpObjects({ config: place }), true);
   },
 };
 

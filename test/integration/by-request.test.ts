@@ -3,13 +3,13 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Purge } from '../../src/core/spec/request.ts';
-import { clone } from '../../src/operations/archive/clone.ts';
+import { runClone } from '../../src/operations/archive/clone.ts';
 import { planClone } from '../../src/operations/archive/plan-clone.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
 import { planPurge, purge } from '../../src/operations/trust/purge.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { openHouse } from '../../src/wire.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { openDependencies } from '../../src/wire.ts';
 import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-byreq';
@@ -39,11 +39,11 @@ describe('a stack created by a request', () => {
       .map((condition: { status: string }) => condition.status)
       .join(' ');
 
-  const withContext = async (work: (ctx: Workbench) => Promise<void>): Promise<void> => {
+  const withContext = async (work: (ctx: OperationContext) => Promise<void>): Promise<void> => {
     const source = { name: 'main', url: fleet.bare, ref: 'main' };
-    const deps = await openHouse({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 2 });
+    const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 100, settleSamples: 2 });
     try {
-      await work(new Workbench(deps));
+      await work(new OperationContext(deps));
     } finally {
       await deps.close();
     }
@@ -72,11 +72,11 @@ describe('a stack created by a request', () => {
       for (const target of [TARGET, PRUNED]) {
         const result = await planClone(ctx, { kind: 'Clone', stack: STACK, target, archive }, signal);
         if (result.kind === 'wait') throw new Error(result.why);
-        await clone(ctx, result.plan, {
+        await runClone(ctx, result.plan, {
           signal,
           id: `q-${target}`,
           backup: unexpectedCall,
-          archiveLive: unexpectedCall,
+          backUpSource: unexpectedCall,
         });
       }
       const result = await planRestore(ctx, { stack: STACK, archive, safety: 'none' }, signal);
@@ -147,7 +147,7 @@ describe('a stack created by a request', () => {
     const volumes = () => docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${PRUNED}`);
     const purged = async (): Promise<string> => {
       let why = '';
-      await withContext(async ({ house: deps, look }) => {
+      await withContext(async ({ deps, observer: look }) => {
         const facts = await planPurge(deps, look, request, signal);
         if (facts.kind === 'wait') why = facts.why;
         else await purge(deps, facts.plan, signal);

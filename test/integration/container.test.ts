@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { findHost } from '../../src/adapters/compose/host.ts';
+import { resolveEngineHost } from '../../src/adapters/compose/host.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
 import { buildBaseImage } from './base-image.ts';
 
@@ -16,7 +16,7 @@ const name = `wlt-container-${process.pid}`;
 const stack = `${name}-app`;
 const image = `${name}:controller`;
 const baseImage = `${name}:base`;
-const socket = findHost(process.env).url.replace('unix://', '');
+const socket = resolveEngineHost(process.env).url.replace('unix://', '');
 const env = {
   ...process.env,
   BASE_IMAGE: baseImage,

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Change } from '../../src/core/diff/change.ts';
 import { containersOf, docker, Fleet, inspect, until } from '../e2e/fleet.ts';
-import { expectPlanned, repairs } from '../e2e/repairs.ts';
+import { expectPlanned, expectRepaired } from '../e2e/repairs.ts';
 
 const P = 'wlt-unseen';
 const IMAGE = 'windlass-test/unseen:1';
@@ -46,7 +46,7 @@ describe('drift that an `up` misses', () => {
   });
 
   const expectHealed = (act: () => void, change: Partial<Change>, recreated: readonly string[] = []) =>
-    repairs(fleet, P, act, [change], recreated);
+    expectRepaired(fleet, P, act, [change], recreated);
 
   /** Pushes and applies, and returns the created and removed containers. */
   async function afterPush(text: string, more: Record<string, string> = {}) {
@@ -250,7 +250,7 @@ describe('drift that an `up` misses', () => {
     expect((await afterPush(shared(1))).created).toContain(`${P}-inner-1`);
     expect((await afterPush(shared(2))).created.sort()).toEqual([`${P}-inner-1`, `${P}-side-1`]);
     expect(docker('exec', `${P}-inner-1`, 'ls', '/sys/class/net')).toMatch(/eth0/);
-    await repairs(fleet, P, () => docker('kill', `${P}-side-1`), [
+    await expectRepaired(fleet, P, () => docker('kill', `${P}-side-1`), [
       { repair: 'start', service: 'side' },
       { repair: 'restart', service: 'inner', cause: 'namespace-lost' },
     ]);

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
-import { programOf, REGISTRY_PASSWORD, type Running, startRegistry } from '../servers.ts';
+import { findServerProgram, REGISTRY_PASSWORD, type RunningServer, startRegistry } from '../servers.ts';
 
 const STACK = 'wlt-images';
 /** Three consecutive name lengths cover every kind of base64 padding. */
@@ -42,8 +42,8 @@ it('an image that one service builds is not pulled for another that runs it too'
 });
 
 describe('an image of a private registry', () => {
-  const program = programOf('docker-registry');
-  let registry: Running | undefined;
+  const program = findServerProgram('docker-registry');
+  let registry: RunningServer | undefined;
   let address = '';
   beforeAll(async () => {
     registry = await startRegistry(program.path, USERS);

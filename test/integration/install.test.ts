@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copySources, runNpm, userEnvironment } from '../installed-package.ts';
-import { programOf } from '../servers.ts';
+import { findServerProgram } from '../servers.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-install-'));
 const clone = join(scratch, 'clone');
@@ -52,6 +52,6 @@ describe('npm install', { timeout: 600_000 }, () => {
 
 it('ships a unit that systemd accepts without warnings', () => {
   const args = ['verify', '--recursive-errors=no', join(clone, 'deploy/windlass.service')];
-  const { status, stderr } = spawnSync(programOf('systemd-analyze').path, args, { encoding: 'utf8' });
+  const { status, stderr } = spawnSync(findServerProgram('systemd-analyze').path, args, { encoding: 'utf8' });
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
 });

@@ -6,53 +6,54 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RealClock } from '../../src/adapters/clock/real-clock.ts';
 import { openApiClient } from '../../src/adapters/compose/api-client.ts';
-import { findHost } from '../../src/adapters/compose/host.ts';
-import { openOneShots } from '../../src/adapters/compose/one-shot.ts';
-import { openRuntime } from '../../src/adapters/compose/runtime.ts';
+import { resolveEngineHost } from '../../src/adapters/compose/host.ts';
+import { openJobRunner } from '../../src/adapters/compose/one-shot.ts';
+import { openDockerEngine } from '../../src/adapters/compose/runtime.ts';
 import { openStore } from '../../src/adapters/journal/store.ts';
 import { run } from '../../src/adapters/process/run.ts';
-import { openSimOneShots } from '../../src/adapters/sim/one-shot.ts';
-import { openSimRuntime } from '../../src/adapters/sim/runtime.ts';
+import { openSimJobRunner } from '../../src/adapters/sim/one-shot.ts';
+import { openSimContainerEngine } from '../../src/adapters/sim/runtime.ts';
 import { SimWorld } from '../../src/adapters/sim/world.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { type ContainerJob, jobOf } from '../../src/core/hook/job.ts';
+import { type ContainerJob, toJobSpec } from '../../src/core/hook/job.ts';
 import { planActions } from '../../src/core/hook/plan-actions.ts';
-import { hashesOf } from '../../src/core/render/config-hash.ts';
+import { hashProject } from '../../src/core/render/config-hash.ts';
 import type { Desired, DesiredService } from '../../src/core/state/desired.ts';
-import { sweepJobs } from '../../src/hooks/expired-jobs.ts';
-import { storeJournal } from '../../src/hooks/journal.ts';
-import { hookPortsOn } from '../../src/hooks/on-runtime.ts';
+import { removeExpiredJobs } from '../../src/hooks/expired-jobs.ts';
+import { createHookJournal } from '../../src/hooks/journal.ts';
+import { createHookPorts } from '../../src/hooks/on-runtime.ts';
 import { startHook } from '../../src/hooks/run.ts';
 import type { HookPorts } from '../../src/ports/hooks.ts';
-import type { OneShotInput, OneShots } from '../../src/ports/one-shots.ts';
-import type { Runtime } from '../../src/ports/runtime.ts';
-import { hook } from '../../src/refs/hook.ts';
+import type { JobInput, JobRunner } from '../../src/ports/one-shots.ts';
+import type { ContainerEngine } from '../../src/ports/runtime.ts';
+import { resolveHookRef } from '../../src/refs/hook.ts';
 import { createRefs } from '../../src/refs/registry.ts';
 
 const busybox = 'windlass-test/busybox:1';
 const clock = new RealClock();
 const signal = () => AbortSignal.timeout(60_000);
 
-const openClient = () => openApiClient(findHost(process.env), { deadlineMs: 30_000, maxBytes: 2 ** 24, maxSockets: 4 });
+const openClient = () =>
+  openApiClient(resolveEngineHost(process.env), { deadlineMs: 30_000, maxBytes: 2 ** 24, maxSockets: 4 });
 
 interface World {
-  readonly runtime: Runtime;
-  readonly oneShots: OneShots;
+  readonly engine: ContainerEngine;
+  readonly jobs: JobRunner;
   close(projects: readonly string[]): Promise<void>;
 }
 
 function simWorld(): World {
   const world = new SimWorld({ clock, seed: 'one-shots' });
-  const runtime = openSimRuntime(world);
-  return { runtime, oneShots: openSimOneShots(world), close: () => runtime.close() };
+  const engine = openSimContainerEngine(world);
+  return { engine, jobs: openSimJobRunner(world), close: () => engine.close() };
 }
 
 function realWorld(): World {
-  const runtime = openRuntime({ run, clock });
-  const oneShots = openOneShots({ clock });
+  const engine = openDockerEngine({ run, clock });
+  const jobs = openJobRunner({ clock });
   return {
-    runtime,
-    oneShots,
+    engine,
+    jobs,
     async close(projects) {
       const client = openClient();
       for (const project of projects) {
@@ -72,8 +73,8 @@ function realWorld(): World {
           await client.send({ method: 'DELETE', path: `/volumes/${Name}`, accept: [404] });
       }
       client.close();
-      oneShots.close();
-      await runtime.close();
+      jobs.close();
+      await engine.close();
     },
   };
 }
@@ -118,7 +119,7 @@ describe.each([
       volumes: { data: {} },
       ...(extra['configs'] ? { configs: { motd: { content: 'be well\n' } } } : {}),
     };
-    const text = await world.runtime.resolve({
+    const text = await world.engine.resolve({
       project,
       directory,
       files: [],
@@ -126,7 +127,7 @@ describe.each([
       profiles: [],
       environment: {},
     });
-    const hashes = hashesOf(text);
+    const hashes = hashProject(text);
     const service = {
       name: 'app',
       image: busybox,
@@ -152,7 +153,7 @@ describe.each([
     } as unknown as Desired;
     const model = { text };
     const up = () =>
-      world.runtime.up({
+      world.engine.up({
         project,
         projectDir: directory,
         model,
@@ -160,14 +161,14 @@ describe.each([
         forceRecreate: false,
         signal: signal(),
       });
-    const ports: HookPorts = hookPortsOn(
+    const ports: HookPorts = createHookPorts(
       { ...world, http: () => Promise.reject(new Error('no requests here')) },
       {
         home: root,
         desired,
         model: async () => model,
         jobs: { desired, model: async () => model },
-        open: async (values) =>
+        resolveSecrets: async (values) =>
           Object.fromEntries(Object.entries(values).map(([name, value]) => [name, value.replace('CLOSED', 'opened')])),
       },
     );
@@ -179,8 +180,8 @@ describe.each([
     stack: Stack,
     name: string,
     command: readonly string[],
-    more: Partial<OneShotInput> = {},
-  ): OneShotInput => ({
+    more: Partial<JobInput> = {},
+  ): JobInput => ({
     name: `${stack.project}-${name}`,
     owner: `${stack.project}/test/job`,
     home: root,
@@ -200,15 +201,15 @@ describe.each([
   });
   const sh = (script: string) => ['sh', '-c', script];
 
-  async function finish(input: OneShotInput): Promise<{ exitCode: number; lines: string[] }> {
+  async function finish(input: JobInput): Promise<{ exitCode: number; lines: string[] }> {
     const lines: string[] = [];
-    await world.oneShots.start(input, signal());
-    const exitCode = await world.oneShots.watch(input.name, (line) => lines.push(line.text), signal());
+    await world.jobs.start(input, signal());
+    const exitCode = await world.jobs.watch(input.name, (line) => lines.push(line.text), signal());
     return { exitCode, lines };
   }
 
   const observeProject = async (project: string) => {
-    const observed = await world.runtime.observe({ inspect: 'known', signal: signal() });
+    const observed = await world.engine.observe({ inspect: 'known', signal: signal() });
     return {
       containers: observed.containers.filter((resource) => resource.project === project),
       networks: observed.networks.filter((resource) => resource.project === project),
@@ -219,16 +220,16 @@ describe.each([
   test('return output and exit code, even before the stack is deployed', async () => {
     const stack = await createStack();
     const input = createJob(stack, 'one', sh('echo hello; echo oops >&2; sleep 0.2; exit 3'));
-    expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'absent' });
+    expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'absent' });
     const { exitCode, lines } = await finish(input);
     expect([exitCode, ...lines.sort()]).toEqual([3, 'hello', 'oops']);
-    expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 3 });
+    expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 3 });
     // Starting the same attempt again does not rerun it.
-    await world.oneShots.start(input, signal());
-    expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 3 });
-    await world.oneShots.remove(input.name, signal());
-    await world.oneShots.remove(input.name, signal());
-    expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'absent' });
+    await world.jobs.start(input, signal());
+    expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 3 });
+    await world.jobs.remove(input.name, signal());
+    await world.jobs.remove(input.name, signal());
+    expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'absent' });
   });
 
   test('create networks and volumes that `up` adopts', async () => {
@@ -249,19 +250,19 @@ describe.each([
   test('remove the container of an earlier attempt', async () => {
     const stack = await createStack();
     const old = createJob(stack, 'old', sh('sleep 1000'));
-    await world.oneShots.start(old, signal());
-    expect(await world.oneShots.find(old.name, signal())).toEqual({ kind: 'running' });
+    await world.jobs.start(old, signal());
+    expect(await world.jobs.find(old.name, signal())).toEqual({ kind: 'running' });
     await finish(createJob(stack, 'new', sh('true')));
-    expect(await world.oneShots.find(old.name, signal())).toEqual({ kind: 'absent' });
+    expect(await world.jobs.find(old.name, signal())).toEqual({ kind: 'absent' });
   });
 
   test('keep another project’s job with the same stack, phase and job name', async () => {
     const [stack, other] = [await createStack(), await createStack()];
     const foreignJob = createJob(other, 'job', sh('sleep 1000'), { owner: 'shop/test/say' });
-    await world.oneShots.start(foreignJob, signal());
+    await world.jobs.start(foreignJob, signal());
     await finish(createJob(stack, 'job', sh('true'), { owner: 'shop/test/say' }));
-    expect(await world.oneShots.find(foreignJob.name, signal())).toEqual({ kind: 'running' });
-    await world.oneShots.kill(foreignJob.name, signal());
+    expect(await world.jobs.find(foreignJob.name, signal())).toEqual({ kind: 'running' });
+    await world.jobs.kill(foreignJob.name, signal());
   });
 
   test('keep another controller’s jobs in a project of the same name', async () => {
@@ -271,12 +272,12 @@ describe.each([
     const foreignJob = createJob(stack, 'theirs', sh('true'), { home, desired, ttlMs: 0 });
     await finish(foreignJob);
     await finish(createJob(stack, 'ours', sh('true'), { ttlMs: 0 }));
-    expect(await world.oneShots.find(foreignJob.name, signal())).toMatchObject({ kind: 'ended' });
-    await sweepJobs({ ...world, clock }, root, signal());
-    expect(await world.oneShots.find(foreignJob.name, signal())).toMatchObject({ kind: 'ended' });
-    expect(await world.oneShots.find(`${stack.project}-ours`, signal())).toEqual({ kind: 'absent' });
-    await sweepJobs({ ...world, clock }, home, signal());
-    expect(await world.oneShots.find(foreignJob.name, signal())).toEqual({ kind: 'absent' });
+    expect(await world.jobs.find(foreignJob.name, signal())).toMatchObject({ kind: 'ended' });
+    await removeExpiredJobs({ ...world, clock }, root, signal());
+    expect(await world.jobs.find(foreignJob.name, signal())).toMatchObject({ kind: 'ended' });
+    expect(await world.jobs.find(`${stack.project}-ours`, signal())).toEqual({ kind: 'absent' });
+    await removeExpiredJobs({ ...world, clock }, home, signal());
+    expect(await world.jobs.find(foreignJob.name, signal())).toEqual({ kind: 'absent' });
   });
 
   test('expire after their TTL', async () => {
@@ -285,19 +286,19 @@ describe.each([
     await finish(input);
     const containers = (await observeProject(stack.project)).containers;
     const listExpired = async (nowMs: number) =>
-      (await world.oneShots.expired(root, nowMs, signal())).filter((id) =>
+      (await world.jobs.expired(root, nowMs, signal())).filter((id) =>
         containers.some((resource) => resource.id === id),
       );
     expect(await listExpired(Date.now())).toEqual([]);
     expect(await listExpired(Date.now() + 61_000)).toHaveLength(1);
     const later = { ...world, clock: { nowMs: () => Date.now() + 61_000 } };
-    expect(await sweepJobs(later, root, signal())).not.toEqual([]);
-    expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'absent' });
+    expect(await removeExpiredJobs(later, root, signal())).not.toEqual([]);
+    expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'absent' });
   });
 
   test('a missing image is IMAGE_MISSING', async () => {
     const stack = await createStack();
-    const failure = await world.oneShots
+    const failure = await world.jobs
       .start(createJob(stack, 'one', sh('true'), { image: 'windlass-test/none:9' }), signal())
       .catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(Fault);
@@ -306,8 +307,7 @@ describe.each([
 
   test('undefined services, networks and volumes are rejected', async () => {
     const stack = await createStack();
-    const start = (more: Partial<OneShotInput>) =>
-      world.oneShots.start(createJob(stack, 'one', sh('true'), more), signal());
+    const start = (more: Partial<JobInput>) => world.jobs.start(createJob(stack, 'one', sh('true'), more), signal());
     await expect(start({ service: 'web' })).rejects.toThrow('no service web');
     await expect(start({ networks: ['outer'] })).rejects.toThrow('no network outer');
     await expect(start({ volumes: ['other:/x'] })).rejects.toThrow('no volume other');
@@ -403,7 +403,7 @@ describe.each([
       const jobs = new Map(
         Object.entries(scripts).map(([name, script]) => [
           name,
-          jobOf(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', script }),
+          toJobSpec(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', script }),
         ]),
       );
       const actions = planActions({
@@ -421,8 +421,14 @@ describe.each([
       });
       const store = openStore({ directory: join(root, stack.project) });
       const nothing = () => '';
-      const refs = createRefs({ hook, node: nothing, cluster: nothing, dns: nothing, stack: nothing });
-      const deps = { ports: stack.ports, journal: storeJournal(store), clock, refs, redact: (text: string) => text };
+      const refs = createRefs({ hook: resolveHookRef, node: nothing, cluster: nothing, dns: nothing, stack: nothing });
+      const deps = {
+        ports: stack.ports,
+        journal: createHookJournal(store),
+        clock,
+        refs,
+        redact: (text: string) => text,
+      };
       const createRun = (attempt: number) => ({
         run: {
           stack: stack.project,
@@ -438,7 +444,7 @@ describe.each([
       const first = await startHook(deps, createRun(1)).result;
       expect(first.state.ended).toMatchObject({ outcome: 'succeeded', message: '' });
       const inspectContainers = async () => {
-        const { containers } = await world.runtime.observe({ inspect: [stack.project], signal: signal() });
+        const { containers } = await world.engine.observe({ inspect: [stack.project], signal: signal() });
         return containers.filter((resource) => resource.project === stack.project && !resource.oneOff);
       };
       const before = await inspectContainers();
@@ -488,7 +494,7 @@ describe.each([
     const count = sh('grep -cE " /(named|anonymous) [^ ]+ ro" /proc/mounts');
     expect((await finish(createJob(stack, 'before', count))).lines).toEqual(['1']);
     const { project, desired, model } = stack;
-    await world.runtime.up({
+    await world.engine.up({
       project,
       projectDir: desired.projectDir,
       model,
@@ -516,7 +522,7 @@ describe.each([
       },
     });
     client.close();
-    expect(await world.oneShots.expired(root, Date.now(), signal())).not.toContain(Id);
+    expect(await world.jobs.expired(root, Date.now(), signal())).not.toContain(Id);
   });
 
   onReal('an aborted scale stops no container after it has returned', async () => {
@@ -543,13 +549,13 @@ describe.each([
       'deaf',
       sh(`trap '' TERM; (trap '' TERM; while :; do sleep 1; done) & echo up; wait; wait ${mark}`),
     );
-    await world.oneShots.start(input, signal());
-    const watching = world.oneShots.watch(input.name, () => {}, signal());
+    await world.jobs.start(input, signal());
+    const watching = world.jobs.watch(input.name, () => {}, signal());
     const begun = Date.now();
-    await world.oneShots.kill(input.name, signal());
+    await world.jobs.kill(input.name, signal());
     expect(Date.now() - begun).toBeLessThan(15_000);
     expect(await watching).toBe(137);
-    expect(await world.oneShots.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 137 });
+    expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'ended', exitCode: 137 });
     const { readdirSync, readFileSync } = await import('node:fs');
     const survivors = readdirSync('/proc').filter((pid) => {
       try {
@@ -568,13 +574,13 @@ describe.each([
       'words',
       sh('trap "echo one; sleep 1; echo two; exit 3" TERM; echo begun; sleep 1000 & wait'),
     );
-    await world.oneShots.start(input, signal());
+    await world.jobs.start(input, signal());
     const lines: string[] = [];
     let isBegun = () => {};
     const begun = new Promise<void>((resolve) => {
       isBegun = resolve;
     });
-    const watched = world.oneShots.watch(
+    const watched = world.jobs.watch(
       input.name,
       ({ text }) => {
         lines.push(text);
@@ -583,7 +589,7 @@ describe.each([
       signal(),
     );
     await begun;
-    await world.oneShots.kill(input.name, signal());
+    await world.jobs.kill(input.name, signal());
     expect(await watched).toBe(3);
     expect(lines).toEqual(['begun', 'one', 'two']);
   });
@@ -591,12 +597,12 @@ describe.each([
   onReal('a watch that is aborted leaves the job running, and a later one reads all of it', async () => {
     const stack = await createStack();
     const input = createJob(stack, 'long', sh('echo one; sleep 2; echo two'));
-    await world.oneShots.start(input, signal());
+    await world.jobs.start(input, signal());
     const stop = new AbortController();
-    const watching = world.oneShots.watch(input.name, () => stop.abort(new Error('enough')), stop.signal);
+    const watching = world.jobs.watch(input.name, () => stop.abort(new Error('enough')), stop.signal);
     await expect(watching).rejects.toThrow();
     const lines: string[] = [];
-    expect(await world.oneShots.watch(input.name, (line) => lines.push(line.text), signal())).toBe(0);
+    expect(await world.jobs.watch(input.name, (line) => lines.push(line.text), signal())).toBe(0);
     expect(lines).toEqual(['one', 'two']);
   });
 
@@ -605,8 +611,8 @@ describe.each([
     let count = 0;
     let last = '';
     const input = createJob(stack, 'loud', sh('i=0; while [ $i -lt 100000 ]; do i=$((i+1)); echo "line $i"; done'));
-    await world.oneShots.start(input, signal());
-    await world.oneShots.watch(
+    await world.jobs.start(input, signal());
+    await world.jobs.watch(
       input.name,
       (line) => {
         count++;

@@ -25,13 +25,13 @@ import { pipeline } from 'node:stream/promises';
 import tls from 'node:tls';
 import { zstdDecompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { addressOf, findHost } from '../../src/adapters/compose/host.ts';
+import { parseEngineAddress, resolveEngineHost } from '../../src/adapters/compose/host.ts';
 import { openPayloads, type PayloadsOptions } from '../../src/adapters/payload/payloads.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type TarEntry, TarListing } from '../../src/core/archive/tar-listing.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../../src/ports/payloads.ts';
-import { file, folder, type MadeEntry, tarOf } from '../adapters/payload/made-tar.ts';
+import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/made-tar.ts';
 import { docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
 const P = 'wlt-payload';
@@ -59,7 +59,7 @@ function acl(): Buffer {
   return bytes;
 }
 
-const TREE: readonly MadeEntry[] = [
+const TREE: readonly TarEntrySpec[] = [
   folder('./', { mode: 0o700, uid: 26, gid: 26 }),
   file('./-dash', 'd', { uid: 999, gid: 999, mode: 0o600 }),
   folder('./empty/', { mode: 0o1777, uid: 65534, gid: 65534 }),
@@ -109,11 +109,11 @@ function buildImage(): void {
   rmSync(root, { recursive: true });
 }
 
-function createFilledVolume(name: string, tree: readonly MadeEntry[] = TREE): string {
+function createFilledVolume(name: string, tree: readonly TarEntrySpec[] = TREE): string {
   docker('volume', 'create', name);
   const path = mountpoint(name);
   const xattrs = ['--xattrs', '--xattrs-include=*', '--numeric-owner', '-p'];
-  execFileSync('tar', ['-x', '-C', path, ...xattrs], { input: tarOf(tree) });
+  execFileSync('tar', ['-x', '-C', path, ...xattrs], { input: buildTar(tree) });
   return path;
 }
 
@@ -180,7 +180,7 @@ describe('payloads on the real engine', () => {
     );
     execFileSync('openssl', [...opensslArgs, '-keyout', key, '-out', cert], { stdio: 'ignore' });
     const own = { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(cert) };
-    const engine = addressOf(findHost(process.env).url);
+    const engine = parseEngineAddress(resolveEngineHost(process.env).url);
     const server = tls.createServer({ ...own, requestCert: true, allowHalfOpen: true }, (client) => {
       const behind = engine.kind === 'socket' ? connect(engine.path) : connect(engine.port, engine.hostname);
       pipeline(client, behind, client).catch(() => client.destroy());

@@ -7,9 +7,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openSigningKey } from '../../src/adapters/archive/signing.ts';
 import type { Request } from '../../src/core/spec/request.ts';
 import { backupGroup } from '../../src/operations/archive/backup-group.ts';
-import { doWork, planWork } from '../../src/operations/trust/request-work.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { type OpenHouse, openHouse } from '../../src/wire.ts';
+import { executeRequestOperation, planRequestOperation } from '../../src/operations/trust/request-work.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
 
 const DB = 'wlt-rec-db';
@@ -86,23 +86,23 @@ function writer(container: string) {
 
 describe('on the real engine', () => {
   let fleet: Fleet;
-  let deps: OpenHouse;
-  let ctx: Workbench;
+  let deps: OpenDependencies;
+  let ctx: OperationContext;
   let archive: string;
   let password: string;
 
   const open = (stateDir: string, url: string, trustedKeys: readonly string[] = []) =>
-    openHouse({
+    openDependencies({
       stateDir,
       source: { name: 'main', url, ref: 'main' },
       settleMs: 500,
       settleSamples: 2,
       archives: { trustedKeys },
     });
-  const runRequest = async (context: Workbench, id: string, request: Request): Promise<string> => {
-    const result = await planWork(context, request, never);
+  const runRequest = async (context: OperationContext, id: string, request: Request): Promise<string> => {
+    const result = await planRequestOperation(context, request, never);
     if (result.kind === 'wait') throw new Error(result.why);
-    return doWork(context, id, result.work, { signal: never });
+    return executeRequestOperation(context, id, result.work, { signal: never });
   };
 
   beforeAll(async () => {
@@ -114,7 +114,7 @@ describe('on the real engine', () => {
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
     deps = await open(fleet.state, fleet.bare);
-    ctx = new Workbench(deps);
+    ctx = new OperationContext(deps);
     await deps.source.fetch();
     exec(`${DB}-db-1`, 'sh', '-c', 'echo old > /data/file; chown 70:70 /data/file');
     exec(`${SITE}-web-1`, 'sh', '-c', 'echo old > /data/file');
@@ -164,7 +164,7 @@ describe('on the real engine', () => {
     expect(docker('port', `${DB}4-db-1`)).toBe('5432/tcp -> 127.0.0.1:18497');
     expect(containersOf(`${DB}3`)).toEqual({});
     expect(docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${DB}3`)).not.toBe('');
-    const refused = await planWork(ctx, { ...move, stack: DB, target: `${DB}5` }, never);
+    const refused = await planRequestOperation(ctx, { ...move, stack: DB, target: `${DB}5` }, never);
     expect(refused).toMatchObject({ kind: 'wait', why: expect.stringMatching(/integrates wlt-rec-db/) });
   }, 180_000);
 
@@ -204,7 +204,7 @@ describe('on the real engine', () => {
     fleet.git(fleet.dir, 'init', '-q', '--bare', '-b', 'main', empty);
     const bare = await open(state, empty, [openSigningKey(fleet.state).publicKey]);
     try {
-      const context = new Workbench(bare);
+      const context = new OperationContext(bare);
       await runRequest(context, 'bare', { ...REQUEST_FIELDS, kind: 'Recover', stacks: [DB, SITE], archive });
       expect(exec(`${DB}-db-1`, 'cat', '/data/file')).toBe('old');
       expect(exec(`${SITE}-web-1`, 'cat', '/data/file')).toBe('old');

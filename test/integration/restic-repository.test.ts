@@ -17,10 +17,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ProgramInput, type Programs, run, spawnStream } from '../../src/adapters/process/run.ts';
 import { ResticRepository, type ResticRepositoryOptions } from '../../src/adapters/restic/repository.ts';
-import type { InRepository } from '../../src/core/archive/payload.ts';
+import type { ResticLocation } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
-import type { PutBlob } from '../../src/ports/blob-repository.ts';
-import { readAll, saidOf } from '../adapters/archive/store-fixture.ts';
+import type { RepositoryPutResult } from '../../src/ports/blob-repository.ts';
+import { catchFaultText, readAll } from '../adapters/archive/store-fixture.ts';
 import { ensureRestic, fakeRestic, makeWorld, PASSWORD, type ResticWorld } from '../adapters/restic/real-restic.ts';
 
 const TIMEOUT_MS = 90_000;
@@ -51,7 +51,7 @@ async function* chunksOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < bytes.length; offset += 300_000) yield bytes.subarray(offset, offset + 300_000);
 }
 
-async function put(repository: ResticRepository, bytes: Uint8Array): Promise<PutBlob> {
+async function put(repository: ResticRepository, bytes: Uint8Array): Promise<RepositoryPutResult> {
   const writer = await repository.open(signal);
   try {
     return await writer.put(chunksOf(bytes), { stack: 'shop', signal });
@@ -111,7 +111,7 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
     expect(blob).toEqual({ digest: sha256(bytes), sizeBytes: bytes.length });
     expect(Object.values(restic).every((id) => /^[0-9a-f]{64}$/.test(id))).toBe(true);
     expect((await readAll(open().read(restic, blob))).equals(bytes)).toBe(true);
-    expect(await open().holds(restic)).toBe(true);
+    expect(await open().contains(restic)).toBe(true);
     expect(listSnapshotIds()).toEqual([restic.snapshot]);
     expect(world.restic('list', 'locks').trim()).toBe('');
   });
@@ -169,7 +169,7 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
     expect(readFileSync(join(world.dir, 'seen'), 'utf8')).toBe('much-secret\n');
     expect(hidden).toContain('much-secret');
     writeFileSync(environmentFile, 'RESTIC_PASSWORD_COMMAND=/bin/evil\n');
-    expect(await saidOf(put(open({ environmentFile, redactor }), Buffer.from('x')))).toMatch(
+    expect(await catchFaultText(put(open({ environmentFile, redactor }), Buffer.from('x')))).toMatch(
       /^REPOSITORY_REFUSED .*RESTIC_PASSWORD_COMMAND/,
     );
   });
@@ -177,12 +177,12 @@ describe('a restic repository', { timeout: TIMEOUT_MS }, () => {
   it('allows one writer at a time', async () => {
     setUp();
     const first = await open().open(signal);
-    expect(await saidOf(open({ lockTimeoutMs: 50 }).open(signal))).toMatch(/^LOCK_HELD/);
+    expect(await catchFaultText(open({ lockTimeoutMs: 50 }).open(signal))).toMatch(/^LOCK_HELD/);
     const waiting = new AbortController();
     const second = open().open(waiting.signal);
     await sleep(1_500);
     waiting.abort();
-    expect(await saidOf(second)).toMatch(/^CANCELLED/);
+    expect(await catchFaultText(second)).toMatch(/^CANCELLED/);
     first.close();
     (await open().open(signal)).close();
   });
@@ -199,11 +199,11 @@ describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
     setUp('empty');
     const program =
       script === null ? join(world.dir, 'absent') : fakeRestic(world.dir, `echo "$1" >> ${world.dir}/calls; ${script}`);
-    expect(await saidOf(open({ program }).open(signal))).toMatch(expected);
-    const place: InRepository = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64) };
-    expect(await saidOf(readAll(open({ program }).read(place, { digest: 'd'.repeat(64), sizeBytes: 1 })))).toMatch(
-      expected,
-    );
+    expect(await catchFaultText(open({ program }).open(signal))).toMatch(expected);
+    const place: ResticLocation = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64) };
+    expect(
+      await catchFaultText(readAll(open({ program }).read(place, { digest: 'd'.repeat(64), sizeBytes: 1 }))),
+    ).toMatch(expected);
     expect(existsSync(world.repository)).toBe(false);
     if (script !== null) expect(readFileSync(join(world.dir, 'calls'), 'utf8')).toBe('version\nversion\n');
   });
@@ -225,19 +225,19 @@ describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
     setUp();
     const { blob, restic } = await put(open(), randomBytes(3_000_000));
     flipByte();
-    expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_DAMAGED/);
+    expect(await catchFaultText(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_DAMAGED/);
   });
 
   it('reports a deleted pack as damaged and a deleted snapshot as missing', async () => {
     setUp();
     const { blob, restic } = await put(open(), randomBytes(3_000_000));
     for (const file of filesBelow(join(world.repository, 'data'))) if (statSync(file).size > 500_000) rmSync(file);
-    expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_DAMAGED/);
+    expect(await catchFaultText(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_DAMAGED/);
     world.restic('forget', restic.snapshot);
-    expect(await saidOf(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_MISSING .*no longer contains/);
-    expect(await open().holds(restic)).toBe(false);
+    expect(await catchFaultText(readAll(open().read(restic, blob)))).toMatch(/^ARCHIVE_MISSING .*no longer contains/);
+    expect(await open().contains(restic)).toBe(false);
     const elsewhere = { ...restic, repository: 'e'.repeat(64) };
-    expect(await saidOf(readAll(open().read(elsewhere, blob)))).toMatch(/^ARCHIVE_MISSING .*repository e{64}/);
+    expect(await catchFaultText(readAll(open().read(elsewhere, blob)))).toMatch(/^ARCHIVE_MISSING .*repository e{64}/);
   });
 
   it('rejects a snapshot whose tree, digest or size differs from the manifest', async () => {
@@ -245,7 +245,7 @@ describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
     const first = await put(open(), Buffer.from('one'));
     const second = await put(open(), Buffer.from('two'));
     const more = await put(open(), Buffer.from('more'));
-    const read = (place: InRepository, blob = first.blob) => saidOf(readAll(open().read(place, blob)));
+    const read = (place: ResticLocation, blob = first.blob) => catchFaultText(readAll(open().read(place, blob)));
     expect(await read(second.restic)).toMatch(/^ARCHIVE_DAMAGED .*digest/);
     expect(await read({ ...first.restic, tree: second.restic.tree })).toMatch(/^ARCHIVE_DAMAGED .*tree ID/);
     expect(await read(more.restic)).toMatch(/^ARCHIVE_DAMAGED .*larger than the 3 bytes/);
@@ -255,11 +255,11 @@ describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
   it('reports a wrong, world-readable or missing password file', async () => {
     setUp();
     writeFileSync(world.passwordFile, 'wrong\n');
-    expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*password.* is wrong/);
+    expect(await catchFaultText(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*password.* is wrong/);
     chmodSync(world.passwordFile, 0o644);
-    expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*mode 644.*chmod 600/);
+    expect(await catchFaultText(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*mode 644.*chmod 600/);
     rmSync(world.passwordFile);
-    expect(await saidOf(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*ENOENT/);
+    expect(await catchFaultText(open().open(signal))).toMatch(/^REPOSITORY_REFUSED .*ENOENT/);
   });
 
   it('neither reinitialises a missing repository nor accepts a different one', async () => {
@@ -315,7 +315,7 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
       yield randomBytes(2_000_000);
       throw controller.signal.reason;
     }
-    expect(await saidOf(writer.put(hangs(), { stack: 'shop', signal: controller.signal }))).not.toBe('null');
+    expect(await catchFaultText(writer.put(hangs(), { stack: 'shop', signal: controller.signal }))).not.toBe('null');
     writer.close();
     expect(() => process.kill(-pid, 0)).toThrow(/ESRCH/);
     expect(listSnapshotIds()).toEqual([]);
@@ -329,7 +329,7 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
       `[ "$1" = backup ] || exec restic "$@"; sleep 600 & echo $$ $! > ${pids}; trap '' TERM; wait; sleep 600`,
     );
     const writer = await open({ program, stallMs: 300 }).open(signal);
-    expect(await saidOf(writer.put(chunksOf(randomBytes(2_000_000)), { stack: 'shop', signal }))).toMatch(
+    expect(await catchFaultText(writer.put(chunksOf(randomBytes(2_000_000)), { stack: 'shop', signal }))).toMatch(
       /^ARCHIVE_FAILED .*no data for 0\.3 s/,
     );
     writer.close();
@@ -346,7 +346,7 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
     );
     const writer = await open({ program }).open(signal);
     const work = writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal });
-    expect(await saidOf(work)).toBe(`ARCHIVE_NO_SPACE ${stderr}`);
+    expect(await catchFaultText(work)).toBe(`ARCHIVE_NO_SPACE ${stderr}`);
     writer.close();
   });
 
@@ -375,7 +375,9 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
     setUp();
     const program = fakeRestic(world.dir, `[ "$1" = backup ] || exec restic "$@"; ${script}`);
     const writer = await open({ program }).open(signal);
-    expect(await saidOf(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(expected);
+    expect(await catchFaultText(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(
+      expected,
+    );
     writer.close();
   });
 
@@ -383,7 +385,9 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
     setUp();
     const program = fakeRestic(world.dir, '[ "$1" = backup ] || exec restic "$@"; restic "$@"; exit 3');
     const writer = await open({ program }).open(signal);
-    expect(await saidOf(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(/^ARCHIVE_/);
+    expect(await catchFaultText(writer.put(chunksOf(randomBytes(1_000_000)), { stack: 'shop', signal }))).toMatch(
+      /^ARCHIVE_/,
+    );
     writer.close();
     expect(listSnapshotIds()).toHaveLength(1);
     await open().collect(none);
@@ -422,14 +426,14 @@ describe('an interrupted backup', { timeout: TIMEOUT_MS }, () => {
 describe('checking a restic repository', { timeout: TIMEOUT_MS }, () => {
   it('reports whether it is usable without creating it', async () => {
     setUp('empty');
-    expect(await open().look(signal)).toBeNull();
+    expect(await open().readId(signal)).toBeNull();
     expect(existsSync(world.repository)).toBe(false);
     const { restic } = await put(open(), Buffer.from('x'));
-    expect(await open().look(signal)).toBe(restic.repository);
+    expect(await open().readId(signal)).toBe(restic.repository);
     rmSync(world.repository, { recursive: true });
-    await expect(open().look(signal)).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED', data: { found: null } });
+    await expect(open().readId(signal)).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED', data: { found: null } });
     chmodSync(world.passwordFile, 0o644);
-    expect(await saidOf(open().look(signal))).toMatch(/^REPOSITORY_REFUSED .*chmod 600/);
+    expect(await catchFaultText(open().readId(signal))).toMatch(/^REPOSITORY_REFUSED .*chmod 600/);
   });
 });
 
@@ -441,9 +445,9 @@ describe('garbage collection', { timeout: TIMEOUT_MS }, () => {
       await put(repository, randomBytes(4_000_000)),
       await put(repository, randomBytes(1_000_000)),
     ];
-    await repository.named([gone.restic, named.restic]);
+    await repository.markReferenced([gone.restic, named.restic]);
     expect(listCleanupRecords()).toEqual([]);
-    await repository.unneeded([gone.restic, named.restic]);
+    await repository.markUnreferenced([gone.restic, named.restic]);
     const before = sizeBelow(world.repository);
     expect(await repository.collect(async () => new Set([named.restic.snapshot]))).toBe(1);
     expect(listSnapshotIds()).toEqual([named.restic.snapshot]);
@@ -456,12 +460,12 @@ describe('garbage collection', { timeout: TIMEOUT_MS }, () => {
     setUp();
     const repository = open();
     const { restic } = await put(repository, Buffer.from('named'));
-    await repository.named([restic]);
+    await repository.markReferenced([restic]);
     writeFileSync(join(world.dir, 'by-hand'), 'by hand');
     world.restic('backup', '--tag', 'windlass', '--host', 'windlass', join(world.dir, 'by-hand'));
     const other = open({ directory: join(world.dir, 'traces-of-another') });
     await put(other, Buffer.from('of another controller'));
-    await repository.unneeded([{ ...restic, snapshot: 'f'.repeat(64) }]);
+    await repository.markUnreferenced([{ ...restic, snapshot: 'f'.repeat(64) }]);
     expect(await repository.collect(none)).toBe(0);
     expect(listSnapshotIds()).toHaveLength(3);
   });
@@ -470,8 +474,10 @@ describe('garbage collection', { timeout: TIMEOUT_MS }, () => {
     setUp();
     const repository = open();
     const { restic } = await put(repository, Buffer.from('x'));
-    await repository.unneeded([restic]);
-    const failure = await saidOf(repository.collect(() => Promise.reject(new Fault('ARCHIVE_DAMAGED', 'unreadable'))));
+    await repository.markUnreferenced([restic]);
+    const failure = await catchFaultText(
+      repository.collect(() => Promise.reject(new Fault('ARCHIVE_DAMAGED', 'unreadable'))),
+    );
     expect(failure).toMatch(/^ARCHIVE_DAMAGED/);
     expect(listSnapshotIds()).toEqual([restic.snapshot]);
     expect(listCleanupRecords()).toHaveLength(2);
@@ -481,9 +487,11 @@ describe('garbage collection', { timeout: TIMEOUT_MS }, () => {
     setUp();
     const repository = open();
     const { restic } = await put(repository, Buffer.from('x'));
-    await repository.unneeded([restic]);
+    await repository.markUnreferenced([restic]);
     const { pid, end } = await startOtherBackup();
-    expect(await saidOf(repository.collect(none))).toMatch(new RegExp(`^REPOSITORY_LOCKED .*process ${pid} on `));
+    expect(await catchFaultText(repository.collect(none))).toMatch(
+      new RegExp(`^REPOSITORY_LOCKED .*process ${pid} on `),
+    );
     expect(listSnapshotIds()).toEqual([restic.snapshot]);
     // A backup needs only a shared lock.
     await put(repository, Buffer.from('beside'));

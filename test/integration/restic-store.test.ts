@@ -12,7 +12,7 @@ import { encodeManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { ArchiveStore } from '../../src/ports/archive.ts';
-import { chunksOf, codeOf, readAll } from '../adapters/archive/store-fixture.ts';
+import { catchFaultCode, chunksOf, readAll } from '../adapters/archive/store-fixture.ts';
 import { ensureRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { payloadOf, SAMPLE_TEXTS, sampleManifest, VOLUME_TEXT } from '../core/archive/sample.ts';
 
@@ -40,7 +40,7 @@ function openRepository(): ResticRepository {
 
 function open(repository: ResticRepository | null, directory = join(world.dir, 'archives')): ArchiveStore {
   const holdsElsewhere = async (place: NonNullable<PayloadRecord['restic']>) =>
-    (await repository?.holds(place)) ?? false;
+    (await repository?.contains(place)) ?? false;
   const store = withRepository(new DirStore({ directory, holdsElsewhere }), repository);
   opened.push(store);
   return store;
@@ -112,11 +112,11 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
     const { repository, store } = setUp();
     const { id, payload } = await putArchive(store, repository, Buffer.from('tar'));
     const without = open(null);
-    expect(await codeOf(without.verify(id))).toBe('REPOSITORY_REFUSED');
-    expect(await codeOf(readAll(without.readBlob(payload.blob.digest)))).toBe('REPOSITORY_REFUSED');
-    expect(await codeOf(readAll(without.readBlob('0'.repeat(64))))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(without.verify(id))).toBe('REPOSITORY_REFUSED');
+    expect(await catchFaultCode(readAll(without.readBlob(payload.blob.digest)))).toBe('REPOSITORY_REFUSED');
+    expect(await catchFaultCode(readAll(without.readBlob('0'.repeat(64))))).toBe('ARCHIVE_MISSING');
     writeFileSync(world.passwordFile, 'wrong');
-    expect(await codeOf(store.verify(id))).toBe('REPOSITORY_REFUSED');
+    expect(await catchFaultCode(store.verify(id))).toBe('REPOSITORY_REFUSED');
   });
 
   it('is rejected by a store that has no access to its data', async () => {
@@ -124,11 +124,11 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
     const { bytes, payload } = await putArchive(store, repository, Buffer.from('tar'));
     const other = open(null, join(world.dir, 'other'));
     for (const text of SAMPLE_TEXTS) await other.putBlob(chunksOf(text));
-    expect(await codeOf(other.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(other.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
     world.restic('forget', payload.restic!.snapshot);
     const again = open(openRepository(), join(world.dir, 'again'));
     for (const text of SAMPLE_TEXTS) await again.putBlob(chunksOf(text));
-    expect(await codeOf(again.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(again.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
   });
 
   it('exports to a self-contained .bak that imports without restic under the same ID', async () => {
@@ -146,7 +146,7 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
       'garbage collection keeps the imported copy',
     ).toBe(true);
     flipByte();
-    expect(await codeOf(readAll(exportArchive(store, id)))).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(readAll(exportArchive(store, id)))).toBe('ARCHIVE_DAMAGED');
   });
 
   it('is read from any snapshot that holds the same data', async () => {
@@ -180,7 +180,7 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
     const path = join(world.dir, 'archives/manifests', `${second.id}.json`);
     chmodSync(path, 0o600);
     writeFileSync(path, 'spoiled');
-    expect(await codeOf(store.collect())).toBe('ARCHIVE_DAMAGED');
+    expect(await catchFaultCode(store.collect())).toBe('ARCHIVE_DAMAGED');
     expect(snapshots()).toBe(2);
     await open(openRepository(), join(world.dir, 'unmounted')).collect();
     // Only the snapshot of the explicitly removed archive may be deleted.
@@ -194,7 +194,7 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
       yield randomBytes(100_000);
       throw new Fault('PAYLOAD_FAILED', 'half');
     }
-    expect(await codeOf(writer.put(half(), { stack: 'sso', signal }))).toBe('PAYLOAD_FAILED');
+    expect(await catchFaultCode(writer.put(half(), { stack: 'sso', signal }))).toBe('PAYLOAD_FAILED');
     writer.close();
     expect(await store.list()).toEqual([]);
     await store.collect();

@@ -5,16 +5,16 @@ import { createCipheriv, createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { createArguments } from '../../src/adapters/payload/tar-command.ts';
+import { buildTarCreateArguments } from '../../src/adapters/payload/tar-command.ts';
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { type OpenHouse, openHouse } from '../../src/wire.ts';
-import { file, folder, type MadeEntry, tarOf } from '../adapters/payload/made-tar.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
+import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/made-tar.ts';
 import { ensureRestic, fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
@@ -25,7 +25,7 @@ const never = new AbortController().signal;
 /** This is large enough to kill a backup while it runs. */
 const LARGE_BYTES = 48_000_000;
 
-const TREE: readonly MadeEntry[] = [
+const TREE: readonly TarEntrySpec[] = [
   folder('./', { mode: 0o700, uid: 26, gid: 26 }),
   file('./-dash', 'd', { uid: 999, gid: 999, mode: 0o600 }),
   folder('./empty/', { mode: 0o1777, uid: 65534, gid: 65534 }),
@@ -48,8 +48,8 @@ const TREE: readonly MadeEntry[] = [
 
 let fleet: Fleet;
 let world: ResticWorld;
-let deps: OpenHouse;
-let ctx: Workbench;
+let deps: OpenDependencies;
+let ctx: OperationContext;
 
 const runWindlass = async (...args: string[]): Promise<string> => {
   const { code, out, err } = await fleet.windlass(...args);
@@ -65,7 +65,7 @@ const mountpoint = (volume: string): string => docker('volume', 'inspect', '--fo
 const snapshots = (): number => (JSON.parse(world.restic('snapshots', '--json')) as unknown[]).length;
 
 function hashFolder(path: string): string {
-  const tar = execFileSync('tar', createArguments(path, []), {
+  const tar = execFileSync('tar', buildTarCreateArguments(path, []), {
     maxBuffer: 2 * LARGE_BYTES,
     env: { LC_ALL: 'C', PATH: process.env['PATH'] },
   });
@@ -114,17 +114,17 @@ volumes: { data: {} }
   await runWindlass('apply', '--yes');
   const path = mountpoint(`${STACK}_data`);
   execFileSync('tar', ['-x', '-C', path, '--xattrs', '--xattrs-include=*', '--numeric-owner', '-p'], {
-    input: tarOf(TREE),
+    input: buildTar(TREE),
   });
   writeFileSync(join(path, 'large'), noise(LARGE_BYTES));
-  deps = await openHouse({
+  deps = await openDependencies({
     stateDir: fleet.state,
     source: { name: 'main', url: fleet.bare, ref: 'main' },
     settleMs: 500,
     settleSamples: 2,
     archives: { restic: { repository: world.repository, passwordFile: world.passwordFile } },
   });
-  ctx = new Workbench(deps);
+  ctx = new OperationContext(deps);
   await deps.source.fetch();
 });
 afterAll(async () => {
@@ -228,12 +228,12 @@ describe('a stack with data in restic', () => {
   });
 
   it('reports REPOSITORY_REFUSED when no repository is configured', async () => {
-    const without = await openHouse({
+    const without = await openDependencies({
       stateDir: join(fleet.dir, 'state'),
       source: { name: 'main', url: fleet.bare, ref: 'main' },
     });
     try {
-      const work = backup(new Workbench(without), STACK, { signal: never, within: true });
+      const work = backup(new OperationContext(without), STACK, { signal: never, isNested: true });
       await expect(work).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED' });
     } finally {
       await without.close();

@@ -1,9 +1,9 @@
 // Kills a restore or recovery at many points and checks that resuming it never mixes old and new data.
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { recoverRecord } from '../../src/operations/archive/recover.ts';
-import { restoreRecord } from '../../src/operations/archive/restore-record.ts';
-import { openHouse } from '../../src/wire.ts';
+import { getRecoverRecord } from '../../src/operations/archive/recover.ts';
+import { getRestoreRecord } from '../../src/operations/archive/restore-record.ts';
+import { openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
 
@@ -88,11 +88,11 @@ describe('a restore whose process is killed', () => {
         const found = readContents();
         expect(found, `at call ${at}: ${resumed.err}`).toHaveLength(1);
         expect(['archived', id]).toContain(found[0]);
-        const deps = await openHouse({
+        const deps = await openDependencies({
           stateDir: fleet.state,
           source: { name: 'main', url: fleet.bare, ref: 'main' },
         });
-        const record = restoreRecord(deps, id);
+        const record = getRestoreRecord(deps, id);
         await deps.close();
         expect([at, record?.phase]).toEqual([at, found[0] === 'archived' ? 'done' : 'failed']);
         ends.push(`${at}: ${found[0] === 'archived' ? 'the archived data' : 'the live data'}`);
@@ -119,11 +119,11 @@ describe('a restore whose process is killed', () => {
         const killed = await runRestore(id, { at, target });
         expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
         const resumed = await runRestore(id, { target });
-        const deps = await openHouse({
+        const deps = await openDependencies({
           stateDir: fleet.state,
           source: { name: 'main', url: fleet.bare, ref: 'main' },
         });
-        const outcome = recoverRecord(deps, id)?.outcomes[target]?.state;
+        const outcome = getRecoverRecord(deps, id)?.outcomes[target]?.state;
         await deps.close();
         expect([at, outcome, readContents(target)], resumed.err).toEqual([at, 'done', ['archived']]);
         expect([inspect(`${STACK}-web-1`).Id, readContents()]).toEqual([original, ['running']]);

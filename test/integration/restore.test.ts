@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
-import { keptData } from '../../src/operations/archive/generations.ts';
+import { listRetainedData } from '../../src/operations/archive/generations.ts';
 import { planClone } from '../../src/operations/archive/plan-clone.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
 import type { RestoreRequest } from '../../src/operations/archive/restore-plan.ts';
-import { restoreRecord } from '../../src/operations/archive/restore-record.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { type OpenHouse, openHouse } from '../../src/wire.ts';
+import { getRestoreRecord } from '../../src/operations/archive/restore-record.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-restore';
@@ -57,8 +57,8 @@ volumes:
 
 describe('a restore', () => {
   let fleet: Fleet;
-  let deps: OpenHouse;
-  let ctx: Workbench;
+  let deps: OpenDependencies;
+  let ctx: OperationContext;
   let archive: string;
 
   const planned = async (request: Partial<RestoreRequest> = {}) => {
@@ -67,7 +67,7 @@ describe('a restore', () => {
     return result.plan;
   };
   const safety = async (stack: string): Promise<string> =>
-    (await backup(ctx, stack, { signal: never, purpose: 'safety', within: true })).archive;
+    (await backup(ctx, stack, { signal: never, purpose: 'safety', isNested: true })).archive;
   const run = async (id: string, request: Partial<RestoreRequest> = {}) =>
     restore(ctx, await planned(request), { signal: never, backup: safety, id });
 
@@ -83,13 +83,13 @@ describe('a restore', () => {
     });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    deps = await openHouse({
+    deps = await openDependencies({
       stateDir: fleet.state,
       source: { name: 'main', url: fleet.bare, ref: 'main' },
       settleMs: 500,
       settleSamples: 2,
     });
-    ctx = new Workbench(deps);
+    ctx = new OperationContext(deps);
     await deps.source.fetch();
     exec(
       `${STACK}-web-1`,
@@ -131,12 +131,12 @@ describe('a restore', () => {
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('second');
     await run('in-place');
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('first');
-    expect(restoreRecord(deps, 'in-place')?.phase).toBe('done');
+    expect(getRestoreRecord(deps, 'in-place')?.phase).toBe('done');
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('old\nold');
     expect(exec(`${STACK}-web-1`, 'ls', '/data')).toBe('file');
     expect((inspect(`${STACK}-web-1`)['Config'] as { Image: string }).Image).toBe('windlass-test/busybox:1');
     expect(
-      keptData(deps.store)
+      listRetainedData(deps.store)
         .map((retained) => retained.kind)
         .sort(),
     ).toEqual(['folder', 'volume']);
@@ -160,7 +160,7 @@ describe('a restore', () => {
     expect(got.out + got.err).not.toMatch(/error/i);
     // The restored volumes have the labels that Compose expects, so there is no drift.
     const snapshot = await ctx.reader.read(deps.store.applied(STACK)!.revision);
-    const [evaluated] = await ctx.survey([STACK], snapshot, await ctx.look.fresh([STACK]));
+    const [evaluated] = await ctx.evaluate([STACK], snapshot, await ctx.observer.observe([STACK]));
     expect(evaluated?.kind === 'judged' && evaluated.diff.changes).toEqual([]);
   }, 120_000);
 
@@ -211,7 +211,7 @@ describe('a restore', () => {
 
   it('can be undone from its safety archive, which has a fresh dump or else the raw files', async () => {
     const undo = async (id: string) => {
-      await run(`undo-${id}`, { stack: APP, archive: restoreRecord(deps, id)!.safetyArchive! });
+      await run(`undo-${id}`, { stack: APP, archive: getRestoreRecord(deps, id)!.safetyArchive! });
       return exec(`${APP}-db`, 'sh', '-c', 'ls /data; cat /data/*');
     };
     exec(`${APP}-db`, 'mv', '/data/file', '/data/beyond-dumping');
@@ -294,9 +294,9 @@ volumes:
   it('rolls back if the restored stack fails to start', async () => {
     exec(`${STACK}-web-1`, 'sh', '-c', 'echo live > /data/file');
     const plan = await planned();
-    const failing = new Workbench({
+    const failing = new OperationContext({
       ...deps,
-      runtime: new Proxy(deps.runtime, {
+      engine: new Proxy(deps.engine, {
         get(target, key) {
           if (key === 'up' && failures-- > 0) return () => Promise.reject(new Fault('COMPOSE_FAILED', 'no'));
           return Reflect.get(target, key, target);
@@ -311,6 +311,6 @@ volumes:
       `${STACK}_data_g1`,
       `${STACK}_data_g2`,
     ]);
-    expect(restoreRecord(deps, 'failing')?.phase).toBe('failed');
+    expect(getRestoreRecord(deps, 'failing')?.phase).toBe('failed');
   }, 120_000);
 });

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, expect, it } from 'vitest';
-import { sopsSecrets } from '../../src/adapters/secrets/sops.ts';
+import { createSopsSecretProvider } from '../../src/adapters/secrets/sops.ts';
 import { sopsFiles } from '../../src/adapters/secrets/sops-decrypt.ts';
-import { pathOf, programOf } from '../servers.ts';
+import { findServerProgram, pathOf } from '../servers.ts';
 
-const program = pathOf(programOf('sops'));
+const program = pathOf(findServerProgram('sops'));
 const directory = mkdtempSync(join(tmpdir(), 'wlt-sops-'));
 const key = await generateX25519Identity();
 const recipient = await identityToRecipient(key);
@@ -90,7 +90,7 @@ it.each([
   const encrypted = execFileSync(program, args, { env, input, encoding: 'utf8' });
   const listing = { commit: '', entries: [{ path, mode: '100644' as const, oid: '' }], trees: new Map() };
   const read = (text: string): Promise<string | null> =>
-    sopsSecrets({ ...keys, blob: async () => Buffer.from(text) }).read(`${path}#${pointer}`, listing);
+    createSopsSecretProvider({ ...keys, blob: async () => Buffer.from(text) }).read(`${path}#${pointer}`, listing);
   expect(await read(encrypted)).toBe(value);
   await expect(read(encrypted.replace(/^.*password.*\n/im, ''))).rejects.toMatchObject({ code: 'SECRET_REFUSED' });
 });

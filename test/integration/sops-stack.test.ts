@@ -7,13 +7,13 @@ import { afterAll, expect, it, vi } from 'vitest';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import { openHouse } from '../../src/wire.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import { openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
-import { pathOf, programOf } from '../servers.ts';
+import { findServerProgram, pathOf } from '../servers.ts';
 
 const STACK = 'wlt-sops';
-const sops = pathOf(programOf('sops'));
+const sops = pathOf(findServerProgram('sops'));
 const key = await generateX25519Identity();
 const recipient = await identityToRecipient(key);
 const fleet = new Fleet();
@@ -112,12 +112,12 @@ it('updates the file inside a running container, and rolls back', async () => {
 
 it('restores from an archive that holds only ciphertext', async () => {
   const source = { name: 'main', url: fleet.bare, ref: 'main' };
-  const deps = await openHouse({ stateDir: fleet.state, source, overlay, settleMs: 500, settleSamples: 2 });
+  const deps = await openDependencies({ stateDir: fleet.state, source, overlay, settleMs: 500, settleSamples: 2 });
   const { signal } = new AbortController();
   const target = `${STACK}-copy`;
   fleet.owns(target);
   try {
-    const ctx = new Workbench(deps);
+    const ctx = new OperationContext(deps);
     await deps.source.fetch();
     const { archive } = await backup(ctx, STACK, { signal });
     const result = await planRestore(ctx, { stack: STACK, archive, target }, signal);

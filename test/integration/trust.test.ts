@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join, normalize } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { People } from '../cli/trust-people.ts';
+import { SigningFixture } from '../cli/trust-people.ts';
 import { docker, until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
 
@@ -24,7 +24,7 @@ volumes: { data: {} }
 `;
 
 class Workflow {
-  readonly people = new People();
+  readonly people = new SigningFixture();
   readonly bare = this.people.file('fleet.git');
   readonly #cleanups: (() => Promise<unknown>)[] = [];
   url = this.bare;
@@ -57,7 +57,7 @@ class Workflow {
       ...['anna', 'bert', 'cleo'].map((admin) => `${admin}=${people.file(`${admin}.pub`)}`),
       `dora=${armored}`,
     ];
-    people.be('anna');
+    people.signAs('anna');
     const result = await people.windlass([
       'trust',
       'init',
@@ -173,7 +173,7 @@ describe('the purge workflow', () => {
       people.git('switch', '-q', '-c', 'pr');
       expect(
         (
-          await people.say(
+          await people.runAs(
             'anna',
             'request',
             'purge',
@@ -187,7 +187,7 @@ describe('the purge workflow', () => {
           )
         ).code,
       ).toBe(0);
-      expect((await people.say('bert', 'approve', 'one')).code).toBe(0);
+      expect((await people.runAs('bert', 'approve', 'one')).code).toBe(0);
       people.git('switch', '-q', 'main');
       people.git('merge', '-q', '--no-ff', '--no-gpg-sign', '-m', 'Merge pull request #1', 'pr');
       workflow.push();
@@ -232,8 +232,8 @@ describe('the purge workflow', () => {
     people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
     people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
     people.git('switch', '-q', '-c', 'pr');
-    await people.say('anna', 'request', 'purge', PROJECT, '--volumes', 'all', '--reason', 'retired', '--id', 'one');
-    await people.say('bert', 'approve', 'one');
+    await people.runAs('anna', 'request', 'purge', PROJECT, '--volumes', 'all', '--reason', 'retired', '--id', 'one');
+    await people.runAs('bert', 'approve', 'one');
     people.git('switch', '-q', 'main');
     people.git('merge', '-q', '--squash', 'pr');
     people.git('commit', '-q', '--no-gpg-sign', '-m', 'Purge (#1)');
@@ -249,7 +249,7 @@ describe('the purge workflow', () => {
       ['bert', 'approve'],
       ['cleo', 'approve'],
     ] as const) {
-      const result = await people.say(
+      const result = await people.runAs(
         name,
         ...(verb === 'request' ? ['request', 'sign', 'one', '--tag'] : ['approve', 'one', '--tag']),
       );
@@ -278,7 +278,7 @@ describe('the purge workflow', () => {
     expect(image()).toBe('windlass-test/busybox:1');
     const applied = await workflow.windlass('apply', '--yes');
     expect([applied.code, applied.out]).toEqual([5, expect.stringMatching(/NOT_VERIFIED/)]);
-    people.be('anna');
+    people.signAs('anna');
     people.git('commit', '-q', '--allow-empty', '-S', '-m', 'Vouch for it');
     workflow.push();
     await until(image, (found) => found === 'windlass-test/busybox:2');

@@ -2,10 +2,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Kv2Input, openKv2 } from '../../src/adapters/vault/kv2.ts';
 import type { Vault } from '../../src/ports/vault.ts';
 import { clock, policy, redactor, testVault } from '../contract/vault-contract.ts';
-import { programOf, type Running, startVault, VAULT_TOKEN } from '../servers.ts';
+import { findServerProgram, type RunningServer, startVault, VAULT_TOKEN } from '../servers.ts';
 
-const program = programOf('vault');
-let server: Running | null = null;
+const program = findServerProgram('vault');
+let server: RunningServer | null = null;
 beforeAll(async () => {
   server = await startVault(program.path);
 });

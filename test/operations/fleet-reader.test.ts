@@ -6,17 +6,17 @@ import { openCompose } from '../../src/adapters/compose/plugin.ts';
 import { run } from '../../src/adapters/process/run.ts';
 import type { LoadedFleet } from '../../src/core/spec/loaded.ts';
 import { FleetReader } from '../../src/operations/fleet-at.ts';
-import { findRootStack, repositoryNameOf } from '../../src/operations/load/stack-names.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { findRootStack, getRepositoryName } from '../../src/operations/load/stack-names.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const compose = 'services:\n  web:\n    image: windlass-test/web:1\n';
 const decrypt = vi.fn(async () => Buffer.from('COMPOSE_PROJECT_NAME=sealed\n'));
-let sim: SimHouse;
+let sim: SimEnvironment;
 let reader: FleetReader;
 let composeCalls: number;
 
 beforeEach(() => {
-  sim = new SimHouse();
+  sim = new SimEnvironment();
   mkdirSync(overlayPath('a'), { recursive: true });
   sim.useOverlay(overlayPath(''));
   composeCalls = 0;
@@ -31,8 +31,8 @@ beforeEach(() => {
     return plugin.resolve(input);
   };
   reader = new FleetReader({
-    ...sim.house,
-    runtime: { ...sim.house.runtime, resolve },
+    ...sim.deps,
+    engine: { ...sim.deps.engine, resolve },
     providers: { sopsFiles: { decrypt } },
   });
 });
@@ -136,17 +136,17 @@ it('keeps the folder name of a deployed stack whose `name` has a variable', asyn
 it('recognises a running `root` that the database has lost', async () => {
   await push({ 'compose.yaml': `name: root\n${compose}` });
   await sim.apply();
-  sim.house.store.deleteApplied('root');
+  sim.deps.store.deleteApplied('root');
   expect((await push({ 'compose.yaml': compose })).rootStack).toBe('root');
 });
 
 it('finds the stack behind `root` before and after its first deploy', async () => {
-  expect(await findRootStack(sim.house.store, () => push({ 'compose.yaml': compose }))).toBe('memory');
+  expect(await findRootStack(sim.deps.store, () => push({ 'compose.yaml': compose }))).toBe('memory');
   await sim.apply();
-  expect(await findRootStack(sim.house.store, null)).toBe('memory');
+  expect(await findRootStack(sim.deps.store, null)).toBe('memory');
 });
 
 it.each(['https://example.invalid/team/lab.git/', 'git@example.invalid:lab.git', '/srv/lab/.git', '/srv/lab'])(
   'names the repository at %s',
-  (url) => expect(repositoryNameOf(url)).toBe('lab'),
+  (url) => expect(getRepositoryName(url)).toBe('lab'),
 );

@@ -1,9 +1,9 @@
 // Tests that invalid references in hooks are reported at plan time, before anything changes.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
-import { runByHand } from '../../src/operations/hook-by-hand.ts';
+import { runHookManually } from '../../src/operations/hook-by-hand.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const app = (hooks: string): string =>
@@ -16,13 +16,13 @@ networks: { inner: {} }
 volumes: { data: {} }
 `;
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function fleet(hooks: string, jobs: Record<string, string> = {}, files: Record<string, string> = {}) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push({
     'apps/shop/app.yaml': app(hooks),
@@ -95,7 +95,7 @@ describe('planning an app validates, before any change,', () => {
     );
     const outcome = await sim.apply();
     expect([...(outcome?.failures.values() ?? [])].map(String)).toEqual([]);
-    expect(sim.house.store.applied('shop')).not.toBeNull();
+    expect(sim.deps.store.applied('shop')).not.toBeNull();
   });
 });
 
@@ -113,17 +113,17 @@ it('lets a pre phase refer to a service that only the deployed revision has', as
     'stacks/shop/compose.yaml': two(more),
     'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nhooks: ${hooks}\n`,
   });
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push(files('{}', `  old:\n    image: ${IMAGE}\n`));
   await sim.apply();
   sim.source.push(files('{pre_update: [{scale: {old: 0}}]}', '    environment: { A: b }\n'));
   expect([...((await sim.apply())?.failures.values() ?? [])].map(String)).toEqual([]);
-  expect(sim.house.store.applied('shop')?.desired.services.map((service) => service.name)).toEqual(['web']);
+  expect(sim.deps.store.applied('shop')?.desired.services.map((service) => service.name)).toEqual(['web']);
 });
 
 it('does not restart a service that is inferred to be one-shot', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   const scale = (target: string) => ({
     'stacks/shop/compose.yaml': `services:\n  web:\n    image: ${IMAGE}\n  init:\n    image: ${IMAGE}\n    command: ["true"]\n`,
@@ -131,18 +131,18 @@ it('does not restart a service that is inferred to be one-shot', async () => {
   });
   sim.source.push(scale('"ref+cluster://node-count"'));
   await sim.apply();
-  expect(sim.house.store.applied('shop')?.roles).toMatchObject({ init: 'completed' });
-  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+  expect(sim.deps.store.applied('shop')?.roles).toMatchObject({ init: 'completed' });
+  const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
   sim.world.clearCalls();
   const { signal } = new AbortController();
   const failure = await sim.run(
-    runByHand(sim.bench, snapshot, 'shop', 'test', { signal }).catch((error: unknown) => error),
+    runHookManually(sim.ctx, snapshot, 'shop', 'test', { signal }).catch((error: unknown) => error),
   );
   expect(failure).toBeInstanceOf(Fault);
   expect(failure).toMatchObject({ code: 'HOOK_FAILED', message: expect.stringMatching(/init to 1: .*one-shot/) });
   expect(sim.world.mutatingCalls()).toEqual([]);
   sim.source.push(scale('1'));
-  expect((await sim.survey()).map((result) => result.kind)).toEqual(['invalid']);
+  expect((await sim.evaluate()).map((result) => result.kind)).toEqual(['invalid']);
 });
 
 describe('`plan` and `validate` report the position of an invalid hook reference', () => {
@@ -196,7 +196,7 @@ hooks:
       ([, code, position]) => `${code} ${position}`,
     );
   const planAndValidate = async (files: Record<string, string>): Promise<{ plan: string; validate: string }> => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(files);
     const [plan, validate] = [await sim.run(windlass(sim, ['plan'])), await sim.run(windlass(sim, ['validate']))];
@@ -213,12 +213,12 @@ hooks:
   });
 
   it('in a bundled app', async () => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     const bundled = Object.fromEntries(
       Object.entries(FLEET).flatMap(([path, text]) => (path.startsWith('apps/') ? [[path.slice(5), text]] : [])),
     );
-    Object.assign(sim.house.settings, { bundled });
+    Object.assign(sim.deps.settings, { bundled });
     sim.source.push({ 'stacks/shop.yaml': STACK });
     expect(parseDiagnostics((await sim.run(windlass(sim, ['validate']))).out).sort()).toEqual([...EXPECTED].sort());
   });
@@ -257,7 +257,7 @@ it('`validate` warns once about an undeclared service in a pre phase, since it m
       'stacks/shop.yaml': `apiVersion: windlass/v1\nkind: Stack\napp: shop\n${hooks}`,
     },
   ]) {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(files);
     const { code, out, err } = await sim.run(windlass(sim, ['validate']));

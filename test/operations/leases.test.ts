@@ -1,18 +1,18 @@
 // Leases between operations of one process, which the store cannot tell apart.
 import { afterEach, describe, expect, it } from 'vitest';
-import { holdLeases, isShut, leaseName } from '../../src/operations/leases.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { acquireLeases, isLockedExclusively, leaseName } from '../../src/operations/leases.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 function setUp() {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
-  const hold = (alone = false) => holdLeases(sim.house, ['shop'], undefined, { alone });
-  const isHeld = (): boolean => sim.house.store.leases().some((lease) => lease.name === leaseName('shop'));
+  const hold = (alone = false) => acquireLeases(sim.deps, ['shop'], undefined, { exclusive: alone });
+  const isHeld = (): boolean => sim.deps.store.leases().some((lease) => lease.name === leaseName('shop'));
   return { sim, hold, isHeld };
 }
 
@@ -34,13 +34,13 @@ describe('a lease', () => {
   ])('is not shared if either holder is exclusive (first: %s, second: %s)', (first, second) => {
     const { sim, hold, isHeld } = setUp();
     const held = hold(first);
-    expect(isShut(sim.house, 'shop')).toBe(first);
+    expect(isLockedExclusively(sim.deps, 'shop')).toBe(first);
     expect(() => hold(second)).toThrow(expect.objectContaining({ code: 'LOCK_HELD' }));
     // A refused call must not keep any of its other leases.
-    expect(() => holdLeases(sim.house, ['blog', 'shop'], undefined, { alone: true })).toThrow();
-    expect(sim.house.store.leases().map((lease) => lease.name)).toEqual([leaseName('shop')]);
+    expect(() => acquireLeases(sim.deps, ['blog', 'shop'], undefined, { exclusive: true })).toThrow();
+    expect(sim.deps.store.leases().map((lease) => lease.name)).toEqual([leaseName('shop')]);
     held.release();
-    expect([isHeld(), isShut(sim.house, 'shop')]).toEqual([false, false]);
+    expect([isHeld(), isLockedExclusively(sim.deps, 'shop')]).toEqual([false, false]);
     hold(second).release();
   });
 });

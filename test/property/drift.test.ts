@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DeployRun } from '../../src/operations/deploy-run.ts';
 import { deploySteps } from '../../src/operations/steps/registry.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const compose = `services:
   web: {image: windlass-test/web:1, networks: {default: {aliases: [www]}, back: {}}, mem_limit: 64m}
@@ -22,9 +22,9 @@ describe('drift', () => {
   it('of any kind and number is healed by one apply, and the next plan is empty', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(act, { minLength: 1, maxLength: 6 }), fc.nat(), async (acts, seed) => {
-        const sim = new SimHouse(seed);
+        const sim = new SimEnvironment(seed);
         try {
-          const externalId = sim.world.addForeign('stranger', { network: 'bridge' });
+          const externalId = sim.world.addExternalContainer('stranger', { network: 'bridge' });
           sim.source.push({ 'stacks/shop/compose.yaml': compose });
           await sim.apply();
           for (const [change, index] of acts) applyDrift(sim, change, index);
@@ -58,7 +58,7 @@ describe('drift', () => {
   });
 });
 
-function applyDrift(sim: SimHouse, change: string, index: number): void {
+function applyDrift(sim: SimEnvironment, change: string, index: number): void {
   const all = sim.world.containersOf('shop');
   const container = all[index % Math.max(1, all.length)];
   if (!container) return;

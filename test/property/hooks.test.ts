@@ -1,7 +1,7 @@
 // Checks that random hook sequences restore replica counts despite failures, cancellations, hangs, outages and crashes.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { flattened, type HookAction } from '../../src/core/hook/action.ts';
+import { flattenActions, type HookAction } from '../../src/core/hook/action.ts';
 import type { HookState } from '../../src/core/hook/run-state.ts';
 import type { Action } from '../../src/core/spec/hooks.ts';
 import type { Job } from '../../src/core/spec/job.ts';
@@ -114,18 +114,18 @@ function expectInvariants(world: FakeWorld, before: ReadonlyMap<string, number>,
   expect(world.running()).toEqual([]);
   expect(state.changed).toEqual([]);
   // Each action ended once, in the order of the sequence.
-  const order = flattened(actions).map((action) => action.id);
+  const order = flattenActions(actions).map((action) => action.id);
   const places = records.map((record) => order.indexOf(record.id));
   expect(places).toEqual([...places].sort((left, right) => left - right));
   expect(new Set(places).size).toBe(places.length);
   // Every started job has a record, and no record follows the action that ended the sequence.
-  const byName = new Map(flattened(actions).map((action) => [getJobName(action), action.id]));
+  const byName = new Map(flattenActions(actions).map((action) => [getJobName(action), action.id]));
   const recorded = new Set(records.map((record) => record.id));
-  for (const line of world.story) {
+  for (const line of world.effects) {
     const started = /^(j\d+) started$/.exec(line)?.[1];
     if (started !== undefined) expect(recorded.has(byName.get(started) ?? ''), started).toBe(true);
   }
-  const byId = new Map(flattened(actions).map((action) => [action.id, action]));
+  const byId = new Map(flattenActions(actions).map((action) => [action.id, action]));
   const last = records.findIndex(
     (record) =>
       record.result === 'halted' ||
@@ -137,13 +137,13 @@ function expectInvariants(world: FakeWorld, before: ReadonlyMap<string, number>,
   if (final?.result === 'cancelled') expect(['cancelled', 'superseded']).toContain(ended?.outcome);
   else if (final) expect(ended?.outcome).toBe(final.result);
   // No job runs more often than its retries allow.
-  for (const action of flattened(actions)) {
+  for (const action of flattenActions(actions)) {
     const name = getJobName(action);
     if (name === null) continue;
-    const good = world.story.filter((line) => line === `${name} ended 0`).length;
+    const good = world.effects.filter((line) => line === `${name} ended 0`).length;
     expect(good, name).toBeLessThanOrEqual(1 + (action.retries ?? 0));
     if (action.retries === 0)
-      expect(world.story.filter((line) => line === `${name} started`).length, name).toBeLessThanOrEqual(1);
+      expect(world.effects.filter((line) => line === `${name} started`).length, name).toBeLessThanOrEqual(1);
   }
 }
 
@@ -179,16 +179,16 @@ it(`restores every replica count and runs nothing after a halt or a failure, in 
         };
         handle = world.start(actions, { run: { phase: phase as 'pre_update' }, signal: abort.signal });
         let results: readonly HookResult[] | null = await world
-          .runOrDie(handle.result)
+          .runUntilCrash(handle.result)
           .then((result) => (result ? [result] : null));
         while (results === null) {
           world.restart(pendingCrashes.shift() ?? null);
-          results = await world.runOrDie(world.resume());
+          results = await world.runUntilCrash(world.resume());
         }
         const state = world.journaled().find((stored) => stored.run.stack === RUN.stack);
         // The crash came before the first journal write, so nothing may have run.
         if (!state) {
-          expect(world.story).toEqual([]);
+          expect(world.effects).toEqual([]);
           return;
         }
         expectInvariants(world, before, state);

@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
-import { cluster } from '../../src/refs/cluster.ts';
-import { dns } from '../../src/refs/dns.ts';
-import { hook } from '../../src/refs/hook.ts';
-import { node } from '../../src/refs/node.ts';
+import { createClusterResolver } from '../../src/refs/cluster.ts';
+import { createDnsResolver } from '../../src/refs/dns.ts';
+import { resolveHookRef } from '../../src/refs/hook.ts';
+import { createNodeResolver } from '../../src/refs/node.ts';
 import { createRefs, type RefContext } from '../../src/refs/registry.ts';
-import { stack } from '../../src/refs/stack.ts';
+import { createStackResolver } from '../../src/refs/stack.ts';
 
 const refs = createRefs({
-  hook,
-  node: node(async () => ({ ip: '192.0.2.7', id: 'n1', 'mesh-ip': null })),
-  cluster: cluster(() => ({ 'node-count': 3 })),
-  dns: dns(async (name, kind) => (name === 'db.example.org' ? [`${kind}-2`, `${kind}-1`] : [])),
-  stack: stack({
-    knows: (name) => name === 'pg' || name === 'new',
+  hook: resolveHookRef,
+  node: createNodeResolver(async () => ({ ip: '192.0.2.7', id: 'n1', 'mesh-ip': null })),
+  cluster: createClusterResolver(() => ({ 'node-count': 3 })),
+  dns: createDnsResolver(async (name, kind) => (name === 'db.example.org' ? [`${kind}-2`, `${kind}-1`] : [])),
+  stack: createStackResolver({
+    exists: (name) => name === 'pg' || name === 'new',
     revision: (name) => (name === 'pg' ? 'abc123' : null),
     containerId: async (_name, service) => (service === 'db' ? 'c0ffee' : null),
   }),

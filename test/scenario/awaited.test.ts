@@ -7,18 +7,18 @@ import { Controller } from '../../src/controller/controller.ts';
 import { encodeGroup } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { Request } from '../../src/core/spec/request.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
 import { resumeRestore } from '../../src/operations/archive/restore.ts';
-import { unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
-import { holdLeases } from '../../src/operations/leases.ts';
-import { accept } from '../../src/operations/lineage.ts';
-import { awaitedStacks, settleAwaited } from '../../src/operations/trust/awaited.ts';
+import { listUnfinishedRestores } from '../../src/operations/archive/restore-record.ts';
+import { acquireLeases } from '../../src/operations/leases.ts';
+import { acceptRevision } from '../../src/operations/lineage.ts';
+import { findPendingRestores, recordPendingRestores } from '../../src/operations/trust/awaited.ts';
 import { runRequests } from '../../src/operations/trust/run-requests.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import type { Ledger } from '../../src/ports/ledger.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
-import { Surface } from '../../src/surface.ts';
-import { never, Process, RestoreWorld } from './restore-world.ts';
+import { App } from '../../src/surface.ts';
+import { CrashingProcess, never, RestoreWorld } from './restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
 vi.mock('../../src/operations/trust/look.ts', () => ({ lookAtTrust: async () => trustMock.load() }));
@@ -64,8 +64,8 @@ async function setUpEmptyHost() {
   const ledger = openLedger({ directory: world.sim.dir, fleet: 'f' });
   ledgers.push(ledger);
   const trust = { deploy: 'none' as const, anchor: {} as never, ledger, files: async () => ({}) };
-  const house = { ...world.sim.house, trust };
-  world.bench = new Workbench(house);
+  const house = { ...world.sim.deps, trust };
+  world.ctx = new OperationContext(house);
   const request: Request = {
     apiVersion: 'windlass/v1',
     kind: 'Recover',
@@ -103,9 +103,9 @@ async function setUpEmptyHost() {
     });
   };
   setState('ready');
-  const run = () => world.sim.run(runRequests(world.bench, tip, never));
+  const run = () => world.sim.run(runRequests(world.ctx, tip, never));
   const plan = async (options?: { withoutData?: boolean }) => {
-    const { work, held } = await new Surface(house).plan([], options);
+    const { work, held } = await new App(house).plan([], options);
     return {
       work: work.map((stack) => stack.name).sort(),
       held: Object.fromEntries([...held].map(([name, { reason }]) => [name, reason])),
@@ -124,9 +124,9 @@ describe('a stack that awaits an approved restore', () => {
 
   it('is not deployed by a controller that starts with a refused tip', async () => {
     const { world, house, plan, tip } = await setUpEmptyHost();
-    await accept(house, tip);
+    await acceptRevision(house, tip);
     world.sim.source.push({ 'README.md': 'another history' }, []);
-    const controller = new Controller({ house, pollMs: 1_000, intervalMs: 1_000, log: () => {} });
+    const controller = new Controller({ deps: house, pollMs: 1_000, intervalMs: 1_000, log: () => {} });
     await world.sim.run(controller.start());
     await world.sim.run(world.sim.clock.sleep(10_000));
     await world.sim.run(controller.stop());
@@ -145,12 +145,12 @@ describe('a stack that awaits an approved restore', () => {
       requests: [{ ...original, evaluation: { ...original?.evaluation, ...copied, missing } }],
     });
     trustMock.load = () => as(0);
-    settleAwaited(house, await awaitedStacks(house, tip));
+    recordPendingRestores(house, await findPendingRestores(house, tip));
     const holdReason = expect.stringMatching(/^(?!.*windlass resume).*request back/);
     expect(await plan()).toEqual({ work: [], held: { one: holdReason, two: holdReason } });
     expect(house.store.holds('one')).toEqual([]);
     trustMock.load = () => as(1);
-    expect((await awaitedStacks(house, tip)).stacks).toEqual(new Map());
+    expect((await findPendingRestores(house, tip)).stacks).toEqual(new Map());
   });
 
   it('is not deployed while the requests cannot be read', async () => {
@@ -179,7 +179,7 @@ describe('a stack that awaits an approved restore', () => {
         [name === 'one' ? 'two' : 'one']: expect.stringMatching(/^restored from archive/),
       },
     });
-    new Surface(house).release(name);
+    new App(house).liftHolds(name);
     expect((await plan()).work).toEqual([name]);
   });
 
@@ -187,7 +187,7 @@ describe('a stack that awaits an approved restore', () => {
     'stays held until resumed after its approved request became: %s',
     async (state) => {
       const { house, setState, plan, tip } = await setUpEmptyHost();
-      const poll = async () => settleAwaited(house, await awaitedStacks(house, tip));
+      const poll = async () => recordPendingRestores(house, await findPendingRestores(house, tip));
       await poll();
       if (state === 'taken out of git') {
         const { requests: _, ...rest } = trustMock.load() as { requests: unknown };
@@ -200,7 +200,7 @@ describe('a stack that awaits an approved restore', () => {
       await poll();
       await poll();
       expect(await plan()).toEqual({ work: [], held });
-      new Surface(house).release('one');
+      new App(house).liftHolds('one');
       await poll();
       expect((await plan()).work).toEqual(['one']);
     },
@@ -210,7 +210,7 @@ describe('a stack that awaits an approved restore', () => {
     const { house, setState, plan, tip } = await setUpEmptyHost();
     for (const state of ['awaitingApprovals', 'expired']) {
       setState(state);
-      settleAwaited(house, await awaitedStacks(house, tip));
+      recordPendingRestores(house, await findPendingRestores(house, tip));
       expect(await plan()).toEqual({ work: ['one', 'two'], held: {} });
     }
   });
@@ -225,7 +225,7 @@ describe('a stack that awaits an approved restore', () => {
     await run();
     expect(ledger.snapshot('back')?.state).toBe('succeeded');
     expect(['one', 'two'].map((name) => house.store.applied(name)?.stack)).toEqual(['one', 'two']);
-    expect(world.sees('one-web-1', '/data')).toBe('old one');
+    expect(world.readMount('one-web-1', '/data')).toBe('old one');
   });
 });
 
@@ -239,7 +239,7 @@ describe('a request that waits for free space', () => {
       throw new Fault(code, `${free.toFixed(1)} GiB free`);
     };
     const payloads = Object.assign(Object.create(house.payloads) as Payloads, { diskOf });
-    const ctx = new Workbench({ ...house, payloads });
+    const ctx = new OperationContext({ ...house, payloads });
     for (let polls = 0; polls < 3; polls++) await world.sim.run(runRequests(ctx, tip, never));
     expect(ledger.snapshot('back')).toMatchObject({ reason: 'waits', detail: '4.3 GiB free' });
     const reportedSizes = () =>
@@ -266,8 +266,8 @@ describe('the target of a failed clone', () => {
     await run();
     expect(ledger.snapshot('back')?.state).toBe('failed');
     expect(house.store.holds('uno')).toHaveLength(1);
-    const surface = new Surface(house);
-    surface.settleLeftOut(await surface.plan());
+    const surface = new App(house);
+    surface.updateBlockedStatuses(await surface.plan());
     expect(surface.status().map(({ name }) => name)).not.toContain('uno');
     world.sim.source.push({ 'stacks/uno/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n' });
     const { work, held } = await surface.plan(['uno']);
@@ -278,14 +278,14 @@ describe('the target of a failed clone', () => {
 describe('a request whose stack is locked', () => {
   it('resumes when the lease is released', async () => {
     const { world, house, ledger, setState, run } = await setUpEmptyHost();
-    const leases = holdLeases(house, ['two'], undefined, { alone: true });
+    const leases = acquireLeases(house, ['two'], undefined, { exclusive: true });
     await run();
     expect(ledger.snapshot('back')?.state).toBe('executing');
     leases.release();
     setState('refused');
     await run();
     expect(ledger.snapshot('back')?.state).toBe('succeeded');
-    expect(world.sees('two-web-1', '/data')).toBe('old two');
+    expect(world.readMount('two-web-1', '/data')).toBe('old two');
   });
 });
 
@@ -314,7 +314,7 @@ describe('a request that restores data', () => {
     const record = (line: string): void => {
       log.push(`${line.replace(/:.*/, '')} | ${states().join(' ')}`);
     };
-    const ctx = new Workbench({ ...world.sim.house, trust: house.trust });
+    const ctx = new OperationContext({ ...world.sim.deps, trust: house.trust });
     await world.sim.run(runRequests(ctx, more.tip, never, () => false, record));
     expect(log).toEqual([
       'request back-one scheduled | scheduled ',
@@ -351,10 +351,12 @@ describe('a request that restores data', () => {
         fault: null,
         plan: {},
       });
-      await world.sim.run(runRequests(new Workbench({ ...world.sim.house, trust: house.trust }), more.tip, never));
+      await world.sim.run(
+        runRequests(new OperationContext({ ...world.sim.deps, trust: house.trust }), more.tip, never),
+      );
       expect(ledger.snapshot('back')).toMatchObject({ state: 'scheduled', reason: 'waits' });
       expect(ledger.snapshot('back')?.detail).toContain(`ID ${name} already exists`);
-      expect(ledger.claimOf('back')).toBeNull();
+      expect(ledger.findClaim('back')).toBeNull();
     },
   );
 
@@ -373,13 +375,13 @@ describe('a request that restores data', () => {
         ...more,
         requests: [{ ...original, evaluation: { ...original?.evaluation, request } }],
       });
-      const open = (): Workbench => new Workbench({ ...world.sim.house, trust: house.trust });
-      const run = (ctx: Workbench, busy?: (stack: string) => boolean) =>
+      const open = (): OperationContext => new OperationContext({ ...world.sim.deps, trust: house.trust });
+      const run = (ctx: OperationContext, busy?: (stack: string) => boolean) =>
         world.sim.run(runRequests(ctx, more.tip, never, busy));
       // The process crashes before the data is written.
-      const crashing = new Process();
+      const crashing = new CrashingProcess();
       world.restart(crashing);
-      crashing.dieAt = 'payloads.write';
+      crashing.crashBefore = 'payloads.write';
       await expect(run(open())).rejects.toThrow('the process');
       expect(ledger.snapshot('back')?.state).toBe('executing');
 
@@ -389,16 +391,16 @@ describe('a request that restores data', () => {
         openGate = resolve;
       });
       const payloads: Payloads = {
-        ...world.sim.house.payloads!,
+        ...world.sim.deps.payloads!,
         write: async (...args) => {
           await gate;
           return world.payloads().write(...args);
         },
       };
-      const ctx = new Workbench({ ...world.sim.house, payloads, trust: house.trust });
-      const [left] = unfinishedRestores(ctx.house);
+      const ctx = new OperationContext({ ...world.sim.deps, payloads, trust: house.trust });
+      const [left] = listUnfinishedRestores(ctx.deps);
       expect(left?.plan.target).toBe(target);
-      const finishing = holdLeases(ctx.house, [target], undefined, { first: true });
+      const finishing = acquireLeases(ctx.deps, [target], undefined, { outermost: true });
       await run(ctx);
       await run(ctx, (stack) => stack === target);
       expect(ledger.snapshot('back')?.state).toBe('executing');
@@ -410,7 +412,7 @@ describe('a request that restores data', () => {
       await world.sim.run(resumed);
       await run(open());
       expect(ledger.snapshot('back')).toMatchObject({ state: 'succeeded' });
-      expect(world.sees(`${target}-web-1`, '/data')).toBe('old one');
+      expect(world.readMount(`${target}-web-1`, '/data')).toBe('old one');
     },
   );
 });
@@ -420,13 +422,13 @@ describe('an archive that a request refers to', () => {
     const { world, house, ledger, run, archive, members } = await setUpEmptyHost();
     const keep = { ...FILES };
     keep['stacks/one/stack.yaml'] += 'backup: { keep: { last: 1 } }\n';
-    const snapshot = await world.bench.reader.read(world.sim.source.push(keep));
+    const snapshot = await world.ctx.reader.read(world.sim.source.push(keep));
     await world.sim.clock.advance(600_000);
     await world.archive('one', { volumes: { data: 'newer' } });
     // Remove the group archive, which would keep its members anyway.
     await world.archives.remove(archive);
     const getVerdict = async () => {
-      const verdicts = await new Archives(house).prune(snapshot, 'one', false);
+      const verdicts = await new ArchiveCatalog(house).prune(snapshot, 'one', false);
       return verdicts.find(({ id }) => id === members[0]?.archive);
     };
     expect(await getVerdict()).toMatchObject({ isKept: false });
@@ -441,7 +443,7 @@ describe('an archive that a request refers to', () => {
     trustMock.load = () => {
       throw new Fault('GIT_OBJECT_MISSING', 'a commit is missing');
     };
-    await expect(new Archives(house).prune(snapshot, 'one', true)).rejects.toThrow('a commit is missing');
+    await expect(new ArchiveCatalog(house).prune(snapshot, 'one', true)).rejects.toThrow('a commit is missing');
     expect((await world.archives.list()).map(({ id }) => id)).toContain(members[0]?.archive);
   });
 
@@ -450,14 +452,14 @@ describe('an archive that a request refers to', () => {
     setState('refused');
     const keep = { ...FILES };
     keep['stacks/one/stack.yaml'] += 'backup: { keep: { last: 1 } }\n';
-    const snapshot = await world.bench.reader.read(world.sim.source.push(keep));
+    const snapshot = await world.ctx.reader.read(world.sim.source.push(keep));
     await world.sim.clock.advance(600_000);
     await world.archive('one', { volumes: { data: 'newer' } });
     const path = join(world.sim.dir, 'archives', 'manifests', `${archive}.json`);
     const { chmodSync, writeFileSync } = await import('node:fs');
     chmodSync(path, 0o600);
     writeFileSync(path, '{"format":"windlass-group","version":9}');
-    const verdicts = await new Archives(house).prune(snapshot, 'one', false);
+    const verdicts = await new ArchiveCatalog(house).prune(snapshot, 'one', false);
     expect(verdicts.find(({ id }) => id === members[0]?.archive)).toMatchObject({
       isKept: true,
       why: [expect.stringContaining(archive.slice(0, 12))],

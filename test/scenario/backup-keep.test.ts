@@ -5,14 +5,14 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openSigningKey } from '../../src/adapters/archive/signing.ts';
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { backupGroup } from '../../src/operations/archive/backup-group.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { putWrongWithOthers } from '../../src/operations/archive/proof.ts';
+import { markAffectedArchives } from '../../src/operations/archive/proof.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const never = new AbortController().signal;
 const stack = (name: string): Record<string, string> => ({
@@ -21,20 +21,20 @@ const stack = (name: string): Record<string, string> => ({
     'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n',
 });
 
-const opened: SimHouse[] = [];
+const opened: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
 async function setUp() {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   opened.push(sim);
   const disk = new SimArchives(sim);
   disk.volumes.set('one_data', { 'rows.txt': 'of both' });
   disk.volumes.set('two_data', { 'rows.txt': 'of both' });
-  const snapshot = await sim.bench.reader.read(sim.source.push({ ...stack('one'), ...stack('two') }));
+  const snapshot = await sim.ctx.reader.read(sim.source.push({ ...stack('one'), ...stack('two') }));
   await sim.apply();
-  const archives = new Archives(sim.house);
+  const archives = new ArchiveCatalog(sim.deps);
   return {
     sim,
     disk,
@@ -43,9 +43,9 @@ async function setUp() {
     backUp: async (name: string, rows = 'of both') => {
       disk.volumes.set(`${name}_data`, { 'rows.txt': rows });
       await sim.clock.advance(60_000);
-      return (await sim.run(backup(sim.bench, name, { signal: never }))).archive;
+      return (await sim.run(backup(sim.ctx, name, { signal: never }))).archive;
     },
-    backUpAll: () => sim.run(backupGroup(sim.bench, 'all', never, () => {})),
+    backUpAll: () => sim.run(backupGroup(sim.ctx, 'all', never, () => {})),
     ids: async () => (await archives.list()).map(({ listed }) => listed.id).sort(),
     prune: async () =>
       (await archives.prune(snapshot, undefined, true)).flatMap((decision) => (decision.isKept ? [] : [decision.id])),
@@ -63,11 +63,11 @@ describe('removing an archive', () => {
     await backUp('one', 'newer');
     await backUp('two', 'newer');
     expect(await prune()).toEqual([]);
-    expect(await archives.removeOne(snapshot, archive, false)).toMatchObject({
+    expect(await archives.removeArchive(snapshot, archive, false)).toMatchObject({
       warnings: [expect.stringContaining('member archives remain')],
     });
     expect(await ids()).toContain(archive);
-    await archives.removeOne(snapshot, archive, true);
+    await archives.removeArchive(snapshot, archive, true);
     expect(await ids()).not.toContain(archive);
     expect((await prune()).sort()).toEqual(members.map((member) => member.archive).sort());
   });
@@ -79,10 +79,10 @@ describe('removing an archive', () => {
     const lone = await backUp('one', 'newer');
     for (const [id, needs, put] of [
       [member?.archive ?? '', `the group archive ${archive.slice(0, 12)}`, () => {}],
-      [lone, 'the drill of one', () => sim.house.store.putValue('drilling/d', { stack: 'one', archives: [lone] })],
+      [lone, 'the drill of one', () => sim.deps.store.putValue('drilling/d', { stack: 'one', archives: [lone] })],
     ] as const) {
       put();
-      await expect(archives.removeOne(snapshot, id, true)).rejects.toMatchObject({
+      await expect(archives.removeArchive(snapshot, id, true)).rejects.toMatchObject({
         code: 'ARCHIVE_IN_USE',
         message: expect.stringContaining(needs),
       });
@@ -93,13 +93,13 @@ describe('removing an archive', () => {
   it('warns about the only, the newest and the only verified backup', async () => {
     const { archives, snapshot, backUp } = await setUp();
     const first = await backUp('one', 'first');
-    expect((await archives.removeOne(snapshot, first, false)).warnings).toEqual([
+    expect((await archives.removeArchive(snapshot, first, false)).warnings).toEqual([
       expect.stringContaining('no other backup'),
     ]);
     const second = await backUp('one', 'second');
     await archives.verify(second, never);
-    expect((await archives.removeOne(snapshot, first, false)).warnings).toEqual([]);
-    expect((await archives.removeOne(snapshot, second, false)).warnings).toEqual([
+    expect((await archives.removeArchive(snapshot, first, false)).warnings).toEqual([]);
+    expect((await archives.removeArchive(snapshot, second, false)).warnings).toEqual([
       expect.stringContaining('newest'),
       expect.stringContaining('only verified'),
     ]);
@@ -113,7 +113,7 @@ describe('removing an archive', () => {
     overwrite(`manifests/${bad}.json`, '{}');
     await expect(prune()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
     expect(await ids()).toHaveLength(3);
-    expect(await archives.removeOne(snapshot, bad, true)).toMatchObject({
+    expect(await archives.removeArchive(snapshot, bad, true)).toMatchObject({
       what: expect.stringContaining('unreadable'),
     });
     expect(await ids()).not.toContain(bad);
@@ -123,7 +123,7 @@ describe('removing an archive', () => {
   it('reports a completed removal even if the next one fails', async () => {
     const { sim, backUp, ids } = await setUp();
     const [first, second] = [await backUp('one', 'first'), await backUp('one', 'second')];
-    sim.house.store.putValue('drilling/d', { stack: 'one', archives: [second] });
+    sim.deps.store.putValue('drilling/d', { stack: 'one', archives: [second] });
     const done = await windlass(sim, ['backups', 'remove', first, second, '--yes']);
     expect([done.code === 0, await ids()]).toEqual([false, [second]]);
     expect(done.out).toContain(`${first.slice(0, 12)}  removed`);
@@ -134,8 +134,8 @@ describe('removing an archive', () => {
     const { sim, backUp, ids } = await setUp();
     const [first, second] = [await backUp('one', 'first'), await backUp('one', 'second')];
     const last = await backUp('one', 'last');
-    const { store } = sim.house;
-    const collect = vi.spyOn(sim.house.archives!.store, 'collect');
+    const { store } = sim.deps;
+    const collect = vi.spyOn(sim.deps.archives!.store, 'collect');
     const fails = async (args: readonly string[], gone: string): Promise<void> => {
       collect.mockRejectedValueOnce(new Fault('ARCHIVE_UNREACHABLE', 'the store does not answer'));
       const { code, err } = await windlass(sim, ['backups', ...args, '--yes']);
@@ -153,8 +153,8 @@ describe('removing an archive', () => {
   it('clears the last-backup record', async () => {
     const { sim, archives, snapshot, backUp } = await setUp();
     const id = await backUp('one');
-    await archives.removeOne(snapshot, id, true);
-    expect([...sim.house.store.values('last-backup/').keys()]).toEqual([]);
+    await archives.removeArchive(snapshot, id, true);
+    expect([...sim.deps.store.values('last-backup/').keys()]).toEqual([]);
   });
 });
 
@@ -171,12 +171,12 @@ describe('an archive used by a running request', () => {
     const { sim, archives, snapshot, backUp, prune } = await setUp();
     const old = await backUp('one', 'old');
     await backUp('one', 'new');
-    sim.house.store.putValue(key, value(old));
+    sim.deps.store.putValue(key, value(old));
     expect((await archives.prune(snapshot, 'one', false)).find((decision) => decision.id === old)).toMatchObject({
       isKept: true,
       why: [expect.stringMatching(/request r$/)],
     });
-    sim.house.store.deleteValue(key);
+    sim.deps.store.deleteValue(key);
     expect(await prune()).toEqual([old]);
   });
 
@@ -187,10 +187,10 @@ describe('an archive used by a running request', () => {
     const { sim, snapshot, backUp } = await setUp();
     const old = await backUp('one', 'old');
     await backUp('one', 'new');
-    sim.house.store.putValue(key, value(old));
+    sim.deps.store.putValue(key, value(old));
     const keptWhile = async (state: string): Promise<boolean | undefined> => {
       const trust = { deploy: 'none', ledger: { snapshot: (id: string) => (id === 'r' ? { state } : null) } };
-      const archives = new Archives({ ...sim.house, trust: trust as never });
+      const archives = new ArchiveCatalog({ ...sim.deps, trust: trust as never });
       return (await archives.prune(snapshot, 'one', false)).find((decision) => decision.id === old)?.isKept;
     };
     expect([await keptWhile('scheduled'), await keptWhile('executing'), await keptWhile('failed')]).toEqual([
@@ -206,33 +206,33 @@ describe('a member of a group that is being backed up', () => {
     const { sim, disk, archives, snapshot, backUp, backUpAll } = await setUp();
     const underWay: unknown[] = [];
     disk.during = (name) => {
-      if (name === 'two_data') underWay.push(...sim.house.store.values('grouping/').values());
+      if (name === 'two_data') underWay.push(...sim.deps.store.values('grouping/').values());
     };
     const { members } = await backUpAll();
     expect(underWay).toMatchObject([{ archives: [members[0]?.archive] }]);
-    expect([...sim.house.store.values('grouping/').keys()]).toEqual([]);
+    expect([...sim.deps.store.values('grouping/').keys()]).toEqual([]);
     disk.during = () => {};
 
     const old = await backUp('one', 'old');
     await backUp('one', 'new');
-    sim.house.store.putValue('grouping/g', { group: 'all', sinceMs: sim.clock.nowMs(), archives: [old] });
+    sim.deps.store.putValue('grouping/g', { group: 'all', sinceMs: sim.clock.nowMs(), archives: [old] });
     const verdict = async () => (await archives.prune(snapshot, 'one', false)).find((decision) => decision.id === old);
     expect(await verdict()).toMatchObject({ isKept: true, why: [expect.stringContaining('group all')] });
     await sim.clock.advance(86_400_000);
     expect(await verdict()).toMatchObject({ isKept: false });
     await backUpAll();
-    expect([...sim.house.store.values('grouping/').keys()]).toEqual([]);
+    expect([...sim.deps.store.values('grouping/').keys()]).toEqual([]);
   });
 
   it('stays pinned when a concurrent backup of the group fails', async () => {
     const { sim, disk, backUpAll } = await setUp();
-    const kept = () => [...sim.house.store.values('grouping/').values()];
+    const kept = () => [...sim.deps.store.values('grouping/').values()];
     const seen: unknown[] = [];
     disk.during = async (name) => {
       if (name !== 'two_data') return;
       disk.during = () => {};
       seen.push(...kept());
-      await expect(backupGroup(sim.bench, 'all', never, () => {})).rejects.toMatchObject({ code: 'LOCK_HELD' });
+      await expect(backupGroup(sim.ctx, 'all', never, () => {})).rejects.toMatchObject({ code: 'LOCK_HELD' });
       expect(kept()).toEqual(seen);
     };
     await backUpAll();
@@ -245,7 +245,7 @@ describe('pruning', () => {
     const { sim, archives, snapshot, backUp, ids } = await setUp();
     const old = await backUp('one', 'old');
     await backUp('one', 'new');
-    const { store } = sim.house.archives!;
+    const { store } = sim.deps.archives!;
     vi.spyOn(store, 'remove').mockRejectedValueOnce(new Fault('ARCHIVE_IN_USE', 'a group names it'));
     expect((await archives.prune(snapshot, 'one', true)).find(({ id }) => id === old)).toMatchObject({
       isKept: true,
@@ -273,7 +273,7 @@ describe('a verification result', () => {
     expect(await proved()).toEqual([archive]);
     expect((await archives.verify(archive, never)).wrong).toHaveLength(1);
     expect(await proved()).toEqual([]);
-    expect([...sim.house.store.values('archive-drilled/').keys()]).toEqual([]);
+    expect([...sim.deps.store.values('archive-drilled/').keys()]).toEqual([]);
   });
 
   it('is recorded even if the search for other affected archives fails', async () => {
@@ -283,7 +283,7 @@ describe('a verification result', () => {
     const manifest = readManifest(readFileSync(join(disk.directory, 'manifests', `${first}.json`)));
     const digest = manifest.kind === 'archive' ? (manifest.manifest.payloads[0]?.blob.digest ?? '') : '';
     overwrite(`blobs/sha256/${digest.slice(0, 2)}/${digest}`, 'spoilt');
-    const { store } = sim.house.archives!;
+    const { store } = sim.deps.archives!;
     const read = store.manifest.bind(store);
     let asked = 0;
     const reading = vi.spyOn(store, 'manifest').mockImplementation(async (id) => {
@@ -318,10 +318,10 @@ describe('a verification result', () => {
     ]);
     // If the newer, damaged archive counted toward `keep`, it would displace the intact one.
     await sim.clock.advance(60_000);
-    sim.house.store.putValue(`archive-damaged/${kept}`, 1);
+    sim.deps.store.putValue(`archive-damaged/${kept}`, 1);
     const last = await backUp('one', 'last');
-    sim.house.store.putValue(`archive-damaged/${last}`, 1);
-    sim.house.store.deleteValue(`archive-damaged/${kept}`);
+    sim.deps.store.putValue(`archive-damaged/${last}`, 1);
+    sim.deps.store.deleteValue(`archive-damaged/${kept}`);
     const pruned = await windlass(sim, ['backups', 'prune', '--yes']);
     expect(pruned.out).toMatch(new RegExp(`${last.slice(0, 12)} .*kept: DAMAGED`));
     expect(pruned.out).toMatch(new RegExp(`${kept.slice(0, 12)} .*kept: .*last 1.*newest`));
@@ -336,10 +336,10 @@ describe('a verification result', () => {
     const { sim, disk, archives, backUp, overwrite } = await setUp();
     const id = await backUp('one');
     await archives.verify(id, never);
-    sim.house.store.putValue(`archive-drilled/${id}`, 1);
+    sim.deps.store.putValue(`archive-drilled/${id}`, 1);
     const [path = ''] = [...disk.files().keys()].filter((file) => file.startsWith('blobs/'));
     overwrite(path, 'spoilt');
-    await expect(planRestore(sim.bench, { stack: 'one', archive: id }, never)).rejects.toMatchObject({
+    await expect(planRestore(sim.ctx, { stack: 'one', archive: id }, never)).rejects.toMatchObject({
       code: 'ARCHIVE_DAMAGED',
     });
     expect((await archives.list())[0]).toMatchObject({ readAtMs: null, verifiedAtMs: null });
@@ -355,8 +355,8 @@ describe('a verification result', () => {
     const manifest = readManifest(readFileSync(join(disk.directory, 'manifests', `${first}.json`)));
     const digest = manifest.kind === 'archive' ? (manifest.manifest.payloads[0]?.blob.digest ?? '') : '';
     overwrite(`blobs/sha256/${digest.slice(0, 2)}/${digest}`, 'spoilt');
-    const plan = () => planRestore(sim.bench, { stack: 'one', archive: first }, never);
-    const { store } = sim.house.archives!;
+    const plan = () => planRestore(sim.ctx, { stack: 'one', archive: first }, never);
+    const { store } = sim.deps.archives!;
     const listing = vi.spyOn(store, 'list').mockRejectedValueOnce(new Fault('ARCHIVE_UNREACHABLE', 'no answer'));
     await expect(plan()).rejects.toMatchObject({
       code: 'ARCHIVE_DAMAGED',
@@ -372,9 +372,9 @@ describe('a verification result', () => {
     const { sim, archives, backUpAll } = await setUp();
     const { members } = await backUpAll();
     const digests = members.map(({ archive }) => archive);
-    const deps = sim.house.archives!;
+    const deps = sim.deps.archives!;
     const damaged = digests.map((digest) => ({ kind: 'manifest' as const, digest, what: 'damaged' as const }));
-    await putWrongWithOthers(sim.house.store, deps.store, 'f'.repeat(64), damaged, 1);
+    await markAffectedArchives(sim.deps.store, deps.store, 'f'.repeat(64), damaged, 1);
     expect((await archives.list()).filter((entry) => entry.damagedAtMs !== null)).toEqual([]);
   });
 });

@@ -4,14 +4,14 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/dir-store.ts';
 import { withRepository } from '../../src/adapters/archive/repository-store.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
 import { putGeneration } from '../../src/operations/archive/generations.ts';
-import { treeDirOf } from '../../src/operations/resolve/paths.ts';
+import { getTreeDir } from '../../src/operations/resolve/paths.ts';
 import type { BlobRepository } from '../../src/ports/blob-repository.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const FILES = {
@@ -55,19 +55,19 @@ class FakeRepository implements BlobRepository {
       close: () => this.#logCall('close'),
     };
   }
-  async look(): Promise<string> {
+  async readId(): Promise<string> {
     return 'a'.repeat(64);
   }
-  async holds(place: { readonly snapshot: string }): Promise<boolean> {
+  async contains(place: { readonly snapshot: string }): Promise<boolean> {
     return this.blobs.has(place.snapshot);
   }
   async *read(place: { readonly snapshot: string }): AsyncGenerator<Uint8Array> {
     yield this.blobs.get(place.snapshot)!;
   }
-  async named(): Promise<void> {
+  async markReferenced(): Promise<void> {
     this.#logCall('named');
   }
-  async unneeded(): Promise<void> {}
+  async markUnreferenced(): Promise<void> {}
   async collect(): Promise<number> {
     return 0;
   }
@@ -76,20 +76,20 @@ class FakeRepository implements BlobRepository {
   }
 }
 
-const opened: SimHouse[] = [];
+const opened: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
 async function setUp(repository: FakeRepository | null = new FakeRepository()) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   opened.push(sim);
   const archives = new SimArchives(sim);
   archives.volumes.set('shop_data', { 'rows.txt': 'one two three' });
   archives.volumes.set('shop_spool', { 'queue.txt': 'four' });
-  const deps = sim.house.archives!;
+  const deps = sim.deps.archives!;
 
-  const holdsElsewhere = async (place: { readonly snapshot: string }) => (await repository?.holds(place)) ?? false;
+  const holdsElsewhere = async (place: { readonly snapshot: string }) => (await repository?.contains(place)) ?? false;
   const store = withRepository(new DirStore({ directory: archives.directory, holdsElsewhere }), repository);
   archives.open({ archives: { ...deps, store, repository } });
   sim.source.push(FILES);
@@ -98,7 +98,7 @@ async function setUp(repository: FakeRepository | null = new FakeRepository()) {
   sim.world.clearCalls();
   const state = () => sim.world.containersOf('shop').find((container) => container.name === 'shop-db-1')!.state;
   if (repository) repository.state = state;
-  const run = () => sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal }));
+  const run = () => sim.run(backup(sim.ctx, 'shop', { signal: new AbortController().signal }));
   return { sim, archives, repository: repository!, run, state };
 }
 
@@ -122,7 +122,7 @@ describe('a backup into a repository', () => {
       'close running',
     ]);
     expect(state()).toBe('running');
-    const { read } = await new Archives(sim.house).show(archive);
+    const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     expect(read.manifest).toMatchObject({
       version: 2,
       payloads: [
@@ -130,7 +130,7 @@ describe('a backup into a repository', () => {
         { name: 'spool', format: 'tar+zstd' },
       ],
     });
-    expect((await new Archives(sim.house).verify(archive, new AbortController().signal)).wrong).toEqual([]);
+    expect((await new ArchiveCatalog(sim.deps).verify(archive, new AbortController().signal)).wrong).toEqual([]);
   });
 
   it('follows a commit that changes only the backup settings', async () => {
@@ -157,19 +157,19 @@ describe('a backup into a repository', () => {
       'stacks/blog/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nbackup: { restic: ["./uploads"] }\n',
     });
     await sim.run(windlass(sim, ['apply', '--yes']));
-    const tree = treeDirOf(sim.house.settings.stateDir, 'blog');
+    const tree = getTreeDir(sim.deps.settings.stateDir, 'blog');
     for (const folder of [up, `.generation-3/${up}`, 'stacks/blog/log'])
       archives.volumes.set(`${tree}/${folder}`, { 'a.txt': folder });
     const kept = async (): Promise<unknown> => {
       const signal = new AbortController().signal;
-      const { archive } = await sim.run(backup(sim.bench, 'blog', { signal }));
-      const { read } = await new Archives(sim.house).show(archive);
+      const { archive } = await sim.run(backup(sim.ctx, 'blog', { signal }));
+      const { read } = await new ArchiveCatalog(sim.deps).show(archive);
       return read.kind === 'archive' && read.manifest.payloads.map(({ name, restic }) => [name, restic !== undefined]);
     };
     const log = ['stacks/blog/log', false];
     expect(await kept()).toEqual([[up, true], log]);
-    putGeneration(sim.house.store, 'blog', { volumes: {}, folders: { [up]: `.generation-3/${up}` } });
-    archives.open({ archives: sim.house.archives });
+    putGeneration(sim.deps.store, 'blog', { volumes: {}, folders: { [up]: `.generation-3/${up}` } });
+    archives.open({ archives: sim.deps.archives });
     expect(await kept()).toEqual([[`.generation-3/${up}`, true], log]);
     expect(repository.blobs.size).toBe(2);
   });
@@ -180,8 +180,8 @@ describe('a backup into a repository', () => {
     expect(await codeOf(run())).toBe('RESTIC_UNFIT');
     expect(repository.calls).toEqual(['open running']);
     expect(sim.world.calls.filter((call) => call.mutating)).toEqual([]);
-    expect(await new Archives(sim.house).list()).toEqual([]);
-    expect(sim.house.store.runs({ stack: 'shop', limit: 1 })[0]).toMatchObject({ outcome: 'failed' });
+    expect(await new ArchiveCatalog(sim.deps).list()).toEqual([]);
+    expect(sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]).toMatchObject({ outcome: 'failed' });
   });
 
   it('fails without side effects if no repository is configured', async () => {
@@ -199,11 +199,11 @@ describe('a backup into a repository', () => {
       expect(await codeOf(run())).toBe(stage === 'writing' ? 'ARCHIVE_NO_SPACE' : 'PAYLOAD_CHANGED');
       expect(state()).toBe('running');
       expect(repository.calls.at(-1)).toBe('close running');
-      expect(await new Archives(sim.house).list()).toEqual([]);
+      expect(await new ArchiveCatalog(sim.deps).list()).toEqual([]);
       repository.breaks = null;
       archives.broken.clear();
       await run();
-      expect(await new Archives(sim.house).list()).toHaveLength(1);
+      expect(await new ArchiveCatalog(sim.deps).list()).toHaveLength(1);
     },
   );
 });

@@ -1,24 +1,24 @@
 // Tests backups on the simulator with a real archive store, including failures, crashes and secret handling.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CrashError } from '../../src/adapters/sim/world.ts';
-import { ageEnvelope } from '../../src/adapters/vault/age.ts';
+import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { openVault } from '../../src/adapters/vault/embedded.ts';
-import { identityFile } from '../../src/adapters/vault/identity.ts';
+import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
-import { archiveMaker, backup } from '../../src/operations/archive/backup.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
+import { backup, createBackupAction } from '../../src/operations/archive/backup.ts';
 import { backupGroup } from '../../src/operations/archive/backup-group.ts';
 import { lastBackupKey } from '../../src/operations/archive/backup-record.ts';
 import { putGeneration } from '../../src/operations/archive/generations.ts';
-import { stacksAtRest, wake } from '../../src/operations/archive/quiesce.ts';
-import { takeUpHooks } from '../../src/operations/hooks/resume-interrupted.ts';
-import { holdLeases } from '../../src/operations/leases.ts';
-import { treeDirOf } from '../../src/operations/resolve/paths.ts';
-import { restoreOptions } from '../../src/operations/trust/request-work.ts';
-import { Surface } from '../../src/surface.ts';
+import { listQuiescedStacks, unquiesceStack } from '../../src/operations/archive/quiesce.ts';
+import { resumeInterruptedHooks } from '../../src/operations/hooks/resume-interrupted.ts';
+import { acquireLeases } from '../../src/operations/leases.ts';
+import { getTreeDir } from '../../src/operations/resolve/paths.ts';
+import { buildRestoreOptions } from '../../src/operations/trust/request-work.ts';
+import { App } from '../../src/surface.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const APP = {
@@ -44,13 +44,13 @@ dump: [dump]
   'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: shop\n',
 };
 
-const opened: SimHouse[] = [];
+const opened: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of opened.splice(0)) sim.dispose();
 });
 
 async function setUp(files: Readonly<Record<string, string>> = {}) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   opened.push(sim);
   const archives = new SimArchives(sim);
   archives.volumes.set('shop_data', { 'rows.txt': 'one two three' });
@@ -62,10 +62,11 @@ async function setUp(files: Readonly<Record<string, string>> = {}) {
   return { sim, archives };
 }
 
-const run = (sim: SimHouse, signal = new AbortController().signal) => sim.run(backup(sim.bench, 'shop', { signal }));
-const listed = async (sim: SimHouse) => (await new Archives(sim.house).list()).map((entry) => entry.listed);
-const newest = (sim: SimHouse) => sim.house.store.runs({ stack: 'shop', limit: 1 })[0]!;
-const states = (sim: SimHouse): readonly string[] =>
+const run = (sim: SimEnvironment, signal = new AbortController().signal) =>
+  sim.run(backup(sim.ctx, 'shop', { signal }));
+const listed = async (sim: SimEnvironment) => (await new ArchiveCatalog(sim.deps).list()).map((entry) => entry.listed);
+const newest = (sim: SimEnvironment) => sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]!;
+const states = (sim: SimEnvironment): readonly string[] =>
   sim.world
     .containersOf('shop')
     .filter((container) => /^shop-(db|cache|web)-\d$/.test(container.name))
@@ -83,7 +84,7 @@ describe('a backup', () => {
       ['shop_data', ['cache', 'run/*.sock']],
       ['shop_spool', []],
     ]);
-    const { read } = await new Archives(sim.house).show(archive);
+    const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     expect(read.manifest).toMatchObject({
       notCaptured: ['cache of volume data is excluded', 'run/*.sock of volume data is excluded'],
     });
@@ -94,7 +95,7 @@ describe('a backup', () => {
       'stacks/shop.yaml':
         'apiVersion: windlass/v1\nkind: Stack\napp: shop\nhooks: { pre_update: [{ backup: true }] }\n',
     });
-    sim.bench.makeArchive = archiveMaker(sim.bench);
+    sim.ctx.createArchive = createBackupAction(sim.ctx);
     sim.source.push({
       'apps/shop/compose.yaml': APP['apps/shop/compose.yaml'].replace(
         'scale: 2',
@@ -109,9 +110,9 @@ describe('a backup', () => {
 
   it('records the restore request as the trigger of a safety archive', async () => {
     const { sim } = await setUp();
-    const leases = holdLeases(sim.house, ['shop']);
+    const leases = acquireLeases(sim.deps, ['shop']);
     const { signal } = new AbortController();
-    await sim.run(restoreOptions(sim.bench, { signal }, 'request back').backup('shop', 'safety'));
+    await sim.run(buildRestoreOptions(sim.ctx, { signal }, 'request back').backup('shop', 'safety'));
     leases.release();
     expect(newest(sim)).toMatchObject({ operation: 'backup', trigger: 'request back', outcome: 'succeeded' });
     expect(await listed(sim)).toMatchObject([{ stack: 'shop', purpose: 'safety' }]);
@@ -130,7 +131,7 @@ describe('a backup', () => {
     expect([...archives.excluded]).toEqual([['shop_data', ['mysql.sock']]]);
     expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['pause', 'unpause']);
     pushSettings('{ quiesce: { bd: none }, exclude: { dta: [x] } }');
-    const { diagnostics } = await sim.run(new Surface(sim.house).validate());
+    const { diagnostics } = await sim.run(new App(sim.deps).validate());
     expect(diagnostics.map(({ code, place }) => `${code} ${place?.file}:${place?.line}:${place?.column}`)).toEqual([
       'SPEC_INVALID stacks/shop/stack.yaml:3:45',
       'SERVICE_UNKNOWN stacks/shop/stack.yaml:3:22',
@@ -153,7 +154,7 @@ describe('a backup', () => {
       'apps/shop/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nvolumes: { include: [spool] }\n',
       'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ job: dump }] }\n`,
     });
-    const within = await sim.run(backup(sim.bench, 'shop', { signal: new AbortController().signal, within: true }));
+    const within = await sim.run(backup(sim.ctx, 'shop', { signal: new AbortController().signal, isNested: true }));
     expect([within.payloads, (await run(sim)).payloads]).toEqual([2, 1]);
   });
 
@@ -161,7 +162,7 @@ describe('a backup', () => {
     const { sim } = await setUp({
       'stacks/shop.yaml': `${APP['stacks/shop.yaml']}hooks: { pre_backup: [{ sleep: 1s }], post_backup: [{ sleep: 1s }] }\n`,
     });
-    await sim.run(archiveMaker(sim.bench)('shop', new AbortController().signal));
+    await sim.run(createBackupAction(sim.ctx)('shop', new AbortController().signal));
     expect(newest(sim).hooks).toMatchObject([{ outcome: 'succeeded', actions: [{ name: 'job dump' }] }]);
   });
 
@@ -187,7 +188,7 @@ describe('a backup', () => {
     expect(states(sim)).toEqual(UP);
     expect(await listed(sim)).toMatchObject([{ kind: 'archive', id: archive, stack: 'shop', purpose: 'backup' }]);
     expect(newest(sim)).toMatchObject({ operation: 'backup', outcome: 'succeeded', hooks: [{ phase: 'pre_backup' }] });
-    const { read } = await new Archives(sim.house).show(archive);
+    const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     expect(read.manifest).toMatchObject({
       stack: 'shop',
       quiesced: [
@@ -198,7 +199,7 @@ describe('a backup', () => {
       notCaptured: [],
       boot: { kind: 'double' },
     });
-    expect((await new Archives(sim.house).verify(archive, new AbortController().signal)).wrong).toEqual([]);
+    expect((await new ArchiveCatalog(sim.deps).verify(archive, new AbortController().signal)).wrong).toEqual([]);
   });
 
   it('of unchanged data is a new archive that shares the existing blobs', async () => {
@@ -245,34 +246,34 @@ describe('a backup', () => {
       await expect(run(sim)).rejects.toMatchObject({ code });
       expect(await listed(sim)).toEqual([]);
       expect(states(sim)).toEqual(UP);
-      expect(stacksAtRest(sim.bench)).toEqual([]);
+      expect(listQuiescedStacks(sim.ctx)).toEqual([]);
       expect(newest(sim)).toMatchObject({
         operation: 'backup',
         outcome: 'failed',
         message: expect.stringMatching(/./),
       });
-      expect(sim.house.store.value(lastBackupKey('shop'))).toBeUndefined();
+      expect(sim.deps.store.value(lastBackupKey('shop'))).toBeUndefined();
       // Blobs written before the failure are released for garbage collection.
-      await sim.house.archives!.store.collect();
+      await sim.deps.archives!.store.collect();
       expect([...archives.files().keys()].filter((path) => path.startsWith('blobs/'))).toEqual([]);
     },
   );
 
   it('reports a stalled read in its progress output and as an event', async () => {
     const { sim } = await setUp();
-    const payloads = sim.house.payloads!;
+    const payloads = sim.deps.payloads!;
     const stall = 'reading volume shop_data stalled for 60 s';
     const read = payloads.read.bind(payloads);
     vi.spyOn(payloads, 'read').mockImplementation((source, options) => {
-      options.onStill?.(stall);
+      options.onStall?.(stall);
       return read(source, options);
     });
     const notes: string[] = [];
     await sim.run(
-      backup(sim.bench, 'shop', { signal: new AbortController().signal, note: (line) => void notes.push(line) }),
+      backup(sim.ctx, 'shop', { signal: new AbortController().signal, note: (line) => void notes.push(line) }),
     );
     expect(notes).toContainEqual(expect.stringContaining(stall));
-    const events = sim.house.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'BackupStands');
+    const events = sim.deps.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'BackupStands');
     expect(events[0]).toMatchObject({ level: 'warning', message: expect.stringContaining(stall) });
   });
 
@@ -288,20 +289,20 @@ describe('a backup', () => {
 
   it('releases its lease if it fails to start', async () => {
     const { sim } = await setUp();
-    const { value } = sim.house.store;
-    sim.house.store.value = (key) => {
+    const { value } = sim.deps.store;
+    sim.deps.store.value = (key) => {
       if (key === 'moving/shop') throw new Fault('FILES_FAILED', 'it cannot be read');
       return value(key);
     };
     await expect(run(sim)).rejects.toMatchObject({ code: 'FILES_FAILED' });
-    expect(sim.house.store.leases()).toEqual([]);
-    sim.house.store.value = value;
+    expect(sim.deps.store.leases()).toEqual([]);
+    sim.deps.store.value = value;
     expect((await run(sim)).archive).toMatch(/^[0-9a-f]{64}$/);
   });
 
   it('of a stack that is not deployed is refused', async () => {
     const { sim } = await setUp();
-    await expect(backup(sim.bench, 'blog', { signal: new AbortController().signal })).rejects.toMatchObject({
+    await expect(backup(sim.ctx, 'blog', { signal: new AbortController().signal })).rejects.toMatchObject({
       code: 'NOT_FOUND',
     });
   });
@@ -324,7 +325,7 @@ describe('a mounted folder', () => {
     'apps/shop/compose.yaml': COMPOSE,
     'apps/shop/backup.yaml': `apiVersion: windlass/v1\nkind: Backup\n${more}`,
   });
-  const tree = (sim: SimHouse): string => treeDirOf(sim.house.settings.stateDir, 'shop');
+  const tree = (sim: SimEnvironment): string => getTreeDir(sim.deps.settings.stateDir, 'shop');
 
   /** Runs a backup. With `generation`, the folders are located where a restore would have put them. */
   async function mounted(more: string, generation: number | null) {
@@ -333,14 +334,14 @@ describe('a mounted folder', () => {
     for (const path of [NAME, 'apps/shop/files/cfg']) archives.volumes.set(`${tree(sim)}/${place(path)}`, { a: path });
     if (generation !== null) {
       const folders = { [NAME]: place(NAME), 'apps/shop/files/cfg': place('apps/shop/files/cfg') };
-      putGeneration(sim.house.store, 'shop', { volumes: {}, folders });
+      putGeneration(sim.deps.store, 'shop', { volumes: {}, folders });
       sim.crash();
       archives.open();
     }
     const notes: string[] = [];
     const signal = new AbortController().signal;
-    const { archive } = await sim.run(backup(sim.bench, 'shop', { signal, note: (line) => void notes.push(line) }));
-    const { read } = await new Archives(sim.house).show(archive);
+    const { archive } = await sim.run(backup(sim.ctx, 'shop', { signal, note: (line) => void notes.push(line) }));
+    const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     if (read.kind !== 'archive') throw new Error('it is no archive of a stack');
     const { payloads, notCaptured } = read.manifest;
     const excluded = [...archives.excluded].flatMap(([name, paths]) => (paths.length > 0 ? [[name, paths]] : []));
@@ -428,12 +429,12 @@ describe('a crash in a backup', async () => {
         // Wait for the crashed process's lease to expire, then recover as a starting controller does.
         await sim.clock.advance(31_000);
         const signal = new AbortController().signal;
-        await sim.run(takeUpHooks(sim.bench, ['shop'], { signal }));
-        await sim.run(wake(sim.bench, 'shop', signal));
+        await sim.run(resumeInterruptedHooks(sim.ctx, ['shop'], { signal }));
+        await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
         expect(states(sim), where).toEqual(UP);
-        expect(stacksAtRest(sim.bench), where).toEqual([]);
+        expect(listQuiescedStacks(sim.ctx), where).toEqual([]);
         const { archive } = await run(sim);
-        expect((await new Archives(sim.house).verify(archive, signal)).wrong, where).toEqual([]);
+        expect((await new ArchiveCatalog(sim.deps).verify(archive, signal)).wrong, where).toEqual([]);
         expect(await listed(sim), where).toHaveLength(before.length + 1);
         sim.dispose();
         opened.splice(opened.indexOf(sim), 1);
@@ -453,13 +454,13 @@ describe('a backup of a group', () => {
 
   it('creates one archive per stack and a group archive', async () => {
     const { sim } = await setUp(GROUP);
-    const done = await sim.run(backupGroup(sim.bench, 'all', new AbortController().signal, () => {}));
+    const done = await sim.run(backupGroup(sim.ctx, 'all', new AbortController().signal, () => {}));
     expect(done.members.map((entry) => entry.stack).sort()).toEqual(['shop', 'side']);
     const all = await listed(sim);
     expect(all.filter((entry) => entry.kind === 'group')).toMatchObject([{ id: done.archive, group: 'all' }]);
     expect(all).toHaveLength(3);
     // The group pins its members.
-    await expect(sim.house.archives!.store.remove(done.members[0]!.archive)).rejects.toMatchObject({
+    await expect(sim.deps.archives!.store.remove(done.members[0]!.archive)).rejects.toMatchObject({
       code: 'ARCHIVE_IN_USE',
     });
   });
@@ -467,7 +468,7 @@ describe('a backup of a group', () => {
   it('creates no group archive if a member fails', async () => {
     const { sim, archives } = await setUp(GROUP);
     archives.volumes.delete('shop_data');
-    await expect(sim.run(backupGroup(sim.bench, 'all', new AbortController().signal, () => {}))).rejects.toMatchObject({
+    await expect(sim.run(backupGroup(sim.ctx, 'all', new AbortController().signal, () => {}))).rejects.toMatchObject({
       code: 'PAYLOAD_MISSING',
     });
     expect((await listed(sim)).filter((entry) => entry.kind === 'group')).toEqual([]);
@@ -477,13 +478,13 @@ describe('a backup of a group', () => {
 
 describe('secrets', () => {
   it('are archived encrypted and never appear in plaintext in the state directory', async () => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     opened.push(sim);
     const redactor = { add: (value: string) => void sim.hidden.push(value) };
-    const identity = identityFile({ directory: sim.dir, redactor });
+    const identity = openAgeIdentity({ directory: sim.dir, redactor });
     const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
     const archives = new SimArchives(sim);
-    const envelope = ageEnvelope(identity);
+    const envelope = createAgeEnvelope(identity);
     archives.open({ vault, envelope });
     archives.volumes.set('shop_data', { 'rows.txt': 'rows' });
     archives.volumes.set('shop_spool', {});
@@ -505,7 +506,7 @@ describe('secrets', () => {
     expect(password).toHaveLength(40);
     const { archive } = await run(sim);
 
-    const { read } = await new Archives(sim.house).show(archive);
+    const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     if (read.kind !== 'archive') throw new Error('no archive');
     expect(read.manifest.vars).toMatchObject({
       password: { kind: 'secret', scope: 'stack/shop', key: 'password' },

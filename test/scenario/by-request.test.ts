@@ -4,20 +4,20 @@ import { openStore } from '../../src/adapters/journal/store.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Purge } from '../../src/core/spec/request.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
-import { clone } from '../../src/operations/archive/clone.ts';
-import { generationOf } from '../../src/operations/archive/generations.ts';
+import { runClone } from '../../src/operations/archive/clone.ts';
+import { getGeneration } from '../../src/operations/archive/generations.ts';
 import { planClone } from '../../src/operations/archive/plan-clone.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
-import { madeCommit } from '../../src/operations/archive/synthetic-commit.ts';
-import type { House } from '../../src/operations/house.ts';
+import { getSyntheticCommit } from '../../src/operations/archive/synthetic-commit.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
 import { leaseName } from '../../src/operations/leases.ts';
-import { accept } from '../../src/operations/lineage.ts';
-import { holdUnrestored } from '../../src/operations/trust/awaited.ts';
+import { acceptRevision } from '../../src/operations/lineage.ts';
+import { holdUnrestoredStacks } from '../../src/operations/trust/awaited.ts';
 import { planPurge, purge } from '../../src/operations/trust/purge.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import type { Store } from '../../src/ports/store.ts';
-import { Surface } from '../../src/surface.ts';
+import { App } from '../../src/surface.ts';
 import { never, RestoreWorld } from './restore-world.ts';
 
 const COMPOSE =
@@ -49,20 +49,20 @@ describe('a stack created by a request', () => {
     await world.sim.apply();
     const archive = await world.archive('shop', { volumes: { data: 'old' } });
     const request = { kind: 'Clone' as const, stack: 'shop', target: 'shop2', archive };
-    const result = await world.sim.run(planClone(world.bench, request, never));
+    const result = await world.sim.run(planClone(world.ctx, request, never));
     if (result.kind === 'wait') throw new Error(result.why);
-    const options = { signal: never, backup: world.backup, id: 'q1', archiveLive: async () => archive };
-    await world.sim.run(clone(world.bench, result.plan, options));
+    const options = { signal: never, backup: world.backup, id: 'q1', backUpSource: async () => archive };
+    await world.sim.run(runClone(world.ctx, result.plan, options));
     return world;
   }
   async function startController(
     world: RestoreWorld,
-    change: Partial<House> = {},
+    change: Partial<Dependencies> = {},
     intervalMs = 1e9,
   ): Promise<string[]> {
     const log: string[] = [];
-    const deps = { ...world.sim.house, ...change };
-    const controller = new Controller({ house: deps, pollMs: 1_000, intervalMs, log: (line) => log.push(line) });
+    const deps = { ...world.sim.deps, ...change };
+    const controller = new Controller({ deps, pollMs: 1_000, intervalMs, log: (line) => log.push(line) });
     cleanups.push(() => world.sim.run(controller.stop()));
     await world.sim.run(controller.start());
     return log;
@@ -73,19 +73,19 @@ describe('a stack created by a request', () => {
   };
   const stateOf = (world: RestoreWorld) => world.sim.world.container(CONTAINER).state;
   const condition = (world: RestoreWorld, type: string, stack = 'shop2') => {
-    const found = world.sim.house.store.conditions(stack).find((candidate) => candidate.type === type);
+    const found = world.sim.deps.store.conditions(stack).find((candidate) => candidate.type === type);
     return `${found?.status} ${found?.reason}`;
   };
   const backupRun = (world: RestoreWorld, stack: string) =>
-    world.sim.house.store.runs({ stack }).find((run) => run.operation === 'backup')?.outcome;
+    world.sim.deps.store.runs({ stack }).find((run) => run.operation === 'backup')?.outcome;
 
   /** Starts a backup as another process, which hangs while the service is quiesced. */
   async function hungBackup(world: RestoreWorld, stack: string): Promise<void> {
     const store: Store = openStore({ directory: world.sim.dir });
     cleanups.push(() => store.close());
-    const { house: deps } = world.sim;
+    const { deps } = world.sim;
     const reading = Promise.withResolvers<void>();
-    const payloads: House['payloads'] = {
+    const payloads: Dependencies['payloads'] = {
       ...world.payloads(),
       read: () => {
         reading.resolve();
@@ -97,8 +97,8 @@ describe('a stack created by a request', () => {
         };
       },
     };
-    const other: House = { ...deps, store, payloads, settings: { ...deps.settings, owner: 'other' } };
-    void backup(new Workbench(other), stack, { signal: never }).catch(() => {});
+    const other: Dependencies = { ...deps, store, payloads, settings: { ...deps.settings, owner: 'other' } };
+    void backup(new OperationContext(other), stack, { signal: never }).catch(() => {});
     await world.sim.run(reading.promise);
     // Extend the lease, because its heartbeat runs in real time and the simulated clock is faster.
     expect(store.renew(leaseName(stack), 'other', 1e9, world.sim.clock.nowMs())).toBe(true);
@@ -111,7 +111,7 @@ describe('a stack created by a request', () => {
     world.sim.world.stop(CONTAINER);
     await until(world, () => stateOf(world) === 'running' && condition(world, 'Ready') === 'True Succeeded');
     expect(condition(world, 'Drifted')).toBe('False DriftHealed');
-    expect(world.sees(CONTAINER, '/data')).toBe('old');
+    expect(world.readMount(CONTAINER, '/data')).toBe('old');
     expect(condition(world, 'Ready')).toBe('True Succeeded');
   });
 
@@ -119,9 +119,9 @@ describe('a stack created by a request', () => {
     'is not healed if it belongs to a first boot or a drill: %o',
     async (kind) => {
       const world = await cloned();
-      const { store } = world.sim.house;
+      const { store } = world.sim.deps;
       const { revision } = store.applied('shop2')!;
-      store.putValue(`restored/${revision}`, { ...madeCommit(store, revision)!, ...kind });
+      store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
       const log = await startController(world);
       world.sim.world.stop(CONTAINER);
       for (let steps = 0; steps < 20; steps++) await world.sim.run(world.sim.clock.sleep(500));
@@ -137,8 +137,8 @@ describe('a stack created by a request', () => {
         yield* [];
         await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
       })();
-    const runtime = Object.assign(Object.create(world.sim.house.runtime), { events: mute });
-    await startController(world, { runtime }, 5_000);
+    const runtime = Object.assign(Object.create(world.sim.deps.engine), { events: mute });
+    await startController(world, { engine: runtime }, 5_000);
     await until(world, () => stateOf(world) === 'running');
     world.sim.world.stop(CONTAINER);
     await until(world, () => stateOf(world) === 'running');
@@ -146,7 +146,7 @@ describe('a stack created by a request', () => {
 
   it('stays stopped and reports Stopped under a stop hold', async () => {
     const world = await cloned();
-    world.sim.house.store.putHold('shop2', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    world.sim.deps.store.putHold('shop2', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     await startController(world);
     world.sim.world.stop(CONTAINER);
     await until(world, () => condition(world, 'Ready') === 'False Stopped');
@@ -159,7 +159,7 @@ describe('a stack created by a request', () => {
     async (stack) => {
       const world = await cloned();
       const crashed = new Set<string>();
-      const settings = { ...world.sim.house.settings, hasEnded: (owner: string) => crashed.has(owner) };
+      const settings = { ...world.sim.deps.settings, hasEnded: (owner: string) => crashed.has(owner) };
       await startController(world, { settings });
       await hungBackup(world, stack);
       const state = () => world.sim.world.container(`${stack}-web-1`).state;
@@ -174,9 +174,9 @@ describe('a stack created by a request', () => {
 
   it('is restarted after a crashed backup even while it is held', async () => {
     const world = await cloned();
-    world.sim.house.store.putHold('shop', { kind: 'held', reason: 'by hand', sinceMs: 0, untilMs: 0, service: '' });
+    world.sim.deps.store.putHold('shop', { kind: 'held', reason: 'by hand', sinceMs: 0, untilMs: 0, service: '' });
     const crashed = new Set<string>();
-    const settings = { ...world.sim.house.settings, hasEnded: (owner: string) => crashed.has(owner) };
+    const settings = { ...world.sim.deps.settings, hasEnded: (owner: string) => crashed.has(owner) };
     await startController(world, { settings });
     await hungBackup(world, 'shop');
     crashed.add('other');
@@ -187,7 +187,7 @@ describe('a stack created by a request', () => {
   it('is not Ready if its archive is unreadable, and blocks no other stack', async () => {
     const world = await cloned();
     world.restart();
-    const { archives } = world.sim.house;
+    const { archives } = world.sim.deps;
     const readBlob = async function* (): AsyncGenerator<Uint8Array> {
       yield* [];
       throw new Error('the disk is gone');
@@ -203,7 +203,7 @@ describe('a stack created by a request', () => {
   it('is held once git declares it, until a later commit releases it permanently', async () => {
     const world = await cloned();
     await startController(world);
-    const shown = () => new Surface(world.sim.house).status().find(({ name }) => name === 'shop2')?.holds;
+    const shown = () => new App(world.sim.deps).status().find(({ name }) => name === 'shop2')?.holds;
     const push = (image: string) => world.sim.source.push({ ...FILES, 'stacks/shop2/compose.yaml': image });
     const first = COMPOSE.replace('busybox:1', 'web:1');
     expect(shown()).toEqual([]);
@@ -223,61 +223,61 @@ describe('a stack created by a request', () => {
     await until(world, () => image() === 'windlass-test/web:2');
     push(first);
     await until(world, () => image() === 'windlass-test/web:1' && /^True/.test(condition(world, 'Ready')));
-    expect(world.sees(CONTAINER, '/data')).toBe('old');
+    expect(world.readMount(CONTAINER, '/data')).toBe('old');
     expect(shown()).toEqual([]);
   });
 
   const purged = async (world: RestoreWorld) => {
-    const { house: deps, look } = world.bench;
+    const { deps, observer: look } = world.ctx;
     const facts = await world.sim.run(planPurge(deps, look, purgeOf('shop2'), never));
     return facts.kind === 'wait' ? facts.why : await world.sim.run(purge(deps, facts.plan, never));
   };
-  const names = (world: RestoreWorld) => new Surface(world.sim.house).status().map(({ name }) => name);
+  const names = (world: RestoreWorld) => new App(world.sim.deps).status().map(({ name }) => name);
 
   it('can be pruned by name and then purged, leaving no state', async () => {
     const world = await cloned();
-    await world.sim.run(accept(world.sim.house, await world.sim.source.fetch()));
-    const app = new Surface(world.sim.house);
-    const { gone, byRequest } = await app.prunable();
+    await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
+    const app = new App(world.sim.deps);
+    const { prunePlan: gone, byRequest } = await app.previewPrune();
     expect([gone.removable, gone.kept.map(({ stack }) => stack), byRequest]).toEqual([[], ['shop2'], ['shop2']]);
     expect((await world.sim.run(app.plan())).byRequest).toEqual(['shop2']);
     expect(await purged(world)).toMatch(/shop2-web-1.*`windlass prune shop2`/);
-    await expect(app.prunable(['shop'])).rejects.toMatchObject({ code: 'USAGE' });
-    await expect(app.prunable(['shop3'])).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(app.previewPrune(['shop'])).rejects.toMatchObject({ code: 'USAGE' });
+    await expect(app.previewPrune(['shop3'])).rejects.toMatchObject({ code: 'NOT_FOUND' });
 
-    const { digest } = (await app.prunable(['shop2'])).gone;
+    const { digest } = (await app.previewPrune(['shop2'])).prunePlan;
     await expect(world.sim.run(app.prune(digest, never, never))).rejects.toMatchObject({ code: 'PLAN_STALE' });
     const { removed, failures } = await world.sim.run(app.prune(digest, never, never, ['shop2']));
     expect([removed.map(({ stack }) => stack), failures]).toEqual([['shop2'], new Map()]);
-    const { store } = world.sim.house;
+    const { store } = world.sim.deps;
     expect([names(world), store.values('restored/').size, store.values('archive-pin/').size]).toEqual([['shop'], 0, 0]);
     expect(world.sim.world.container('shop-web-1').state).toBe('running');
     const volumes = () => [...world.sim.world.engine.volumes.keys()].filter((name) => name.startsWith('shop2'));
     expect(volumes()).toHaveLength(1);
-    expect(generationOf(store, 'shop2')).not.toBeNull();
+    expect(getGeneration(store, 'shop2')).not.toBeNull();
     await purged(world);
-    expect([volumes(), generationOf(store, 'shop2'), names(world)]).toEqual([[], null, ['shop']]);
+    expect([volumes(), getGeneration(store, 'shop2'), names(world)]).toEqual([[], null, ['shop']]);
   });
 
   it.each([{ isolated: true }, { enclosed: [] }])(
     'cannot be pruned if it belongs to a first boot or a drill: %o',
     async (kind) => {
       const world = await cloned();
-      const { store } = world.sim.house;
+      const { store } = world.sim.deps;
       const { revision } = store.applied('shop2')!;
-      store.putValue(`restored/${revision}`, { ...madeCommit(store, revision)!, ...kind });
-      await expect(new Surface(world.sim.house).prunable(['shop2'])).rejects.toMatchObject({ code: 'LOCK_HELD' });
+      store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
+      await expect(new App(world.sim.deps).previewPrune(['shop2'])).rejects.toMatchObject({ code: 'LOCK_HELD' });
     },
   );
 
   it('loses its stored state after a purge and is not redeployed empty', async () => {
     const world = await cloned();
-    await world.sim.run(accept(world.sim.house, await world.sim.source.fetch()));
-    const { store, runtime } = world.sim.house;
+    await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
+    const { store, engine: runtime } = world.sim.deps;
     store.putHold('shop2', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     await world.sim.run(runtime.down('shop2', never));
     await purged(world);
-    expect([names(world), store.holds('shop2'), generationOf(store, 'shop2')]).toEqual([['shop'], [], null]);
+    expect([names(world), store.holds('shop2'), getGeneration(store, 'shop2')]).toEqual([['shop'], [], null]);
     await startController(world);
     await world.sim.run(world.sim.clock.sleep(5_000));
     expect(names(world).filter((name) => !name.startsWith('@'))).toEqual(['shop']);
@@ -286,9 +286,9 @@ describe('a stack created by a request', () => {
 
   it('whose restore failed is held while git declares it, and hidden otherwise', async () => {
     const world = await cloned();
-    const { house: deps } = world.sim;
+    const { deps } = world.sim;
     world.sim.source.push({ ...FILES, 'stacks/late/compose.yaml': COMPOSE });
-    holdUnrestored(deps, 'q9', ['ghost', 'late']);
+    holdUnrestoredStacks(deps, 'q9', ['ghost', 'late']);
     deps.store.putHold('mine', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     await startController(world);
     await until(world, () => condition(world, 'Ready', 'late') === 'False Held');
@@ -303,7 +303,7 @@ describe('a stack created by a request', () => {
 
   it('is rendered from its deployed revision', async () => {
     const world = await cloned();
-    expect(await world.sim.run(new Surface(world.sim.house).render('shop2'))).toMatchObject({
+    expect(await world.sim.run(new App(world.sim.deps).render('shop2'))).toMatchObject({
       name: 'shop2',
       services: { web: { image: 'windlass-test/busybox:1' } },
     });
@@ -311,7 +311,7 @@ describe('a stack created by a request', () => {
 
   it('is compared with its synthetic commit instead of git', async () => {
     const world = await cloned();
-    const app = new Surface(world.sim.house);
+    const app = new App(world.sim.deps);
     const diff = async () => {
       const evaluated = await world.sim.run(app.diff('shop2'));
       return evaluated.kind === 'judged' ? evaluated.diff.changes.map(({ cause }) => cause) : evaluated.kind;
@@ -328,14 +328,14 @@ describe('a stack that was restored', () => {
   it('keeps its restored folders after its volumes are purged', async () => {
     const world = new RestoreWorld();
     try {
-      const { house: deps } = world.sim;
+      const { deps } = world.sim;
       const files = {
         ...FILES,
         'stacks/shop/compose.yaml': COMPOSE.replace('"data:/data"', '"data:/data", "./conf:/conf"'),
       };
       const push = async (next: Record<string, string | null>) => {
         world.sim.source.push(next);
-        await world.sim.run(accept(deps, await deps.source.fetch()));
+        await world.sim.run(acceptRevision(deps, await deps.source.fetch()));
       };
       await push(files);
       await world.sim.apply();
@@ -343,20 +343,20 @@ describe('a stack that was restored', () => {
         volumes: { data: 'old' },
         folders: { 'stacks/shop/conf': 'old conf' },
       });
-      const result = await world.sim.run(planRestore(world.bench, { stack: 'shop', archive }, never));
+      const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
       if (result.kind === 'wait') throw new Error(result.why);
-      await world.sim.run(restore(world.bench, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
-      const { folders } = generationOf(deps.store, 'shop')!;
+      await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
+      const { folders } = getGeneration(deps.store, 'shop')!;
       expect(Object.keys(folders)).toHaveLength(1);
       await push({ 'stacks/shop': null });
-      const app = new Surface(deps);
-      const { gone } = await app.prunable(['shop']);
+      const app = new App(deps);
+      const { prunePlan: gone } = await app.previewPrune(['shop']);
       await world.sim.run(app.prune(gone.digest, never, never, ['shop']));
-      const facts = await world.sim.run(planPurge(deps, world.bench.look, purgeOf('shop'), never));
+      const facts = await world.sim.run(planPurge(deps, world.ctx.observer, purgeOf('shop'), never));
       if (facts.kind === 'wait') throw new Error(facts.why);
       await world.sim.run(purge(deps, facts.plan, never));
       expect([...world.sim.world.engine.volumes.keys()]).toEqual([]);
-      expect(generationOf(deps.store, 'shop')).toEqual({ volumes: {}, folders });
+      expect(getGeneration(deps.store, 'shop')).toEqual({ volumes: {}, folders });
     } finally {
       world.dispose();
     }
@@ -372,15 +372,16 @@ describe('a stack that was restored', () => {
       const archive = await world.archive('shop', { volumes: { data: 'old' } });
       declare('web:1');
       await world.sim.apply();
-      const result = await world.sim.run(planRestore(world.bench, { stack: 'shop', archive }, never));
+      const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
       if (result.kind === 'wait') throw new Error(result.why);
-      await world.sim.run(restore(world.bench, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
-      const app = new Surface(world.sim.house);
+      await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
+      const app = new App(world.sim.deps);
       const seen = async () => {
         const view = await world.sim.run(app.plan());
-        const taken = how === 'take' ? app.take(view) : app.apply(view, { prune: false, trigger: 'test' });
+        const taken =
+          how === 'take' ? app.acceptWithoutDeploy(view) : app.apply(view, { prune: false, trigger: 'test' });
         await world.sim.run(taken as Promise<unknown>);
-        return [world.sim.world.container('shop-web-1').spec.image, world.sim.house.store.holds('shop').length];
+        return [world.sim.world.container('shop-web-1').spec.image, world.sim.deps.store.holds('shop').length];
       };
       // The declaration has not changed since the restore.
       expect(await seen()).toEqual(['windlass-test/busybox:1', 1]);

@@ -2,23 +2,35 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import type { Move } from '../../src/core/spec/request.ts';
-import { holdOf } from '../../src/operations/active-holds.ts';
+import { selectActiveHold } from '../../src/operations/active-holds.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
-import { clone } from '../../src/operations/archive/clone.ts';
-import { type CloneOptions, cloneRecord } from '../../src/operations/archive/clone-record.ts';
-import { type ClonePlan, type CloneRequest, cloneDigest, planClone } from '../../src/operations/archive/plan-clone.ts';
+import { runClone } from '../../src/operations/archive/clone.ts';
+import { type CloneOptions, getCloneRecord } from '../../src/operations/archive/clone-record.ts';
+import {
+  type ClonePlan,
+  type CloneRequest,
+  computeCloneDigest,
+  planClone,
+} from '../../src/operations/archive/plan-clone.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { stacksAtRest, wake } from '../../src/operations/archive/quiesce.ts';
+import { listQuiescedStacks, unquiesceStack } from '../../src/operations/archive/quiesce.ts';
 import { restore } from '../../src/operations/archive/restore.ts';
-import { unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
-import type { House } from '../../src/operations/house.ts';
-import { accept } from '../../src/operations/lineage.ts';
-import { changesOf, doWork, leasesOf, planWork, stackOf, workDigest } from '../../src/operations/trust/request-work.ts';
-import { itemsOf } from '../../src/operations/trust/work-items.ts';
-import { orphans } from '../../src/operations/uninstall.ts';
-import { Surface } from '../../src/surface.ts';
+import { listUnfinishedRestores } from '../../src/operations/archive/restore-record.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
+import { acceptRevision } from '../../src/operations/lineage.ts';
+import {
+  computeOperationDigest,
+  describeOperationChanges,
+  executeRequestOperation,
+  getOperationStack,
+  listOperationLeases,
+  planRequestOperation,
+} from '../../src/operations/trust/request-work.ts';
+import { listRequestProgress } from '../../src/operations/trust/work-items.ts';
+import { listOrphanedVolumes } from '../../src/operations/uninstall.ts';
+import { App } from '../../src/surface.ts';
 import { pluggedApp } from './plugged-app.ts';
-import { never, Process, RestoreWorld } from './restore-world.ts';
+import { CrashingProcess, never, RestoreWorld } from './restore-world.ts';
 
 const COMPOSE = `services:
   web:
@@ -62,13 +74,13 @@ async function deployShop(files: Record<string, string> = FILES) {
 }
 
 const archiveOf = async (world: RestoreWorld, data = 'old data') => {
-  const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
+  const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
   const { vars, hooks } = snapshot.fleet.stacks.get('shop')!;
   const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars, hooks };
   return world.archive('shop', { volumes: { data }, secrets: { PASSWORD: 'its secret' }, change: { spec } });
 };
 const tryPlan = (world: RestoreWorld, request: Partial<CloneRequest>) =>
-  world.sim.run(planClone(world.bench, { kind: 'Clone', stack: 'shop', target: 'shop2', ...request }, never));
+  world.sim.run(planClone(world.ctx, { kind: 'Clone', stack: 'shop', target: 'shop2', ...request }, never));
 const planned = async (world: RestoreWorld, request: Partial<CloneRequest> = {}): Promise<ClonePlan> => {
   const result = await tryPlan(world, request);
   if (result.kind === 'wait') throw new Error(result.why);
@@ -77,11 +89,11 @@ const planned = async (world: RestoreWorld, request: Partial<CloneRequest> = {})
 const backups: string[] = [];
 const run = (world: RestoreWorld, plan: ClonePlan, more: Partial<CloneOptions> = {}) =>
   world.sim.run(
-    clone(world.bench, plan, {
+    runClone(world.ctx, plan, {
       signal: never,
       backup: world.backup,
       id: 'q1',
-      archiveLive: async (stack) => {
+      backUpSource: async (stack) => {
         backups.push(stack);
         return archiveOf(world, world.data.get('shop_data'));
       },
@@ -96,26 +108,26 @@ async function crashAndResume(
 ): Promise<RestoreWorld> {
   const world = await deployShop(files);
   const plan = await planned(world, request);
-  const crashing = new Process(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
+  const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
   world.restart(crashing);
   backups.length = 0;
   await run(world, plan).catch(() => {});
   world.restart();
   await run(world, plan).catch((error) => {
-    throw new Error(`at ${call} (${crashing.story.at(-1)}): ${error}`, { cause: error });
+    throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
   });
   expect(backups, `at ${call}`).toEqual(['shop']);
   return world;
 }
 /** Takes a real backup, as a request does. */
 const realBackup = (world: RestoreWorld) => async (stack: string, move?: string) =>
-  (await backup(world.bench, stack, { signal: never, ...(move === undefined ? {} : { move }) })).archive;
+  (await backup(world.ctx, stack, { signal: never, ...(move === undefined ? {} : { move }) })).archive;
 const getSourceState = (world: RestoreWorld): string =>
   world.sim.world.containersOf('shop').find(({ name }) => name === 'shop-web-1')?.state ?? 'gone';
 /** Lists the remaining quiesce and move records. */
 const listQuiesceKeys = (world: RestoreWorld): readonly string[] =>
-  ['quiesced/', 'moving/'].flatMap((prefix) => [...world.sim.house.store.values(prefix).keys()]);
-const listPhases = (world: RestoreWorld) => cloneRecord(world.sim.house, 'q1')?.phases;
+  ['quiesced/', 'moving/'].flatMap((prefix) => [...world.sim.deps.store.values(prefix).keys()]);
+const listPhases = (world: RestoreWorld) => getCloneRecord(world.sim.deps, 'q1')?.phases;
 
 describe('a clone', () => {
   it('from an archive runs alongside the original with its own secrets', async () => {
@@ -126,13 +138,13 @@ describe('a clone', () => {
     expect(plan.restore?.made.files.find((file) => file.path.endsWith('stack.yaml'))?.text).toContain(
       '@secret(20,hex)!',
     );
-    const process = new Process();
+    const process = new CrashingProcess();
     world.restart(process);
     expect(await run(world, plan)).toMatch(/^shop2 .*clone of shop .*[0-9a-f]{12}$/);
     // The pre_clone job runs on the original and the post_clone job on the clone.
-    expect(process.story.filter((call) => call === 'oneShots.start')).toHaveLength(2);
-    expect(world.sees('shop2-web-1', '/data')).toBe('old data');
-    expect(world.sees('shop-web-1', '/data')).toBe('live data');
+    expect(process.callLog.filter((call) => call === 'oneShots.start')).toHaveLength(2);
+    expect(world.readMount('shop2-web-1', '/data')).toBe('old data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('live data');
     expect(world.secrets.get('stack/shop2 PASSWORD')).toMatch(/^minted/);
     expect(world.secrets.get('stack/shop PASSWORD')).toBe('its secret');
     expect(world.safety).toEqual([]);
@@ -158,23 +170,23 @@ volumes: { data: {} }
 `,
       'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\nvars: { other: "@secret(24,hex)!" }\n',
     });
-    const archive = async (stack: string) => (await backup(world.bench, stack, { signal: never })).archive;
+    const archive = async (stack: string) => (await backup(world.ctx, stack, { signal: never })).archive;
     if (isRestored) {
       const result = await world.sim.run(
-        planRestore(world.bench, { stack: 'shop', archive: await world.sim.run(archive('shop')) }, never),
+        planRestore(world.ctx, { stack: 'shop', archive: await world.sim.run(archive('shop')) }, never),
       );
       if (result.kind === 'wait') throw new Error(result.why);
-      await world.sim.run(restore(world.bench, result.plan, { signal: never, backup: world.backup }));
+      await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup }));
     }
     const before = new Map(world.secrets);
-    await run(world, await planned(world, { secrets: 'mint' }), { archiveLive: archive });
+    await run(world, await planned(world, { secrets: 'mint' }), { backUpSource: archive });
     for (const key of ['password', 'other']) {
       expect(world.secrets.get(`stack/shop2 ${key}`)).toMatch(/^minted/);
       expect(world.secrets.get(`stack/shop2 ${key}`)).not.toBe(before.get(`stack/shop ${key}`));
       expect(world.secrets.get(`stack/shop ${key}`)).toBe(before.get(`stack/shop ${key}`));
     }
     expect(world.policies).toMatchObject({ 'stack/shop2 password': '20 hex', 'stack/shop2 other': '24 hex' });
-    expect(world.sees('shop2-web-1', '/data')).toBe('live data');
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
   });
 
   it('uses the same secrets in its first boot and afterwards', async () => {
@@ -184,9 +196,9 @@ volumes: { data: {} }
     const twice = { boot: { kind: 'double' as const, why: 'its jobs rebuild data' }, restoreJobs: ['say'] };
     const archive = await world.archive('shop', { ...data, change: { spec, ...twice } });
     const passwords = new Map<string, string>();
-    const { house: deps } = world.sim;
-    const up = deps.runtime.up.bind(deps.runtime);
-    deps.runtime.up = (input) => {
+    const { deps } = world.sim;
+    const up = deps.engine.up.bind(deps.engine);
+    deps.engine.up = (input) => {
       passwords.set(input.project, String(/"PASSWORD": ?"([^"]*)"/.exec(input.model.text)?.[1]));
       return up(input);
     };
@@ -212,7 +224,7 @@ volumes: { data: {} }
     expect(plan.lines.join('\n')).toMatch(/shop is backed up first/);
     await run(world, plan);
     expect(backups).toEqual(['shop']);
-    expect(world.sees('shop2-web-1', '/data')).toBe('live data');
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
     await run(world, plan);
     expect(backups).toEqual(['shop']);
   });
@@ -224,14 +236,15 @@ volumes: { data: {} }
       world.sim.world.engine.addVolume('shop2_data', { 'com.docker.compose.project': 'shop2' });
       return archiveOf(world);
     };
-    await expect(run(world, plan, { archiveLive })).rejects.toMatchObject({ code: 'PLAN_STALE' });
-    expect(Object.fromEntries(world.sim.house.store.values('archive-pin/'))).toEqual({});
+    await expect(run(world, plan, { backUpSource: archiveLive })).rejects.toMatchObject({ code: 'PLAN_STALE' });
+    expect(Object.fromEntries(world.sim.deps.store.values('archive-pin/'))).toEqual({});
   });
 
   it('has a plan digest that depends on secrets, ports and target', async () => {
     const world = await deployShop();
     const archive = await archiveOf(world);
-    const digest = async (request: Partial<CloneRequest>) => cloneDigest(await planned(world, { archive, ...request }));
+    const digest = async (request: Partial<CloneRequest>) =>
+      computeCloneDigest(await planned(world, { archive, ...request }));
     const all = [{}, { secrets: 'copy' as const }, { target: 'shop3' }, { ports: { web: ['8081:80'] } }];
     const digests = [];
     for (const request of all) digests.push(await digest(request));
@@ -266,13 +279,13 @@ volumes: { data: {} }
       'stacks/shop/compose.yaml': COMPOSE.replace('volumes: [data', `ports: ${ports}\n    volumes: [data`),
     });
     const world = await deployShop(publishing('["127.0.0.1:8080:80"]'));
-    await run(world, await planned(world, { ports: { web: ['8081'] } }), { archiveLive: realBackup(world) });
-    expect(world.sim.house.store.applied('shop2')?.desired.services[0]?.ports).toEqual([
+    await run(world, await planned(world, { ports: { web: ['8081'] } }), { backUpSource: realBackup(world) });
+    expect(world.sim.deps.store.applied('shop2')?.desired.services[0]?.ports).toEqual([
       { hostIp: '127.0.0.1', published: 8081, target: 80, protocol: 'tcp' },
     ]);
-    expect(itemsOf(world.sim.house, 'q1').find((entry) => entry.item === 'beside its archive')?.state).toContain(
-      'ports web: null → ["127.0.0.1:8081:80"]',
-    );
+    expect(
+      listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'beside its archive')?.state,
+    ).toContain('ports web: null → ["127.0.0.1:8081:80"]');
     const two = await deployShop(publishing('["127.0.0.1:8080:80", "8443:443"]'));
     const archive = await archiveOf(two);
     for (const request of [{}, { archive }])
@@ -290,8 +303,8 @@ volumes: { data: {} }
         ...FILES,
         'stacks/shop/stack.yaml': `${STACK.trim().slice(0, -1)}, GREETING: hello }\n`,
       });
-      await run(world, await planned(world, { secrets, vars }), { archiveLive: realBackup(world) });
-      return itemsOf(world.sim.house, 'q1').find((entry) => entry.item === 'beside its archive')?.state;
+      await run(world, await planned(world, { secrets, vars }), { backUpSource: realBackup(world) });
+      return listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'beside its archive')?.state;
     };
     expect(await cloneAndReport('copy', {})).toMatch(/none differs$/);
     expect(await cloneAndReport('copy', { EXTRA: 'override', GREETING: 'bonjour' })).toMatch(
@@ -308,23 +321,23 @@ volumes: { data: {} }
     await expect(run(world, plan)).rejects.toMatchObject({ code: 'COMPOSE_FAILED' });
     expect(world.sim.world.containersOf('shop2')).toEqual([]);
     expect(world.secrets.has('stack/shop2 PASSWORD')).toBe(false);
-    expect(world.sees('shop-web-1', '/data')).toBe('live data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('live data');
   });
 });
 
 describe('an interrupted clone', () => {
   it('is completed by the next process, wherever it crashed', async () => {
     const counting = await deployShop();
-    const process = new Process();
+    const process = new CrashingProcess();
     const plan = await planned(counting);
     counting.restart(process);
     await run(counting, plan);
     for (let call = 2; call <= process.calls; call += STRIDE) {
       const world = await crashAndResume(call);
       expect(listPhases(world)).toEqual(['pre_clone', 'post_clone']);
-      expect(world.sees('shop2-web-1', '/data'), `at ${call}`).toBe('live data');
-      expect(world.sees('shop-web-1', '/data')).toBe('live data');
-      expect([...world.sim.house.store.values('hook-run/').keys()]).toEqual([]);
+      expect(world.readMount('shop2-web-1', '/data'), `at ${call}`).toBe('live data');
+      expect(world.readMount('shop-web-1', '/data')).toBe('live data');
+      expect([...world.sim.deps.store.values('hook-run/').keys()]).toEqual([]);
     }
   }, 240_000);
 });
@@ -343,16 +356,16 @@ describe('a move', () => {
       reason: 'a better name',
       expires: '2027-01-01T00:00:00Z',
     };
-    const result = await world.sim.run(planWork(world.bench, asked, never));
+    const result = await world.sim.run(planRequestOperation(world.ctx, asked, never));
     if (result.kind === 'wait') throw new Error(result.why);
     const { work } = result;
-    expect(workDigest(work)).toMatch(/^[0-9a-f]{64}$/);
-    expect([work.operation, stackOf(work), leasesOf(work)]).toEqual(['move', 'shop2', []]);
-    expect(changesOf(work)[0]).toBe('move shop to shop2');
-    const done = await world.sim.run(doWork(world.bench, 'q1', work, { signal: never }));
-    expect(await world.sim.run(doWork(world.bench, 'q1', work, { signal: never }))).toBe(done);
-    expect(world.sees('shop2-web-1', '/data')).toBe('old data');
-    const later = await world.sim.run(planWork(world.bench, { ...asked, target: 'shop3' }, never));
+    expect(computeOperationDigest(work)).toMatch(/^[0-9a-f]{64}$/);
+    expect([work.operation, getOperationStack(work), listOperationLeases(work)]).toEqual(['move', 'shop2', []]);
+    expect(describeOperationChanges(work)[0]).toBe('move shop to shop2');
+    const done = await world.sim.run(executeRequestOperation(world.ctx, 'q1', work, { signal: never }));
+    expect(await world.sim.run(executeRequestOperation(world.ctx, 'q1', work, { signal: never }))).toBe(done);
+    expect(world.readMount('shop2-web-1', '/data')).toBe('old data');
+    const later = await world.sim.run(planRequestOperation(world.ctx, { ...asked, target: 'shop3' }, never));
     expect(later.kind === 'wait' ? later.why : 'planned').toMatch(/shop is not deployed$/);
   });
 
@@ -380,7 +393,7 @@ describe('a move', () => {
 
   it('succeeds if the container name depends on the stack name', async () => {
     const world = await deployShop(named('$COMPOSE_PROJECT_NAME-web'));
-    await run(world, await planned(world, request), { archiveLive: realBackup(world) });
+    await run(world, await planned(world, request), { backUpSource: realBackup(world) });
     expect(world.sim.world.container('shop2-web').state).toBe('running');
   });
 
@@ -389,17 +402,17 @@ describe('a move', () => {
     const plan = await planned(world, request);
     expect(plan.lines.join('\n')).toMatch(/shop is uninstalled/);
     expect(await run(world, plan)).toMatch(/shop to shop2/);
-    expect(world.sees('shop2-web-1', '/data')).toBe('live data');
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
     expect(world.secrets.get('stack/shop2 PASSWORD')).toBe('its secret');
     expect(world.sim.world.containersOf('shop')).toEqual([]);
     expect(world.data.get('shop_data')).toBe('live data');
-    expect(orphans(world.sim.house).map((entry) => entry.volume)).toEqual(['shop_data']);
-    expect(world.sim.house.store.applied('shop')).toBeNull();
+    expect(listOrphanedVolumes(world.sim.deps).map((entry) => entry.volume)).toEqual(['shop_data']);
+    expect(world.sim.deps.store.applied('shop')).toBeNull();
     expect(listPhases(world)).toEqual(['pre_move', 'post_move']);
-    const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
-    const hold = holdOf(
+    const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+    const hold = selectActiveHold(
       snapshot.fleet.stacks.get('shop')!,
-      world.sim.house.store.holds('shop'),
+      world.sim.deps.store.holds('shop'),
       world.sim.clock.nowMs(),
     );
     expect(hold).toMatchObject({
@@ -407,7 +420,7 @@ describe('a move', () => {
       because: 'moved',
       reason: expect.stringMatching(/shop2.*`git rm -r stacks\/shop`/),
     });
-    expect(itemsOf(world.sim.house, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
+    expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
       /^uninstalled.*orphaned.*`git rm -r stacks\/shop`/,
     );
   });
@@ -416,13 +429,13 @@ describe('a move', () => {
     const world = await deployShop();
     const plan = await planned(world, request);
     world.sim.source.push({ ...FILES, 'stacks/shop/stack.yaml': 'kind: [' });
-    await world.sim.run(accept(world.sim.house, await world.sim.source.fetch()));
-    await run(world, plan, { archiveLive: realBackup(world) });
+    await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
+    await run(world, plan, { backUpSource: realBackup(world) });
     world.sim.source.push(FILES);
-    const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
-    const hold = holdOf(
+    const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+    const hold = selectActiveHold(
       snapshot.fleet.stacks.get('shop')!,
-      world.sim.house.store.holds('shop'),
+      world.sim.deps.store.holds('shop'),
       world.sim.clock.nowMs(),
     );
     expect(hold).toMatchObject({
@@ -436,17 +449,17 @@ describe('a move', () => {
     const plan = await planned(world, request);
     world.sim.source.push({ ...FILES, 'README.md': 'newer than what runs' });
     const tip = await world.sim.source.fetch();
-    await world.sim.run(accept(world.sim.house, tip));
-    const { reader } = world.bench;
+    await world.sim.run(acceptRevision(world.sim.deps, tip));
+    const { reader } = world.ctx;
     const read = reader.read.bind(reader);
     reader.read = async (commit) => {
-      if (commit === tip && cloneRecord(world.sim.house, 'q1')?.switchedAtMs !== undefined)
+      if (commit === tip && getCloneRecord(world.sim.deps, 'q1')?.switchedAtMs !== undefined)
         throw new Fault('GIT_OBJECT_MISSING', 'a tree is not there');
       return read(commit);
     };
-    await run(world, plan, { archiveLive: realBackup(world) });
-    expect([world.sim.house.store.applied('shop'), getSourceState(world)]).toEqual([null, 'gone']);
-    expect(world.sim.house.store.holds('shop')).toMatchObject([
+    await run(world, plan, { backUpSource: realBackup(world) });
+    expect([world.sim.deps.store.applied('shop'), getSourceState(world)]).toEqual([null, 'gone']);
+    expect(world.sim.deps.store.holds('shop')).toMatchObject([
       { kind: 'held', because: 'moved', reason: expect.stringMatching(/shop2.*unreadable/) },
     ]);
   });
@@ -456,11 +469,13 @@ describe('a move', () => {
     const plan = await planned(world, request);
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     await expect(run(world, plan)).rejects.toMatchObject({ code: 'COMPOSE_FAILED' });
-    expect(world.sees('shop-web-1', '/data')).toBe('live data');
-    expect(world.sim.house.store.holds('shop')).toEqual([]);
-    expect(orphans(world.sim.house)).toEqual([]);
+    expect(world.readMount('shop-web-1', '/data')).toBe('live data');
+    expect(world.sim.deps.store.holds('shop')).toEqual([]);
+    expect(listOrphanedVolumes(world.sim.deps)).toEqual([]);
     expect(listQuiesceKeys(world)).toEqual([]);
-    expect(itemsOf(world.sim.house, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(/^restarted/);
+    expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
+      /^restarted/,
+    );
   });
 
   it.each([false, true])(
@@ -472,7 +487,7 @@ describe('a move', () => {
         isNamed ? /shop is stopped .*requested archive/ : /shop is stopped .*all its volumes/,
       );
       const seen: string[] = [];
-      const { runtime, payloads } = world.sim.house;
+      const { engine: runtime, payloads } = world.sim.deps;
       const up = runtime.up.bind(runtime);
       runtime.up = (input) => {
         seen.push(`${input.project} beside ${getSourceState(world)}`);
@@ -483,7 +498,7 @@ describe('a move', () => {
         seen.push(`read of ${getSourceState(world)}`);
         return read(...args);
       };
-      await run(world, plan, { archiveLive: realBackup(world) });
+      await run(world, plan, { backUpSource: realBackup(world) });
       expect(seen).toEqual([...(isNamed ? [] : ['read of exited']), 'shop2 beside exited']);
       expect(listQuiesceKeys(world)).toEqual([]);
       expect(world.sim.world.containersOf('shop')).toEqual([]);
@@ -503,48 +518,48 @@ describe('a move', () => {
     const asked = { ...request, target: 'zoo', ...(isNamed ? { archive: await archiveOf(world) } : {}) };
     const beside = await tryPlan(world, { ...asked, kind: 'Clone' }).then(JSON.stringify, String);
     expect(beside).toMatch(isNamed ? /zoo .*port 8080/ : /port 8080 of service web/);
-    const { runtime } = world.sim.house;
+    const { engine: runtime } = world.sim.deps;
     const up = runtime.up.bind(runtime);
     const meanwhile: string[] = [];
     runtime.up = async (input) => {
       const done = await up(input);
-      const { store } = world.sim.house;
+      const { store } = world.sim.deps;
       // Suspending the source must not hide the move's hold.
       for (const isSuspended of [false, true]) {
         if (isSuspended) store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-        const [source] = (await new Surface(world.sim.house).plan(['shop'])).surveyed;
+        const [source] = (await new App(world.sim.deps).plan(['shop'])).evaluations;
         meanwhile.push(`${input.project} beside shop ${source?.kind}`);
       }
       store.deleteHold('shop', 'suspended', '');
       return done;
     };
-    await run(world, await planned(world, asked), { archiveLive: realBackup(world) });
+    await run(world, await planned(world, asked), { backUpSource: realBackup(world) });
     expect(meanwhile).toEqual(['zoo beside shop judged', 'zoo beside shop judged']);
     expect([portsOf(world, 'zoo-web-1'), world.sim.world.container('zoo-web-1').state]).toEqual([[8080], 'running']);
     expect(world.sim.world.containersOf('shop')).toEqual([]);
     // Git still declares the held source. It must not claim the port, whether or not the target is running.
-    const app = new Surface(world.sim.house);
+    const app = new App(world.sim.deps);
     const before = await world.sim.run(app.plan());
-    expect(before.surveyed.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop judged']);
+    expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop judged']);
     expect([...before.held.keys()]).toEqual(['shop']);
     world.sim.source.push({ ...PUBLISHED, 'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'] });
     for (const isUp of [true, false]) {
       if (!isUp) world.sim.world.stop('zoo-web-1');
-      const { surveyed } = await world.sim.run(app.plan());
+      const { evaluations: surveyed } = await world.sim.run(app.plan());
       expect(surveyed.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual(['shop judged', 'zoo judged']);
     }
-    world.sim.house.store.deleteHold('shop', 'held', '');
+    world.sim.deps.store.deleteHold('shop', 'held', '');
     world.sim.world.start('zoo-web-1');
-    const resumed = (await world.sim.run(app.plan(['shop']))).surveyed[0];
+    const resumed = (await world.sim.run(app.plan(['shop']))).evaluations[0];
     expect(resumed?.kind === 'refused' ? resumed.fault.code : resumed?.kind).toBe('PORT_TAKEN');
   });
 
   it('of a clone keeps the ports that the clone was given', async () => {
     const world = await deployShop(PUBLISHED);
     const archiveLive = realBackup(world);
-    await run(world, await planned(world, { ports: { web: ['8081:80'] } }), { archiveLive });
+    await run(world, await planned(world, { ports: { web: ['8081:80'] } }), { backUpSource: archiveLive });
     const asked = { ...request, stack: 'shop2', target: 'shop3' };
-    await run(world, await planned(world, asked), { archiveLive, id: 'q2' });
+    await run(world, await planned(world, asked), { backUpSource: archiveLive, id: 'q2' });
     expect([portsOf(world, 'shop3-web-1'), portsOf(world, 'shop-web-1')]).toEqual([[8081], [8080]]);
     expect(world.sim.world.containersOf('shop2')).toEqual([]);
   });
@@ -552,7 +567,7 @@ describe('a move', () => {
   it('returns the ports to the source if the target fails', async () => {
     const world = await deployShop(PUBLISHED);
     const plan = await planned(world, request);
-    const { runtime } = world.sim.house;
+    const { engine: runtime } = world.sim.deps;
     const seen: string[] = [];
     const up = runtime.up.bind(runtime);
     runtime.up = async (input) => {
@@ -561,7 +576,7 @@ describe('a move', () => {
       seen.push(`${world.sim.world.container('shop2-web-1').state} on ${portsOf(world, 'shop2-web-1')}`);
       throw new Fault('COMPOSE_FAILED', 'it came, and then not');
     };
-    await expect(run(world, plan, { archiveLive: realBackup(world) })).rejects.toMatchObject({
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
       code: 'COMPOSE_FAILED',
     });
     expect(seen[0]).toBe('running on 8080');
@@ -589,21 +604,21 @@ volumes: { include: [dump] }
 `,
       'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\n',
     });
-    await run(world, await planned(world, request), { archiveLive: realBackup(world) });
-    expect(world.sees('shop2-web-1', '/data')).toBe('live data');
+    await run(world, await planned(world, request), { backUpSource: realBackup(world) });
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
   });
 
   it('reinstates the previous hold on the source if the target fails', async () => {
     const world = await deployShop();
     const plan = await planned(world, request);
     const hold = { kind: 'held' as const, reason: 'not now', sinceMs: 1, untilMs: 0, service: '' };
-    world.sim.house.store.putHold('shop', hold);
+    world.sim.deps.store.putHold('shop', hold);
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-    await expect(run(world, plan, { archiveLive: realBackup(world) })).rejects.toMatchObject({
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
       code: 'COMPOSE_FAILED',
     });
     expect(getSourceState(world)).toBe('running');
-    expect(world.sim.house.store.holds('shop')).toEqual([hold]);
+    expect(world.sim.deps.store.holds('shop')).toEqual([hold]);
     expect(listQuiesceKeys(world)).toEqual([]);
   });
 
@@ -627,15 +642,17 @@ volumes: { include: [dump] }
         if (!isRecorded && backups.length === 1) throw unreachable;
         return backups.at(-1) ?? '';
       };
-      await expect(run(world, plan, { archiveLive })).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
+      await expect(run(world, plan, { backUpSource: archiveLive })).rejects.toMatchObject({
+        code: 'ENGINE_UNREACHABLE',
+      });
       expect([getSourceState(world), listQuiesceKeys(world).length, backups.length]).toEqual(['exited', 2, 1]);
-      expect(cloneRecord(world.sim.house, 'q1')?.archive).toBe(isRecorded ? backups[0] : null);
+      expect(getCloneRecord(world.sim.deps, 'q1')?.archive).toBe(isRecorded ? backups[0] : null);
       await world.sim.clock.advance(1_000);
       world.sim.world.start('shop-web-1');
       world.sim.world.container('shop-web-1').state = state;
       world.data.set('shop_data', 'written since');
-      await run(world, plan, { archiveLive });
-      expect(world.sees('shop2-web-1', '/data')).toBe('written since');
+      await run(world, plan, { backUpSource: archiveLive });
+      expect(world.readMount('shop2-web-1', '/data')).toBe('written since');
       expect(backups[1]).not.toBe(backups[0]);
       expect([listQuiesceKeys(world), world.sim.world.containersOf('shop')]).toEqual([[], []]);
     },
@@ -656,10 +673,10 @@ volumes: { include: [dump] }
         }
         return archive;
       };
-      const moving = run(world, plan, { archiveLive });
+      const moving = run(world, plan, { backUpSource: archiveLive });
       if (restarts === 1) {
         await moving;
-        expect([starts, world.sees('shop2-web-1', '/data')]).toEqual([2, 'written since']);
+        expect([starts, world.readMount('shop2-web-1', '/data')]).toEqual([2, 'written since']);
       } else {
         await expect(moving).rejects.toMatchObject({ code: 'PAYLOAD_CHANGED' });
         expect([starts, getSourceState(world), listQuiesceKeys(world)]).toEqual([3, 'running', []]);
@@ -672,28 +689,28 @@ volumes: { include: [dump] }
     const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
     const plan = await planned(world, request);
     world.sim.world.failNext('up', new Fault('ENGINE_UNREACHABLE', 'it restarts'), 1);
-    await expect(run(world, plan, { archiveLive: realBackup(world) })).rejects.toMatchObject({
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
       code: 'ENGINE_UNREACHABLE',
     });
-    const { house: deps } = world.sim;
+    const { deps } = world.sim;
     // A regular backup could be mistaken for the move's backup, which must include all volumes.
     await expect(world.sim.run(realBackup(world)('shop'))).rejects.toMatchObject({ code: 'LOCK_HELD' });
     const withRequestState = (state: string) =>
-      new Surface({ ...deps, trust: { ledger: { snapshot: () => ({ state }) } } } as unknown as House);
-    for (const app of [withRequestState('executing'), new Surface(deps)])
-      expect(() => app.release('shop')).toThrow(/request q1/);
-    expect([deps.store.holds('shop').length, stacksAtRest(world.bench)]).toEqual([1, []]);
-    expect(withRequestState('indeterminate').release('shop')).toHaveLength(1);
-    expect([deps.store.holds('shop').length, stacksAtRest(world.bench)]).toEqual([0, ['shop']]);
-    await world.sim.run(wake(world.bench, 'shop', never));
+      new App({ ...deps, trust: { ledger: { snapshot: () => ({ state }) } } } as unknown as Dependencies);
+    for (const app of [withRequestState('executing'), new App(deps)])
+      expect(() => app.liftHolds('shop')).toThrow(/request q1/);
+    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([1, []]);
+    expect(withRequestState('indeterminate').liftHolds('shop')).toHaveLength(1);
+    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([0, ['shop']]);
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
     expect([getSourceState(world), listQuiesceKeys(world)]).toEqual(['running', []]);
     // While no container is quiesced, only the request intent shows that a move is running.
     deps.store.putValue('request-intent/q1', { operation: 'move', plan });
-    for (const app of [withRequestState('claimed'), withRequestState('executing'), new Surface(deps)])
-      expect(() => app.release('shop')).toThrow(/request q1/);
+    for (const app of [withRequestState('claimed'), withRequestState('executing'), new App(deps)])
+      expect(() => app.liftHolds('shop')).toThrow(/request q1/);
     // An intent that was never claimed blocks nothing.
-    expect(withRequestState('scheduled').release('shop')).toEqual([]);
-    expect(withRequestState('executing').release('shop2')).toEqual([]);
+    expect(withRequestState('scheduled').liftHolds('shop')).toEqual([]);
+    expect(withRequestState('executing').liftHolds('shop2')).toEqual([]);
   });
 
   it('reports a source that fails to restart and leaves it recorded as quiesced', async () => {
@@ -701,15 +718,15 @@ volumes: { include: [dump] }
     const plan = await planned(world, request);
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     world.sim.world.failNext('start', new Fault('ENGINE_REFUSED', 'not now'), 1);
-    await expect(run(world, plan, { archiveLive: realBackup(world) })).rejects.toMatchObject({
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
       code: 'COMPOSE_FAILED',
     });
     expect(getSourceState(world)).toBe('exited');
-    expect(itemsOf(world.sim.house, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
+    expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
       /still stopped.*not now/,
     );
-    expect(stacksAtRest(world.bench)).toEqual(['shop']);
-    await world.sim.run(wake(world.bench, 'shop', never));
+    expect(listQuiescedStacks(world.ctx)).toEqual(['shop']);
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
     expect(getSourceState(world)).toBe('running');
   });
 
@@ -742,42 +759,47 @@ volumes: { include: [dump] }
         if (isFailing) world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
       };
       const counting = await deployShop(quiet);
-      const process = new Process();
+      const process = new CrashingProcess();
       const plan = await planned(counting, request);
       counting.restart(process);
       failing(counting);
-      await run(counting, plan, { archiveLive: realBackup(counting) }).catch(() => {});
+      await run(counting, plan, { backUpSource: realBackup(counting) }).catch(() => {});
       expect(process.calls).toBeGreaterThanOrEqual(40);
       for (let call = 1; call <= process.calls; call += STRIDE) {
         const world = await deployShop(quiet);
         const same = await planned(world, request);
-        const crashing = new Process(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
+        const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
         world.restart(crashing);
         failing(world);
-        await run(world, same, { archiveLive: realBackup(world) }).catch(() => {});
-        const why = `at ${call} (${crashing.story.at(-1)})`;
+        await run(world, same, { backUpSource: realBackup(world) }).catch(() => {});
+        const why = `at ${call} (${crashing.callLog.at(-1)})`;
         world.restart();
         // Recover as a starting controller does.
-        for (const stack of stacksAtRest(world.bench)) await world.sim.run(wake(world.bench, stack, never));
+        for (const stack of listQuiescedStacks(world.ctx)) await world.sim.run(unquiesceStack(world.ctx, stack, never));
         if (getSourceState(world) === 'running') world.data.set('shop_data', 'written since');
         const failed = await world.sim
           .run(
-            clone(world.bench, same, { signal: never, backup: world.backup, id: 'q1', archiveLive: realBackup(world) }),
+            runClone(world.ctx, same, {
+              signal: never,
+              backup: world.backup,
+              id: 'q1',
+              backUpSource: realBackup(world),
+            }),
           )
           .then(
             () => null,
             (error: unknown) => error,
           );
-        expect(unfinishedRestores(world.sim.house), why).toEqual([]);
+        expect(listUnfinishedRestores(world.sim.deps), why).toEqual([]);
         expect(listQuiesceKeys(world), why).toEqual([]);
-        const { store } = world.sim.house;
+        const { store } = world.sim.deps;
         if (failed !== null || store.applied('shop2') === null) {
           expect(isFailing ? '' : String(failed), why).toBe('');
           expect(getSourceState(world), why).toBe('running');
           expect(store.holds('shop'), why).toEqual([]);
           expect(world.sim.world.containersOf('shop2'), why).toEqual([]);
         } else {
-          expect(world.sees('shop2-web-1', '/data'), why).toBe(world.data.get('shop_data'));
+          expect(world.readMount('shop2-web-1', '/data'), why).toBe(world.data.get('shop_data'));
           expect(world.sim.world.containersOf('shop'), why).toEqual([]);
           expect(
             store.holds('shop').map((hold) => hold.reason),
@@ -833,7 +855,7 @@ describe('data that is not archived', () => {
     const planBoot = async (kind: 'single' | 'double') => {
       const content = { volumes: { data: 'old' }, secrets: { PASSWORD: 'its secret' } };
       const archive = await world.archive('shop', { ...content, change: { boot: { kind, why: 'so' } } });
-      return world.sim.run(planRestore(world.bench, { stack: 'shop', archive }, never));
+      return world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
     };
     expect([await planBoot('double'), (await planBoot('single')).kind]).toEqual([waits, 'plan']);
   });

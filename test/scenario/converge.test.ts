@@ -2,29 +2,29 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { behaviours } from '../../src/adapters/sim/behaviour.ts';
 import { Fault } from '../../src/core/fault.ts';
-import type { Judged } from '../../src/operations/evaluated-stack.ts';
-import { goneOf } from '../../src/operations/gone.ts';
-import { everDeployed } from '../../src/operations/inventory.ts';
-import { manualRollback, rollbackTarget } from '../../src/operations/rollback.ts';
-import { settleStack } from '../../src/operations/settle-stack.ts';
+import type { EvaluatedStack } from '../../src/operations/evaluated-stack.ts';
+import { planPrune } from '../../src/operations/gone.ts';
+import { listInventory } from '../../src/operations/inventory.ts';
+import { findRollbackTarget, recordManualRollback } from '../../src/operations/rollback.ts';
+import { updateStackStatus } from '../../src/operations/settle-stack.ts';
 import { uninstall } from '../../src/operations/uninstall.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const twoServices = (image = 'windlass-test/busybox:1') =>
   `services:\n  web:\n    image: ${image}\n  side:\n    image: windlass-test/busybox:1\n`;
 
 describe('converging', () => {
-  const sims: SimHouse[] = [];
-  const open = (): SimHouse => {
-    const sim = new SimHouse();
+  const sims: SimEnvironment[] = [];
+  const open = (): SimEnvironment => {
+    const sim = new SimEnvironment();
     sims.push(sim);
     return sim;
   };
   afterEach(() => {
     for (const sim of sims.splice(0)) sim.dispose();
   });
-  const deployed = async (): Promise<SimHouse> => {
+  const deployed = async (): Promise<SimEnvironment> => {
     const sim = open();
     sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
     const outcome = await sim.apply();
@@ -67,14 +67,14 @@ describe('converging', () => {
     await sim.apply();
     sim.source.push({ 'stacks/shop/compose.yaml': compose(key, definition) });
     const warning = expect.stringMatching(new RegExp(`^volume one .*web \\(/d\\).*empty volume ${name}$`));
-    const [evaluation] = await sim.survey();
+    const [evaluation] = await sim.evaluate();
     expect(evaluation?.kind === 'judged' && evaluation.diff.warnings).toEqual([warning]);
     sim.world.failNext('up');
     expect((await sim.apply())!.failures.size).toBe(1);
     const outcome = await sim.apply();
     expect([...outcome!.failures.values()].map(String)).toEqual([]);
     const listWarnings = () =>
-      sim.house.store
+      sim.deps.store
         .events({ stack: 'shop', afterSeq: 0, limit: 100 })
         .filter((event) => event.reason === 'VolumeLeft');
     expect(listWarnings()).toMatchObject([{ stack: 'shop', level: 'warning', message: warning }]);
@@ -92,7 +92,7 @@ describe('converging', () => {
     const { code, out } = await windlass(sim, ['validate']);
     expect([code, out]).toEqual([3, expect.stringMatching(/COMPOSE_MOUNT_TARGET.*"web".*"data"/)]);
     expect(out).toContain('stacks/shop/compose.yaml:2:3');
-    expect(await sim.survey()).toMatchObject([{ kind: 'invalid', name: 'shop' }]);
+    expect(await sim.evaluate()).toMatchObject([{ kind: 'invalid', name: 'shop' }]);
   });
 
   it('a changed service is recreated and its neighbour is not', async () => {
@@ -109,14 +109,14 @@ describe('converging', () => {
     const sim = await deployed();
     const good = await sim.source.fetch();
     sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:1') });
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
-    await manualRollback(sim.bench, 'shop', snapshot, good);
-    const shop = (await sim.survey()).find((evaluation) => evaluation.name === 'shop') as Judged;
-    expect(shop.at.revision.commit).toBe(good);
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+    await recordManualRollback(sim.ctx, 'shop', snapshot, good);
+    const shop = (await sim.evaluate()).find((evaluation) => evaluation.name === 'shop') as EvaluatedStack;
+    expect(shop.snapshot.revision.commit).toBe(good);
     sim.source.push({ 'README.md': 'newer' });
     const newest = await sim.source.fetch();
-    settleStack(sim.house, 'shop', { judged: shop, newest, outcome: { kind: 'in-sync' }, failures: 0 });
-    const ready = sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
+    updateStackStatus(sim.deps, 'shop', { evaluated: shop, newest, outcome: { kind: 'in-sync' }, failures: 0 });
+    const ready = sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
     expect(ready).toMatchObject({ reason: 'RolledBack', revision: snapshot.revision.commit });
   });
 
@@ -128,8 +128,8 @@ describe('converging', () => {
     const second = await sim.source.fetch();
     sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/web:2') });
     const newest = await sim.source.fetch();
-    const snapshot = await sim.bench.reader.read(newest);
-    expect(await rollbackTarget(sim.bench, 'shop', snapshot)).toBe(second);
+    const snapshot = await sim.ctx.reader.read(newest);
+    expect(await findRollbackTarget(sim.ctx, 'shop', snapshot)).toBe(second);
     sim.crash();
     // A git error does not prove that the commit is lost, and must not select a different target.
     const { commit } = sim.source;
@@ -137,27 +137,27 @@ describe('converging', () => {
       if (id === second) throw new Fault('GIT_OBJECT_MISSING', 'fleet: fatal: out of memory');
       return commit.call(sim.source, id);
     };
-    const again = await sim.bench.reader.read(newest);
-    await expect(rollbackTarget(sim.bench, 'shop', again)).rejects.toThrow('out of memory');
+    const again = await sim.ctx.reader.read(newest);
+    await expect(findRollbackTarget(sim.ctx, 'shop', again)).rejects.toThrow('out of memory');
     sim.source.commit = commit;
     sim.source.lose(second);
-    expect(await rollbackTarget(sim.bench, 'shop', again)).toBe(first);
+    expect(await findRollbackTarget(sim.ctx, 'shop', again)).toBe(first);
   });
 
   it('a stack whose first deploy never succeeded is pruned when it is removed from git', async () => {
     const sim = open();
-    sim.world.behave('shop/web', behaviours.crashLoop);
+    sim.world.setBehaviour('shop/web', behaviours.crashLoop);
     sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
     expect((await sim.apply())?.failures.has('shop')).toBe(true);
-    expect(sim.house.store.applied('shop')).toBeNull();
+    expect(sim.deps.store.applied('shop')).toBeNull();
     expect(sim.world.containersOf('shop')).toHaveLength(2);
     sim.source.push({ 'stacks/shop': null });
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
-    const prunePlan = goneOf(snapshot.fleet, everDeployed(sim.house.store), 0.3);
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+    const prunePlan = planPrune(snapshot.fleet, listInventory(sim.deps.store), 0.3);
     expect([prunePlan.guard, prunePlan.removable.map((applied) => applied.stack)]).toEqual([null, ['shop']]);
-    await sim.run(uninstall(sim.bench, prunePlan.removable[0]!, 'test', new AbortController().signal));
+    await sim.run(uninstall(sim.ctx, prunePlan.removable[0]!, 'test', new AbortController().signal));
     expect(sim.world.containersOf('shop')).toEqual([]);
-    expect(everDeployed(sim.house.store).map((applied) => applied.stack)).toEqual(['blog']);
+    expect(listInventory(sim.deps.store).map((applied) => applied.stack)).toEqual(['blog']);
   });
 
   it('a broken file stops its own stack only', async () => {
@@ -166,17 +166,17 @@ describe('converging', () => {
       'stacks/shop/compose.yaml': 'services: [',
       'stacks/blog/compose.yaml': twoServices('windlass-test/web:1'),
     });
-    const evaluations = await sim.survey();
+    const evaluations = await sim.evaluate();
     expect(evaluations.find((evaluation) => evaluation.name === 'shop')?.kind).toBe('invalid');
     await sim.apply();
     expect(sim.world.mutatingCalls().every((call) => !call.target.includes('shop'))).toBe(true);
-    expect(sim.house.store.applied('shop')).not.toBeNull();
+    expect(sim.deps.store.applied('shop')).not.toBeNull();
   });
 
   it('an unreachable engine is an error, not an empty engine', async () => {
     const sim = await deployed();
     sim.world.setReachable(false);
-    await expect(sim.survey()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
+    await expect(sim.evaluate()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
     sim.world.setReachable(true);
     expect(await sim.apply()).toBeNull();
   });
@@ -186,15 +186,15 @@ describe('converging', () => {
     sim.source.push({
       'stacks/shop/compose.yaml': `${twoServices()}  job:\n    image: windlass-test/busybox:1\n    x-windlass: {oneShot: true}\n`,
     });
-    sim.world.behave('shop/job', { kind: 'exit', code: 3, afterMs: 100 });
+    sim.world.setBehaviour('shop/job', { kind: 'exit', code: 3, afterMs: 100 });
     const outcome = await sim.apply();
     expect(outcome?.failures.get('shop')).toMatchObject({ code: 'ONE_SHOT_FAILED' });
-    expect(sim.house.store.applied('shop')?.desired.services.map((service) => service.name)).toEqual(['side', 'web']);
+    expect(sim.deps.store.applied('shop')?.desired.services.map((service) => service.name)).toEqual(['side', 'web']);
   });
 
   it('a crash loop is a failure inside the settle window, and is not deployed again each time', async () => {
     const sim = open();
-    sim.world.behave('shop/web', behaviours.crashLoop);
+    sim.world.setBehaviour('shop/web', behaviours.crashLoop);
     sim.source.push({
       'stacks/shop/compose.yaml': `services:\n  web:\n    image: windlass-test/busybox:1\n    restart: always\n`,
     });
@@ -212,7 +212,7 @@ describe('converging', () => {
       'stacks/b/compose.yaml': web,
       'stacks/c/compose.yaml': twoServices(),
     });
-    const refused = (await sim.survey()).filter((evaluation) => evaluation.kind === 'refused');
+    const refused = (await sim.evaluate()).filter((evaluation) => evaluation.kind === 'refused');
     expect(refused).toMatchObject([
       { fault: { code: 'PORT_TAKEN', data: { stack: 'b', port: 28090, protocol: 'tcp', holder: 'stack a' } } },
     ]);
@@ -223,11 +223,11 @@ describe('converging', () => {
 
   it('a port conflict with an external container names that container', async () => {
     const sim = open();
-    sim.world.addForeign('squatter', { publishedPort: 28090 });
+    sim.world.addExternalContainer('squatter', { publishedPort: 28090 });
     sim.source.push({
       'stacks/a/compose.yaml': 'services:\n  web:\n    image: windlass-test/web:1\n    ports: ["28090:8080"]\n',
     });
-    expect(await sim.survey()).toMatchObject([
+    expect(await sim.evaluate()).toMatchObject([
       {
         kind: 'refused',
         fault: { code: 'PORT_TAKEN', data: { stack: 'a', port: 28090, protocol: 'tcp', holder: 'container squatter' } },
@@ -238,7 +238,7 @@ describe('converging', () => {
 
 describe('a crash of the controller', () => {
   it('at any engine call of a rollout is repaired by the next run, which leaves external containers alone', async () => {
-    const count = async (sim: SimHouse): Promise<number> => {
+    const count = async (sim: SimEnvironment): Promise<number> => {
       sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
       await sim.apply();
       sim.source.push({
@@ -249,15 +249,15 @@ describe('a crash of the controller', () => {
       await sim.apply();
       return sim.world.count() - before;
     };
-    const probe = new SimHouse();
+    const probe = new SimEnvironment();
     const calls = await count(probe);
     probe.dispose();
     expect(calls).toBeGreaterThan(5);
     for (let callNumber = 1; callNumber <= calls; callNumber++)
       for (const when of ['before', 'during', 'after'] as const) {
-        const sim = new SimHouse(callNumber);
+        const sim = new SimEnvironment(callNumber);
         try {
-          const external = sim.world.addForeign('stranger');
+          const external = sim.world.addExternalContainer('stranger');
           sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
           await sim.apply();
           sim.source.push({
@@ -280,7 +280,7 @@ describe('a crash of the controller', () => {
             ['shop-web-1', 'running'],
           ]);
           expect(sim.world.container('stranger').id).toBe(external);
-          expect(sim.house.store.attempt('shop')).toBeNull();
+          expect(sim.deps.store.attempt('shop')).toBeNull();
         } finally {
           sim.dispose();
         }

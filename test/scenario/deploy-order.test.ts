@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const project = (service: object, rest: object = {}) =>
   JSON.stringify({ services: { app: { image: 'windlass-test/busybox:1', ...service } }, ...rest });
@@ -13,20 +13,20 @@ const withMedia = (definition: object) =>
 const DEPENDS_ON_Z = 'apiVersion: windlass/v1\nkind: Stack\ndependsOn: [z]\n';
 const BROKEN = { image: 'windlass-test/missing:1' };
 
-let sim: SimHouse;
+let sim: SimEnvironment;
 beforeEach(() => {
-  sim = new SimHouse();
+  sim = new SimEnvironment();
 });
 afterEach(() => sim.dispose());
 
-const ready = (stack: string) => sim.house.store.conditions(stack).find(({ type }) => type === 'Ready');
-const runs = (stack: string) => sim.house.store.runs({ stack, limit: 10 });
+const ready = (stack: string) => sim.deps.store.conditions(stack).find(({ type }) => type === 'Ready');
+const runs = (stack: string) => sim.deps.store.runs({ stack, limit: 10 });
 const isPlanEmpty = async () => (await windlass(sim, ['plan', '--detailed-exitcode'])).code === 0;
 
 const schedulers = {
   apply: async () => void (await windlass(sim, ['apply', '--yes'])),
   controller: async () => {
-    const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     await sim.run(sim.clock.sleep(20_000));
     await sim.run(controller.stop());
@@ -65,14 +65,14 @@ describe.each(Object.entries(schedulers))('deploy order under %s', (_name, conve
   it('creates a network that two stacks declare from the definition with options, and keeps it for the last user', async () => {
     sim.source.push({ 'a/compose.yaml': onEdge('front'), 'z/compose.yaml': onEdge('proxy', { internal: true }) });
     await converge();
-    const network = sim.world.engine.networkNamed('edge');
+    const network = sim.world.engine.findNetwork('edge');
     expect([ready('a')?.status, ready('z')?.status, network?.internal]).toEqual(['True', 'True', true]);
     expect(await isPlanEmpty()).toBe(true);
 
     sim.source.push({ z: null });
     await converge();
     expect(runs('z')[0]).toMatchObject({ operation: 'uninstall', outcome: 'succeeded' });
-    expect(sim.world.engine.networkNamed('edge')?.id).toBe(network?.id);
+    expect(sim.world.engine.findNetwork('edge')?.id).toBe(network?.id);
     expect(await isPlanEmpty()).toBe(true);
   });
 

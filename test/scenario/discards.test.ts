@@ -41,7 +41,7 @@ describe('a request', () => {
     const ledger = openLedger({ directory: world.sim.dir, fleet: 'f' });
     cleanups.push(() => ledger.close());
     const trust = { deploy: 'none' as const, anchor: {} as never, ledger, files: async () => ({}) };
-    world.sim.house = { ...world.sim.house, trust };
+    world.sim.deps = { ...world.sim.deps, trust };
     const request = {
       apiVersion: 'windlass/v1',
       reason: 'r',
@@ -110,7 +110,7 @@ describe('a request', () => {
     const changes = ['restore shop from 0123', 'volume shop_data is replaced; data written since 1 is discarded'];
     const run = { id: 'r', stack: 'shop', operation: 'restore' as const, trigger: 'request back', revision: 'abc' };
     const more = { digest: '', startedAtMs: 1, endedAtMs: 2, outcome: 'succeeded' as const, message: '', changes };
-    world.sim.house.store.putRun({ ...run, ...more });
+    world.sim.deps.store.putRun({ ...run, ...more });
     const { out } = await windlass(world.sim, ['history', 'shop']);
     for (const line of changes) expect(out).toContain(`\n  ${line}\n`);
     expect((await windlass(world.sim, ['history'])).out).toMatch(/2 changes/);

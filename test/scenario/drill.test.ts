@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DrillSchedule } from '../../src/controller/drill-schedule.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
-import { disownDrills, drill, sweepDrills } from '../../src/operations/archive/drill.ts';
-import { drillStatusOf } from '../../src/operations/archive/drill-due.ts';
-import { drillingRecords, lastDrill } from '../../src/operations/archive/drill-record.ts';
-import { verifiedAtMs } from '../../src/operations/archive/proof.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
+import { abandonInterruptedDrills, cleanUpInterruptedDrills, drill } from '../../src/operations/archive/drill.ts';
+import { getDrillStatus } from '../../src/operations/archive/drill-due.ts';
+import { getLastDrill, listActiveDrills } from '../../src/operations/archive/drill-record.ts';
+import { getLastDrillTime } from '../../src/operations/archive/proof.ts';
 import { resumeRestore } from '../../src/operations/archive/restore.ts';
-import { unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
+import { listUnfinishedRestores } from '../../src/operations/archive/restore-record.ts';
 import { pluggedApp, uses } from './plugged-app.ts';
-import { faultOf, never, Process, RestoreWorld } from './restore-world.ts';
+import { CrashingProcess, faultOf, never, RestoreWorld } from './restore-world.ts';
 
 const HEAD = 'apiVersion: windlass/v1\n';
 /** A fixed container name and a published port, which would conflict if the drill kept them. */
@@ -61,7 +61,7 @@ const IGNORED_KEYS = /^(?:archive-drilled|last-drill|last-verified|drill-schedul
 /** Captures the engine, vault, folders and stored state, except for drill results. */
 function captureState(world: RestoreWorld) {
   const { engine } = world.sim.world;
-  const { store } = world.sim.house;
+  const { store } = world.sim.deps;
   return {
     containers: [...engine.containers.values()].map((container) => JSON.stringify(container)).sort(),
     volumes: [...engine.volumes.keys()].sort(),
@@ -78,7 +78,7 @@ function captureState(world: RestoreWorld) {
 }
 
 const run = (world: RestoreWorld, note: (line: string) => void = () => {}) =>
-  world.sim.run(drill(world.bench, 'api', { signal: never, note }));
+  world.sim.run(drill(world.ctx, 'api', { signal: never, note }));
 
 describe('a drill', () => {
   it('restores a stack and its provider in isolation, runs the test hooks and cleans up', async () => {
@@ -89,20 +89,20 @@ describe('a drill', () => {
       if (line !== 'running the test hooks') return;
       for (const { id, spec } of world.sim.world.engine.containers.values()) {
         if (!/-drill/.test(spec.name)) continue;
-        during.push(spec.name, world.sees(spec.name, '/data'));
+        during.push(spec.name, world.readMount(spec.name, '/data'));
         expect([id, spec.ports ?? []]).toEqual([id, []]);
       }
-      expect(drillingRecords(world.sim.house.store)[0]?.archives).toEqual([archiveIds['pg'], archiveIds['api']]);
+      expect(listActiveDrills(world.sim.deps.store)[0]?.archives).toEqual([archiveIds['pg'], archiveIds['api']]);
     });
     expect(during.sort()).toEqual(['api-drill-api-1', 'old api', 'old pg', 'pg-drill-pg-1'].sort());
     expect(done).toMatchObject({ archive: archiveIds['api'], outcome: 'verified' });
     expect(captureState(world)).toEqual(before);
-    const [last] = world.sim.house.store.runs({ stack: 'api', limit: 1 });
+    const [last] = world.sim.deps.store.runs({ stack: 'api', limit: 1 });
     expect(last).toMatchObject({ operation: 'drill', outcome: 'succeeded', hooks: [{ phase: 'test' }] });
     // Only the tested stack's archive counts as verified.
-    expect(verifiedAtMs(world.sim.house, archiveIds['api']!)).toBe(done.atMs);
-    expect(verifiedAtMs(world.sim.house, archiveIds['pg']!)).toBeNull();
-    expect(drillStatusOf(world.bench, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
+    expect(getLastDrillTime(world.sim.deps, archiveIds['api']!)).toBe(done.atMs);
+    expect(getLastDrillTime(world.sim.deps, archiveIds['pg']!)).toBeNull();
+    expect(getDrillStatus(world.ctx, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
   });
 
   it('records the failure and cleans up if the test hooks fail', async () => {
@@ -114,13 +114,13 @@ describe('a drill', () => {
     const fault = await faultOf(run(world));
     expect(fault.code).toBe('HOOK_FAILED');
     expect(captureState(world)).toEqual(before);
-    expect(lastDrill(world.sim.house.store, 'api')).toMatchObject({
+    expect(getLastDrill(world.sim.deps.store, 'api')).toMatchObject({
       archive: archiveIds['api'],
       outcome: 'failed',
       code: 'HOOK_FAILED',
     });
-    expect(verifiedAtMs(world.sim.house, archiveIds['api']!)).toBeNull();
-    const { events } = { events: world.sim.house.store.events({ stack: 'api' }) };
+    expect(getLastDrillTime(world.sim.deps, archiveIds['api']!)).toBeNull();
+    const { events } = { events: world.sim.deps.store.events({ stack: 'api' }) };
     expect(events.at(-1)).toMatchObject({ level: 'error', reason: 'DrillFailed' });
   });
 
@@ -154,8 +154,8 @@ describe('a drill', () => {
   it('protects its archives and the last verified archive from pruning', async () => {
     const { world, archiveIds } = await deployShop();
     const kept = async () => {
-      const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
-      const verdicts = await new Archives(world.bench.house).prune(snapshot, 'api', false);
+      const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+      const verdicts = await new ArchiveCatalog(world.ctx.deps).prune(snapshot, 'api', false);
       return Object.fromEntries(verdicts.map(({ id, isKept, why }) => [id, isKept ? why : null]));
     };
     await run(world);
@@ -168,7 +168,7 @@ describe('a drill', () => {
       [newer]: null,
       [archiveIds['api']!]: [expect.stringContaining('passed a drill')],
     });
-    world.sim.house.store.putValue('drilling/1', {
+    world.sim.deps.store.putValue('drilling/1', {
       id: '1',
       stack: 'api',
       archives: [newer],
@@ -182,7 +182,7 @@ describe('a drill', () => {
 describe('an interrupted drill', () => {
   it('is cleaned up by the next process without affecting live stacks', async () => {
     const counting = await deployShop();
-    const process = new Process();
+    const process = new CrashingProcess();
     counting.world.restart(process);
     await run(counting.world);
     const points = process.calls;
@@ -190,18 +190,18 @@ describe('an interrupted drill', () => {
     for (let call = 1; call <= points; call += 7) {
       const { world } = await deployShop();
       const before = captureState(world);
-      const crashing = new Process(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');
+      const crashing = new CrashingProcess(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');
       world.restart(crashing);
       await run(world).then(
         () => {},
         () => {},
       );
       world.restart();
-      const label = `at ${call} (${crashing.story.at(-1)})`;
+      const label = `at ${call} (${crashing.callLog.at(-1)})`;
       // A starting controller must resume neither the drill's restores nor its hooks.
-      disownDrills(world.sim.house);
-      expect(unfinishedRestores(world.sim.house), label).toEqual([]);
-      await world.sim.run(sweepDrills(world.bench, never));
+      abandonInterruptedDrills(world.sim.deps);
+      expect(listUnfinishedRestores(world.sim.deps), label).toEqual([]);
+      await world.sim.run(cleanUpInterruptedDrills(world.ctx, never));
       expect(captureState(world), label).toEqual(before);
       expect(existsSync(join(world.sim.dir, 'stacks', 'api-drill')), label).toBe(false);
       if (call % 4 === 0) expect((await run(world)).outcome, label).toBe('verified');
@@ -215,8 +215,8 @@ describe('an interrupted drill', () => {
     const swept: unknown[] = [];
     const done = await run(world, (line) => {
       if (line !== 'running the test hooks') return;
-      disownDrills(world.sim.house);
-      swept.push(sweepDrills(world.bench, never));
+      abandonInterruptedDrills(world.sim.deps);
+      swept.push(cleanUpInterruptedDrills(world.ctx, never));
     });
     expect([done.outcome, await Promise.all(swept)]).toEqual(['verified', [[]]]);
   });
@@ -225,7 +225,7 @@ describe('an interrupted drill', () => {
     const { world } = await deployShop();
     const before = captureState(world);
     const stop = new AbortController();
-    const work = drill(world.bench, 'api', {
+    const work = drill(world.ctx, 'api', {
       signal: stop.signal,
       note: (line) => {
         if (/written and verified/.test(line)) stop.abort(new Fault('CANCELLED', 'the controller stops'));
@@ -233,7 +233,7 @@ describe('an interrupted drill', () => {
     });
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
     expect(captureState(world)).toEqual(before);
-    expect(lastDrill(world.sim.house.store, 'api')).toBeNull();
+    expect(getLastDrill(world.sim.deps.store, 'api')).toBeNull();
   });
 });
 
@@ -242,21 +242,21 @@ describe('a schedule of drills', () => {
     const { world } = await deployShop();
     const log: string[] = [];
     const schedule = new DrillSchedule({
-      bench: world.bench,
-      say: () => {},
+      ctx: world.ctx,
+      emit: () => {},
       log: (line) => void log.push(line),
       signal: never,
     });
-    const snapshot = await world.bench.reader.read(await world.sim.source.fetch());
-    const tick = () => world.sim.run(schedule.look(snapshot));
+    const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+    const tick = () => world.sim.run(schedule.runDue(snapshot));
     const drills = () =>
-      world.sim.house.store.runs({ stack: 'api', limit: 50 }).filter((record) => record.operation === 'drill').length;
+      world.sim.deps.store.runs({ stack: 'api', limit: 50 }).filter((record) => record.operation === 'drill').length;
     const day = 86_400_000;
     await tick();
     await world.sim.clock.advance(day);
     await tick();
     expect(drills()).toBe(0);
-    world.sim.house.store.putValue('last-backup/api', {
+    world.sim.deps.store.putValue('last-backup/api', {
       archive: '',
       sizeBytes: 0,
       payloads: 1,
@@ -278,8 +278,8 @@ describe('a schedule of drills', () => {
 
   it('reports an unknown drill restore as not found', async () => {
     const { world } = await deployShop();
-    await expect(
-      resumeRestore(world.bench, 'drill/1-0', { signal: never, backup: world.backup }),
-    ).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(resumeRestore(world.ctx, 'drill/1-0', { signal: never, backup: world.backup })).rejects.toMatchObject({
+      code: 'NOT_FOUND',
+    });
   });
 });

@@ -2,13 +2,13 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller, FLEET } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const web = (image = 'busybox:1') => `services:\n  web:\n    image: windlass-test/${image}\n`;
 const STACKS = ['blog', 'shop', 'wiki'];
 
 describe('an unreachable engine', () => {
-  const open: { sim: SimHouse; controller: Controller }[] = [];
+  const open: { sim: SimEnvironment; controller: Controller }[] = [];
   afterEach(async () => {
     for (const { sim, controller } of open.splice(0)) {
       await sim.run(controller.stop());
@@ -16,8 +16,8 @@ describe('an unreachable engine', () => {
     }
   });
 
-  async function deployed(): Promise<SimHouse> {
-    const sim = new SimHouse();
+  async function deployed(): Promise<SimEnvironment> {
+    const sim = new SimEnvironment();
     sim.source.push(Object.fromEntries(STACKS.map((stack) => [`stacks/${stack}/compose.yaml`, web()])));
     const { controller } = await startController(sim);
     await until(sim, () => STACKS.every((stack) => readCondition(sim, stack) === 'True Succeeded'));
@@ -25,22 +25,22 @@ describe('an unreachable engine', () => {
     open.pop();
     return sim;
   }
-  async function startController(sim: SimHouse) {
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+  async function startController(sim: SimEnvironment) {
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     const both = { sim, controller };
     open.push(both);
     await sim.run(controller.start());
     return both;
   }
-  const until = async (sim: SimHouse, isDone: () => boolean): Promise<void> => {
+  const until = async (sim: SimEnvironment, isDone: () => boolean): Promise<void> => {
     for (let tries = 0; tries < 200 && !isDone(); tries++) await sim.run(sim.clock.sleep(500));
     expect(isDone()).toBe(true);
   };
-  const readCondition = (sim: SimHouse, stack: string, type = 'Ready'): string => {
-    const found = sim.house.store.conditions(stack).find((condition) => condition.type === type);
+  const readCondition = (sim: SimEnvironment, stack: string, type = 'Ready'): string => {
+    const found = sim.deps.store.conditions(stack).find((condition) => condition.type === type);
     return `${found?.status} ${found?.reason}`;
   };
-  const readAllReady = (sim: SimHouse) => [...STACKS, FLEET].map((stack) => readCondition(sim, stack));
+  const readAllReady = (sim: SimEnvironment) => [...STACKS, FLEET].map((stack) => readCondition(sim, stack));
 
   it('at startup replaces the stored conditions of every stack and the fleet with Unknown', async () => {
     const sim = await deployed();
@@ -55,7 +55,7 @@ describe('an unreachable engine', () => {
     expect(STACKS.map((stack) => readCondition(sim, stack, 'Drifted').split(' ')[0])).toEqual(Array(3).fill('Unknown'));
     sim.world.setReachable(true);
     await until(sim, () => readAllReady(sim).every((state) => state === 'True Succeeded'));
-    const reasons = sim.house.store.events({ stack: FLEET, limit: 10 }).map((event) => event.reason);
+    const reasons = sim.deps.store.events({ stack: FLEET, limit: 10 }).map((event) => event.reason);
     expect(reasons).toEqual(['EngineUnreachable', 'EngineRecovered']);
   });
 

@@ -2,27 +2,27 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller, FLEET } from '../../src/controller/controller.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const web = 'services:\n  web:\n    image: windlass-test/busybox:1\n';
 const TABS = 'services:\n\tweb:\n\t\timage: x\n';
 
 describe('a stack that was removed from git', () => {
-  const sims: SimHouse[] = [];
+  const sims: SimEnvironment[] = [];
   afterEach(() => {
     for (const sim of sims.splice(0)) sim.dispose();
   });
-  const open = (): SimHouse => {
-    const sim = new SimHouse();
+  const open = (): SimEnvironment => {
+    const sim = new SimEnvironment();
     sims.push(sim);
     return sim;
   };
-  const listStatusNames = (sim: SimHouse) => [...sim.house.store.allConditions().keys()].sort();
+  const listStatusNames = (sim: SimEnvironment) => [...sim.deps.store.allConditions().keys()].sort();
 
   it('is dropped from the status by the controller if it was never deployed', async () => {
     const sim = open();
     sim.source.push({ 'stacks/shop/compose.yaml': web, 'stacks/ghost/compose.yaml': TABS });
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     try {
       const until = async (names: readonly string[]): Promise<void> => {
@@ -43,15 +43,15 @@ describe('a stack that was removed from git', () => {
     sim.source.push({ 'stacks/shop/compose.yaml': web, 'stacks/away/compose.yaml': web });
     expect((await windlass(sim, ['apply', '--yes'])).code).toBe(0);
     sim.source.push({ 'stacks/away': null });
-    sim.house.store.acquire('stack/away', 'elsewhere:1', 20_000, sim.clock.nowMs());
-    const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    sim.deps.store.acquire('stack/away', 'elsewhere:1', 20_000, sim.clock.nowMs());
+    const controller = new Controller({ deps: sim.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     try {
       await sim.run(sim.clock.sleep(10_000));
       expect(listStatusNames(sim)).toContain('away');
       for (let tries = 0; tries < 60 && listStatusNames(sim).includes('away'); tries++)
         await sim.run(sim.clock.sleep(1_000));
-      const reasons = sim.house.store.events({ stack: 'away', limit: 9 }).map((event) => event.reason);
+      const reasons = sim.deps.store.events({ stack: 'away', limit: 9 }).map((event) => event.reason);
       expect(reasons).toContain('Uninstalled');
       expect(reasons).not.toContain('UninstallFailed');
     } finally {
@@ -69,10 +69,10 @@ describe('a stack that was removed from git', () => {
     expect(listStatusNames(sim)).toContain('ghost');
     sim.source.push({ 'fleet.yaml': null });
     const hold = { kind: 'suspended', reason: 'soon', sinceMs: 0, untilMs: 0, service: '' } as const;
-    sim.house.store.putHold('ghost', hold);
+    sim.deps.store.putHold('ghost', hold);
     await apply();
     expect(listStatusNames(sim)).toContain('ghost');
-    sim.house.store.deleteHold('ghost', 'suspended', '');
+    sim.deps.store.deleteHold('ghost', 'suspended', '');
     expect((await apply()).code).toBe(0);
     expect(listStatusNames(sim)).toEqual(['shop']);
   });

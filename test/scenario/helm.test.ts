@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { behaviours } from '../../src/adapters/sim/behaviour.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const web = (more = '') => `services:\n  web:\n    image: ${IMAGE}\n${more}`;
@@ -10,14 +10,14 @@ const hooks = (phases: string): string => `apiVersion: windlass/v1\nkind: Stack\
 const job = (script: string, more = ''): string =>
   `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: ${JSON.stringify(script)}\n${more}`;
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 /** Sets up a simulated Windlass with a fleet made of the given files. */
 function fleet(files: Record<string, string>) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   sim.source.push(files);
   return {
@@ -31,11 +31,9 @@ function fleet(files: Record<string, string>) {
         .filter((container) => container.state === 'running')
         .map((container) => container.name),
     phases: (): readonly string[] =>
-      (sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).map(
-        (hook) => `${hook.phase} ${hook.outcome}`,
-      ),
+      (sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).map((hook) => `${hook.phase} ${hook.outcome}`),
     tails: (): readonly string[] =>
-      (sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).flatMap((hook) =>
+      (sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? []).flatMap((hook) =>
         hook.actions.flatMap((action) => action.tail),
       ),
   };
@@ -74,9 +72,9 @@ describe('Helm-compatible hook behaviour', () => {
     // Omit `service`, because the simulator would give the job that service's behaviour.
     const seed = job('true').replace('service: web', `image: ${IMAGE}`);
     const { run, sim, phases } = fleet(shop('{post_install: [{job: seed}]}', { seed }, web(check)));
-    sim.world.behave('shop/web', behaviours.slowStart(20_000));
+    sim.world.setBehaviour('shop/web', behaviours.slowStart(20_000));
     expect((await run('apply', '--yes')).code).toBe(0);
-    const [hook] = sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? [];
+    const [hook] = sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks ?? [];
     const { startedAtMs } = sim.world.container('shop-web-1');
     expect((hook?.startedAtMs ?? 0) - startedAtMs).toBeGreaterThanOrEqual(20_000);
     expect(phases()).toEqual(['post_install succeeded']);
@@ -113,7 +111,7 @@ describe('Helm-compatible hook behaviour', () => {
     });
     const { code, err } = await run('apply', '--yes');
     expect([code, err]).toEqual([0, err]);
-    const ran = sim.house.store.runs({ stack: 'shop', limit: 1 })[0];
+    const ran = sim.deps.store.runs({ stack: 'shop', limit: 1 })[0];
     expect([ran?.operation, ...(ran?.hooks ?? []).map((hook) => `${hook.phase} ${hook.outcome}`)]).toEqual([
       'uninstall',
       'pre_uninstall succeeded',
@@ -146,7 +144,7 @@ describe('Helm-compatible hook behaviour', () => {
     const shown = JSON.parse((await run('hooks', 'show', 'shop', '-o', 'json')).out);
     expect(shown[0].actions[0].job.environment).toEqual({ SIZE: '20', OF: 'shop' });
     expect((await run('apply', '--yes')).code).toBe(0);
-    expect(sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks).toHaveLength(1);
+    expect(sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.hooks).toHaveLength(1);
   });
 
   it('phases can share a list through a YAML anchor', async () => {
@@ -177,7 +175,7 @@ describe('Helm-compatible hook behaviour', () => {
     sim.world.remove('shop-web-1');
     expect((await run('apply', '--yes')).code).toBe(0);
     expect((await run('apply', '--yes')).code).toBe(0);
-    const [newest] = sim.house.store.runs({ stack: 'shop', limit: 1 });
+    const [newest] = sim.deps.store.runs({ stack: 'shop', limit: 1 });
     expect(newest).toMatchObject({ operation: 'heal', outcome: 'succeeded' });
     expect(phases()).toEqual([]);
   });

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { uninstall } from '../../src/operations/uninstall.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const compose = (more = '') => `services:\n  web:\n    image: windlass-test/busybox:1\n${more}`;
 const HOOKS = '  pre_uninstall: [{ job: say }]\n  post_uninstall: [{ job: say }]\n  test: [{ job: say }]\n';
@@ -14,14 +14,14 @@ const files = (hooks = HOOKS, more = '') => ({
 });
 const LOST = /hooks.*commit [0-9a-f]{12} is lost/;
 
-const sims: SimHouse[] = [];
+const sims: SimEnvironment[] = [];
 afterEach(() => {
   for (const sim of sims.splice(0)) sim.dispose();
 });
 
 /** Deploys a stack, then replaces the whole git history with `next` and drops the deployed commit. */
 async function deployAndLoseCommit(next: Record<string, string | null>) {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   const commit = sim.source.push(files());
   await sim.apply();
@@ -29,19 +29,19 @@ async function deployAndLoseCommit(next: Record<string, string | null>) {
   sim.source.lose(commit);
   sim.crash();
   const run = (line: string) => sim.run(windlass(sim, line.split(' ')));
-  return { sim, commit, run, applied: sim.house.store.applied('shop')! };
+  return { sim, commit, run, applied: sim.deps.store.applied('shop')! };
 }
 const WITHOUT_SHOP = { 'stacks/shop': null, 'stacks/other/compose.yaml': compose() };
 
 describe('an uninstall', () => {
   it('removes the stack and reports the skipped hooks in the run and in an event', async () => {
     const { sim, applied } = await deployAndLoseCommit(WITHOUT_SHOP);
-    const record = await sim.run(uninstall(sim.bench, applied, 'test', new AbortController().signal));
+    const record = await sim.run(uninstall(sim.ctx, applied, 'test', new AbortController().signal));
     expect(record).toMatchObject({ outcome: 'succeeded', message: expect.stringMatching(LOST) });
     expect(record.hooks).toEqual([]);
     expect(sim.world.containersOf('shop')).toEqual([]);
-    expect(sim.house.store.applied('shop')).toBeNull();
-    expect(sim.house.store.events({ stack: 'shop' })).toContainEqual(
+    expect(sim.deps.store.applied('shop')).toBeNull();
+    expect(sim.deps.store.events({ stack: 'shop' })).toContainEqual(
       expect.objectContaining({ reason: 'HooksLost', level: 'warning', message: record.message }),
     );
   });
@@ -59,7 +59,7 @@ describe('an uninstall', () => {
   });
 
   it('previews its hooks when the commit exists', async () => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(files());
     await sim.apply();
@@ -71,25 +71,25 @@ describe('an uninstall', () => {
   });
 
   it('runs its hooks when git failed only once', async () => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(files());
     await sim.apply();
     sim.source.push(WITHOUT_SHOP);
     sim.crash();
-    const applied = sim.house.store.applied('shop')!;
+    const applied = sim.deps.store.applied('shop')!;
     const read = sim.source.commit.bind(sim.source);
     let calls = 0;
     sim.source.commit = async (id) => {
       if (id === applied.revision && calls++ === 0) throw new Fault('GIT_OBJECT_MISSING', 'git ended');
       return read(id);
     };
-    const record = await sim.run(uninstall(sim.bench, applied, 'test', new AbortController().signal));
+    const record = await sim.run(uninstall(sim.ctx, applied, 'test', new AbortController().signal));
     expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
     expect(record.message).toBe('');
   });
 
-  it.each<[string, (sim: SimHouse) => void, string]>([
+  it.each<[string, (sim: SimEnvironment) => void, string]>([
     [
       'an unreachable source',
       ({ source }) => {
@@ -122,27 +122,27 @@ describe('an uninstall', () => {
     ],
     [
       'Compose is killed on every attempt',
-      ({ house }) => {
+      ({ deps: house }) => {
         // A killed Compose process produces the same error code as an invalid file.
         const message = 'Docker Compose ended with exit code -1';
-        house.runtime.resolve = () => Promise.reject(new Fault('COMPOSE_INVALID', message));
+        house.engine.resolve = () => Promise.reject(new Fault('COMPOSE_INVALID', message));
       },
       'Docker Compose ended with exit code -1',
     ],
   ])('fails instead of skipping its hooks on a possibly transient error: %s', async (_what, injectFailure, message) => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(files());
     await sim.apply();
     sim.source.push(WITHOUT_SHOP);
-    const applied = sim.house.store.applied('shop')!;
+    const applied = sim.deps.store.applied('shop')!;
     sim.crash();
     // Invalidate the resolve cache, as a Compose upgrade would.
-    sim.house.store.putResolved({ ...sim.house.store.resolved('shop')!, inputDigest: 'other' });
+    sim.deps.store.putResolved({ ...sim.deps.store.resolved('shop')!, inputDigest: 'other' });
     injectFailure(sim);
-    const work = uninstall(sim.bench, applied, 'test', new AbortController().signal);
+    const work = uninstall(sim.ctx, applied, 'test', new AbortController().signal);
     await expect(sim.run(work)).rejects.toThrow(message);
-    expect(sim.house.store.applied('shop')).not.toBeNull();
+    expect(sim.deps.store.applied('shop')).not.toBeNull();
     expect(sim.world.containersOf('shop')).not.toEqual([]);
   });
 });
@@ -160,12 +160,12 @@ describe('`hooks run`', () => {
     ['its hooks', files(HOOKS.replace('test', 'post_update'))],
   ])('names the lost commit and suggests apply if the stack has changed %s', async (_what, next) => {
     const { sim, commit, run } = await deployAndLoseCommit(next);
-    const before = sim.house.store.runs({}).length;
+    const before = sim.deps.store.runs({}).length;
     const { code, err } = await run('hooks run shop test');
     expect(err).toMatch(new RegExp(`error\\[GIT_OBJECT_MISSING\\].*shop.*${commit.slice(0, 12)} is lost`));
     expect(err).toContain('`windlass apply --stack shop`');
     expect(code).toBe(1);
-    expect(sim.house.store.runs({})).toHaveLength(before);
+    expect(sim.deps.store.runs({})).toHaveLength(before);
   });
 
   it('suggests prune if git no longer declares the stack', async () => {
@@ -175,7 +175,7 @@ describe('`hooks run`', () => {
 });
 
 it('uninstalls without hooks when this version can no longer load the deployed stack', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   sims.push(sim);
   const app = (more: string) => ({
     shop: Object.fromEntries(
@@ -185,14 +185,14 @@ it('uninstalls without hooks when this version can no longer load the deployed s
       }).map(([name, text]) => [`shop/${name}`, text]),
     ),
   });
-  const withApp = (more: string) => Object.assign(sim.house.settings, { bundled: app(more).shop });
+  const withApp = (more: string) => Object.assign(sim.deps.settings, { bundled: app(more).shop });
   withApp('');
   sim.source.push({ 'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: shop\n' });
   await sim.apply();
-  const applied = sim.house.store.applied('shop')!;
+  const applied = sim.deps.store.applied('shop')!;
   sim.crash();
   withApp('vars: { host: { required: true } }\n');
   sim.source.push({ 'stacks/shop.yaml': null, 'stacks/other/compose.yaml': compose() });
-  const record = await sim.run(uninstall(sim.bench, applied, 'test', new AbortController().signal));
+  const record = await sim.run(uninstall(sim.ctx, applied, 'test', new AbortController().signal));
   expect(record).toMatchObject({ outcome: 'succeeded', message: expect.stringMatching(LOST) });
 });

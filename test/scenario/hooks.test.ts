@@ -5,14 +5,14 @@ import { behaviours } from '../../src/adapters/sim/behaviour.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { RunRecord } from '../../src/core/status/event.ts';
-import { byHand } from '../../src/operations/by-hand.ts';
-import { runByHand } from '../../src/operations/hook-by-hand.ts';
-import { takeUpHooks } from '../../src/operations/hooks/resume-interrupted.ts';
-import { isHeld } from '../../src/operations/leases.ts';
-import { manualRollback } from '../../src/operations/rollback.ts';
+import { runLifecycleAction } from '../../src/operations/by-hand.ts';
+import { runHookManually } from '../../src/operations/hook-by-hand.ts';
+import { resumeInterruptedHooks } from '../../src/operations/hooks/resume-interrupted.ts';
+import { isLocked } from '../../src/operations/leases.ts';
+import { recordManualRollback } from '../../src/operations/rollback.ts';
 import { scaleStack } from '../../src/operations/scale-stack.ts';
-import { orphans, uninstall } from '../../src/operations/uninstall.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { listOrphanedVolumes, uninstall } from '../../src/operations/uninstall.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const compose = (image = 'windlass-test/busybox:1') =>
   `services:\n  web:\n    image: ${image}\n    scale: 2\n  side:\n    image: windlass-test/busybox:1\n`;
@@ -25,9 +25,9 @@ const ALL = ['install', 'update', 'scale', 'uninstall', 'rollback'].flatMap((ope
 ]);
 const ALL_PHASE_HOOKS = [...ALL, 'post_deployed', 'test'].map((phase) => `  ${phase}: [{ job: say }]\n`).join('');
 
-const sims: SimHouse[] = [];
-const open = (seed = 1): SimHouse => {
-  const sim = new SimHouse(seed);
+const sims: SimEnvironment[] = [];
+const open = (seed = 1): SimEnvironment => {
+  const sim = new SimEnvironment(seed);
   sims.push(sim);
   return sim;
 };
@@ -41,12 +41,12 @@ const files = (hooks: string, script = 'echo hi', image?: string) => ({
   'stacks/shop/say.job.yaml': job(script),
 });
 
-const latestRun = (sim: SimHouse): RunRecord => sim.house.store.runs({ stack: 'shop', limit: 1 })[0]!;
-const phases = (sim: SimHouse): string =>
+const latestRun = (sim: SimEnvironment): RunRecord => sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]!;
+const phases = (sim: SimEnvironment): string =>
   (latestRun(sim).hooks ?? [])
     .map((hook) => `${hook.phase}${hook.outcome === 'succeeded' ? '' : ` ${hook.outcome}`}`)
     .join(' ');
-const counts = (sim: SimHouse): Record<string, number> => {
+const counts = (sim: SimEnvironment): Record<string, number> => {
   const found: Record<string, number> = {};
   for (const container of sim.world.containersOf('shop'))
     if (container.state === 'running' && !(jobLabels.owner in container.spec.labels))
@@ -54,7 +54,7 @@ const counts = (sim: SimHouse): Record<string, number> => {
         (found[container.spec.labels['com.docker.compose.service'] ?? ''] ?? 0) + 1;
   return found;
 };
-const applySuccessfully = async (sim: SimHouse): Promise<void> => {
+const applySuccessfully = async (sim: SimEnvironment): Promise<void> => {
   const outcome = await sim.apply();
   expect([...outcome!.failures.values()].map(String)).toEqual([]);
 };
@@ -83,8 +83,8 @@ describe('the phases of an operation', () => {
     expect(latestRun(sim).operation).toBe('heal');
     expect(phases(sim)).toBe('');
 
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
-    await manualRollback(sim.bench, 'shop', snapshot, first);
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+    await recordManualRollback(sim.ctx, 'shop', snapshot, first);
     await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_rollback post_rollback');
     expect(latestRun(sim).operation).toBe('rollback');
@@ -92,7 +92,7 @@ describe('the phases of an operation', () => {
     expect(await sim.apply()).toBeNull();
 
     const record = await sim.run(
-      uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal),
+      uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', new AbortController().signal),
     );
     expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
   });
@@ -108,7 +108,7 @@ describe('the phases of an operation', () => {
     expect(phases(sim)).toBe('');
     expect(await sim.apply()).toBeNull();
     const record = await sim.run(
-      uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal),
+      uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', new AbortController().signal),
     );
     expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall']);
   });
@@ -141,7 +141,7 @@ describe('the phases of an operation', () => {
     const outcome = await sim.apply();
     expect(outcome?.failures.get('shop')?.code).toBe('HOOK_FAILED');
     expect(phases(sim)).toBe('pre_install post_install failed');
-    expect(sim.house.store.applied('shop')).toBeNull();
+    expect(sim.deps.store.applied('shop')).toBeNull();
     sim.source.push({ 'stacks/shop/stack.yaml': stack(hooks.replace('"false"', '"true"')) });
     await applySuccessfully(sim);
     expect(phases(sim)).toBe('post_install');
@@ -165,16 +165,16 @@ describe('the phases of an operation', () => {
     sim.world.start('shop-web-2');
     expect([...(await outcome)!.failures.values()].map(String)).toEqual([]);
     expect(counts(sim)).toEqual({ web: 2, side: 1 });
-    expect(sim.house.store.events({ stack: 'shop', limit: 50 }).map((event) => event.reason)).toContain('CountChanged');
+    expect(sim.deps.store.events({ stack: 'shop', limit: 50 }).map((event) => event.reason)).toContain('CountChanged');
   });
 
   it('the commit that fixes a failed install still runs the install hooks', async () => {
     const sim = open();
     sim.source.push(files(ALL_PHASE_HOOKS));
-    sim.world.behave('shop/side', behaviours.crashLoop);
+    sim.world.setBehaviour('shop/side', behaviours.crashLoop);
     expect([...(await sim.apply())!.failures.keys()]).toEqual(['shop']);
     expect(phases(sim)).toBe('pre_install');
-    sim.world.behave('shop/side', behaviours.serve);
+    sim.world.setBehaviour('shop/side', behaviours.serve);
     sim.source.push(files(ALL_PHASE_HOOKS, 'echo hi', 'windlass-test/web:1'));
     await applySuccessfully(sim);
     expect(phases(sim)).toBe('pre_install post_install post_deployed');
@@ -207,11 +207,11 @@ describe('the phases of an operation', () => {
 
   it('a suspend stops a pre phase after its current action but lets a post phase finish', async () => {
     const hooks = (phase: string) => `  ${phase}: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n`;
-    const suspendIn = async (phase: string): Promise<SimHouse> => {
+    const suspendIn = async (phase: string): Promise<SimEnvironment> => {
       const sim = open();
       sim.source.push(files(hooks(phase)));
       await applySuccessfully(sim);
-      const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+      const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
       await sim.run(controller.start());
       const job = () =>
         sim.world
@@ -219,7 +219,7 @@ describe('the phases of an operation', () => {
           .some((container) => container.name.includes(`${phase}-say`) && container.state === 'running');
       sim.source.push(files(hooks(phase), 'sleep 20', 'windlass-test/web:1'));
       for (let tries = 0; tries < 600 && !job(); tries++) await sim.run(sim.clock.sleep(100));
-      sim.house.store.putHold('shop', {
+      sim.deps.store.putHold('shop', {
         kind: 'suspended',
         reason: 'moving house',
         sinceMs: sim.clock.nowMs(),
@@ -240,9 +240,9 @@ describe('the phases of an operation', () => {
     });
     expect(latestRun(pre).hooks?.[0]?.actions.map((action) => action.result)).toEqual(['done', 'done']);
     expect(counts(pre)).toEqual({ web: 2, side: 1 });
-    const ready = pre.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
+    const ready = pre.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
     expect(ready).toMatchObject({ reason: 'Suspended' });
-    pre.house.store.deleteHold('shop', 'suspended', '');
+    pre.deps.store.deleteHold('shop', 'suspended', '');
     await applySuccessfully(pre);
 
     const post = await suspendIn('post_update');
@@ -254,20 +254,20 @@ describe('the phases of an operation', () => {
     const sim = open();
     sim.source.push(files('  test: [{ scale: { web: 0 } }, { job: say }]\n', 'sleep 20'));
     await applySuccessfully(sim);
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
-    const run = runByHand(sim.bench, snapshot, 'shop', 'test', { signal: new AbortController().signal });
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+    const run = runHookManually(sim.ctx, snapshot, 'shop', 'test', { signal: new AbortController().signal });
     const job = () =>
       sim.world
         .containersOf('shop')
         .some((container) => /test-say/.test(container.name) && container.state === 'running');
     while (!job()) await sim.clock.advance(100);
     const web = sim.world.containersOf('shop').find((container) => container.name === 'shop-web-1');
-    await sim.run(sim.house.runtime.start(web!.id, new AbortController().signal));
+    await sim.run(sim.deps.engine.start(web!.id, new AbortController().signal));
     await sim.run(run);
     expect(counts(sim)).toEqual({ web: 1, side: 1 });
     const changed = latestRun(sim).hooks?.[0]?.changed;
     expect(changed).toEqual([expect.stringMatching(/^web has 1 .* 0: left unchanged$/)]);
-    expect(sim.house.store.events({ stack: 'shop', limit: 5 })).toContainEqual(
+    expect(sim.deps.store.events({ stack: 'shop', limit: 5 })).toContainEqual(
       expect.objectContaining({ reason: 'CountChanged', level: 'warning', message: `test: ${changed?.[0]}` }),
     );
   });
@@ -276,11 +276,11 @@ describe('the phases of an operation', () => {
     const sim = open();
     sim.source.push(files('  pre_scale: [{ job: say }]\n  post_scale: [{ job: say }]\n', 'sleep 20'));
     await applySuccessfully(sim);
-    sim.house.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-    const [evaluated] = await sim.survey();
+    sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    const [evaluated] = await sim.evaluate();
     if (evaluated?.kind !== 'judged') throw new Error('not judged');
     const { signal } = new AbortController();
-    const scaling = scaleStack(sim.bench, evaluated, new Map([['web', 3]]), signal);
+    const scaling = scaleStack(sim.ctx, evaluated, new Map([['web', 3]]), signal);
     while (
       !sim.world
         .containersOf('shop')
@@ -289,7 +289,7 @@ describe('the phases of an operation', () => {
       await sim.clock.advance(100);
     expect(latestRun(sim)).toMatchObject({ operation: 'scale', outcome: 'running' });
     const second = sim.world.containersOf('shop').find((container) => container.name === 'shop-web-2')!;
-    await sim.run(sim.house.runtime.remove(second.id, signal));
+    await sim.run(sim.deps.engine.remove(second.id, signal));
     expect(await sim.run(scaling)).toEqual([{ service: 'web', before: 1, after: 3 }]);
     expect(latestRun(sim)).toMatchObject({ operation: 'scale', outcome: 'succeeded', changes: ['web: 1 → 3'] });
     expect(phases(sim)).toBe('pre_scale post_scale');
@@ -300,15 +300,15 @@ describe('the phases of an operation', () => {
     const sim = open();
     sim.source.push(files('  post_uninstall: [{ job: say }]\n'));
     await applySuccessfully(sim);
-    sim.house.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-    const [evaluated] = await sim.survey();
+    sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    const [evaluated] = await sim.evaluate();
     if (evaluated?.kind !== 'judged') throw new Error('not judged');
-    sim.house.store.appendEvent = () => {
+    sim.deps.store.appendEvent = () => {
       // Without the lease, another process would treat the run as interrupted.
-      if (!isHeld(sim.house, 'shop')) throw new Error('the lease is gone');
+      if (!isLocked(sim.deps, 'shop')) throw new Error('the lease is gone');
       throw new Error('the disk is full');
     };
-    const scaling = scaleStack(sim.bench, evaluated, new Map([['web', 3]]), new AbortController().signal);
+    const scaling = scaleStack(sim.ctx, evaluated, new Map([['web', 3]]), new AbortController().signal);
     await expect(sim.run(scaling)).rejects.toThrow('the disk is full');
     expect(latestRun(sim)).toMatchObject({ operation: 'scale', outcome: 'succeeded', changes: ['web: 2 → 3'] });
   });
@@ -321,9 +321,9 @@ describe('the phases of an operation', () => {
       'stacks/shop/say.job.yaml': `${job('echo hi')}volumes: ["dump:/dump"]\n`,
     });
     await applySuccessfully(sim);
-    expect((await sim.bench.look.fresh('all')).observed.volumes).toEqual([]);
-    await sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal));
-    expect(orphans(sim.house).map((orphan) => orphan.volume)).toContain('shop_dump');
+    expect((await sim.ctx.observer.observe('all')).observed.volumes).toEqual([]);
+    await sim.run(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', new AbortController().signal));
+    expect(listOrphanedVolumes(sim.deps).map((orphan) => orphan.volume)).toContain('shop_dump');
   });
 
   it('the step summary lists only the actions that ran', async () => {
@@ -344,7 +344,7 @@ describe('the phases of an operation', () => {
     const hooks = '  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n';
     sim.source.push({ ...files(hooks), 'stacks/a/compose.yaml': compose(), 'stacks/b/compose.yaml': compose() });
     await applySuccessfully(sim);
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     sim.source.push(files(hooks, 'sleep 20', 'windlass-test/web:1'));
     const job = () =>
@@ -358,9 +358,9 @@ describe('the phases of an operation', () => {
     await until(job);
     sim.world.clearCalls();
     sim.source.push({ 'stacks/shop': null });
-    await until(() => !sim.house.store.applied('shop'));
+    await until(() => !sim.deps.store.applied('shop'));
     expect(sim.world.containersOf('shop')).toEqual([]);
-    const [removal, ended] = sim.house.store.runs({ stack: 'shop', limit: 2 });
+    const [removal, ended] = sim.deps.store.runs({ stack: 'shop', limit: 2 });
     expect([removal, ended]).toMatchObject([
       { operation: 'uninstall', outcome: 'succeeded' },
       { operation: 'deploy', outcome: 'superseded' },
@@ -380,9 +380,9 @@ describe('the phases of an operation', () => {
       await sim.clock.sleep(100);
     const { signal } = new AbortController();
     const locked = { code: 'LOCK_HELD' };
-    await expect(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', signal)).rejects.toMatchObject(locked);
-    await expect(byHand(sim.bench, 'shop', 'stop', signal)).rejects.toMatchObject(locked);
-    expect(sim.house.store.holds('shop')).toEqual([]);
+    await expect(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', signal)).rejects.toMatchObject(locked);
+    await expect(runLifecycleAction(sim.ctx, 'shop', 'stop', signal)).rejects.toMatchObject(locked);
+    expect(sim.deps.store.holds('shop')).toEqual([]);
     expect([...(await outcome)!.failures.values()]).toEqual([]);
   });
 
@@ -390,12 +390,12 @@ describe('the phases of an operation', () => {
     const sim = open();
     sim.source.push(files('  test: [{ job: say }]\n'));
     await applySuccessfully(sim);
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
     const signal = new AbortController().signal;
-    const record = await sim.run(runByHand(sim.bench, snapshot, 'shop', 'test', { signal }));
+    const record = await sim.run(runHookManually(sim.ctx, snapshot, 'shop', 'test', { signal }));
     expect(record?.actions[0]?.tail).toEqual(['hi']);
     expect(latestRun(sim)).toMatchObject({ operation: 'test', outcome: 'succeeded' });
-    expect(await sim.run(runByHand(sim.bench, snapshot, 'shop', 'post_update', { signal }))).toBeNull();
+    expect(await sim.run(runHookManually(sim.ctx, snapshot, 'shop', 'post_update', { signal }))).toBeNull();
     expect(await sim.apply()).toBeNull();
   });
 });
@@ -404,10 +404,10 @@ it('rejects a manual hook run while a restore of the stack is unfinished', async
   const sim = open();
   sim.source.push(files('  test: [{ job: say }]\n'));
   await applySuccessfully(sim);
-  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
-  sim.house.store.putValue('restore/r1', { id: 'r1', endedAtMs: 0, plan: { target: 'shop' } });
+  const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+  sim.deps.store.putValue('restore/r1', { id: 'r1', endedAtMs: 0, plan: { target: 'shop' } });
   const signal = new AbortController().signal;
-  await expect(sim.run(runByHand(sim.bench, snapshot, 'shop', 'test', { signal }))).rejects.toMatchObject({
+  await expect(sim.run(runHookManually(sim.ctx, snapshot, 'shop', 'test', { signal }))).rejects.toMatchObject({
     code: 'LOCK_HELD',
     message: expect.stringMatching(/shop.*restore r1/),
   });
@@ -416,12 +416,12 @@ it('rejects a manual hook run while a restore of the stack is unfinished', async
 
 describe('containers that a phase added by scaling up', () => {
   const HOOKS = '  post_update: [{ scale: { web: 4 } }, { job: say }, { scale: { web: 3 } }]\n';
-  const deploy = async (sim: SimHouse): Promise<void> => {
+  const deploy = async (sim: SimEnvironment): Promise<void> => {
     sim.source.push(files(HOOKS));
     await applySuccessfully(sim);
     sim.source.push(files(HOOKS, 'echo hi', 'windlass-test/web:1'));
   };
-  const webs = (sim: SimHouse): string[] =>
+  const webs = (sim: SimEnvironment): string[] =>
     sim.world
       .containersOf('shop')
       .map((container) => container.name)
@@ -433,7 +433,7 @@ describe('containers that a phase added by scaling up', () => {
     await deploy(sim);
     await applySuccessfully(sim);
     expect(webs(sim)).toEqual(['shop-web-1', 'shop-web-2']);
-    const [evaluated] = await sim.survey();
+    const [evaluated] = await sim.evaluate();
     expect(evaluated).toMatchObject({ diff: { situation: 'same', changes: [] } });
   });
 
@@ -444,7 +444,7 @@ describe('containers that a phase added by scaling up', () => {
     await applySuccessfully(probe);
     const calls = probe.world.count() - before;
     for (let callNumber = 1; callNumber <= calls; callNumber++) {
-      const sim = new SimHouse(callNumber);
+      const sim = new SimEnvironment(callNumber);
       try {
         await deploy(sim);
         sim.world.crashAt(callNumber, callNumber % 2 === 0 ? 'before' : 'after');
@@ -452,7 +452,7 @@ describe('containers that a phase added by scaling up', () => {
         sim.crash();
         await sim.clock.advance(60_000);
         const { signal } = new AbortController();
-        await sim.run(takeUpHooks(sim.bench, null, { signal }));
+        await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal }));
         expect([callNumber, webs(sim).filter((name) => /-web-[34]$/.test(name))]).toEqual([callNumber, []]);
         for (let tries = 0; tries < 4 && (await sim.apply()) !== null; tries++);
         expect([callNumber, webs(sim)]).toEqual([callNumber, ['shop-web-1', 'shop-web-2']]);
@@ -469,7 +469,7 @@ describe('a controller crash during a deploy with hooks', () => {
     '  post_update: [{ scale: { side: 0 } }, { job: say, once: revision }, { scale: { side: "ref+hook://previous" } }]\n';
 
   it('at any engine call: the next run finishes the deploy and restores all replica counts', async () => {
-    const deploy = async (sim: SimHouse): Promise<void> => {
+    const deploy = async (sim: SimEnvironment): Promise<void> => {
       sim.source.push(files(HOOKS));
       await sim.apply();
       sim.source.push(files(HOOKS, 'echo hi; sleep 1', 'windlass-test/web:1'));
@@ -482,7 +482,7 @@ describe('a controller crash during a deploy with hooks', () => {
     expect(calls).toBeGreaterThan(20);
     for (let callNumber = 1; callNumber <= calls; callNumber++)
       for (const when of ['before', 'after'] as const) {
-        const sim = new SimHouse(callNumber);
+        const sim = new SimEnvironment(callNumber);
         try {
           await deploy(sim);
           sim.world.crashAt(callNumber, when);
@@ -493,8 +493,8 @@ describe('a controller crash during a deploy with hooks', () => {
           const where = `crash ${when} call ${callNumber}`;
           expect(await sim.apply(), where).toBeNull();
           expect([where, counts(sim)]).toEqual([where, { web: 2, side: 1 }]);
-          expect([...sim.house.store.values('hook-run/').keys()], where).toEqual([]);
-          const done = sim.house.store
+          expect([...sim.deps.store.values('hook-run/').keys()], where).toEqual([]);
+          const done = sim.deps.store
             .runs({ stack: 'shop', limit: 10 })
             .flatMap((run) => run.hooks ?? [])
             .filter((hook) => hook.outcome === 'succeeded' && hook.phase.endsWith('_update'));
@@ -508,11 +508,12 @@ describe('a controller crash during a deploy with hooks', () => {
   it('at any engine call of an uninstall: each phase succeeds exactly once', async () => {
     const hooks = '  pre_uninstall: [{ job: say }, { scale: { web: 0 } }]\n  post_uninstall: [{ job: say }]\n';
     const { signal } = new AbortController();
-    const deploy = async (sim: SimHouse): Promise<void> => {
+    const deploy = async (sim: SimEnvironment): Promise<void> => {
       sim.source.push(files(hooks, 'echo hi; sleep 1'));
       await applySuccessfully(sim);
     };
-    const remove = (sim: SimHouse) => sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', signal));
+    const remove = (sim: SimEnvironment) =>
+      sim.run(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', signal));
     const probe = open();
     await deploy(probe);
     const before = probe.world.count();
@@ -520,7 +521,7 @@ describe('a controller crash during a deploy with hooks', () => {
     const calls = probe.world.count() - before;
     expect(calls).toBeGreaterThan(10);
     for (let callNumber = 1; callNumber <= calls; callNumber++) {
-      const sim = new SimHouse(callNumber);
+      const sim = new SimEnvironment(callNumber);
       try {
         await deploy(sim);
         sim.world.crashAt(callNumber, 'before');
@@ -528,9 +529,9 @@ describe('a controller crash during a deploy with hooks', () => {
         sim.crash();
         await sim.clock.advance(60_000);
         // A controller does this at startup.
-        await sim.run(takeUpHooks(sim.bench, null, { signal }));
-        if (sim.house.store.applied('shop')) await remove(sim);
-        const recorded = sim.house.store
+        await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal }));
+        if (sim.deps.store.applied('shop')) await remove(sim);
+        const recorded = sim.deps.store
           .runs({ stack: 'shop', limit: 10 })
           .flatMap((run) => run.hooks ?? [])
           // A job that was running at the crash is killed, which adds a failed record for its phase.
@@ -565,15 +566,15 @@ describe('a controller crash during a deploy with hooks', () => {
     sim.source.push(files(hooks, 'echo hi', 'windlass-test/web:1'), []);
     sim.source.lose(commit);
     const { signal } = new AbortController();
-    const [result] = await sim.run(takeUpHooks(sim.bench, ['shop'], { signal }));
+    const [result] = await sim.run(resumeInterruptedHooks(sim.ctx, ['shop'], { signal }));
     expect(result?.state.ended).toMatchObject({
       outcome: 'failed',
       message: expect.stringContaining('cannot continue'),
     });
     expect(counts(sim)).toEqual({ web: 2, side: 1 });
     expect(job()).toBe(false);
-    expect([...sim.house.store.values('hook-run/').keys()]).toEqual([]);
-    expect(sim.house.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
+    expect([...sim.deps.store.values('hook-run/').keys()]).toEqual([]);
+    expect(sim.deps.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
       expect.objectContaining({
         reason: 'HookResumed',
         level: 'warning',
@@ -590,11 +591,11 @@ describe('a controller crash during a deploy with hooks', () => {
     sim.apply().catch(() => {});
     while (!sim.world.containersOf('shop').some((container) => /post_install-say/.test(container.name)))
       await sim.clock.sleep(100);
-    const [killed] = sim.house.store.runs({ stack: 'shop' });
+    const [killed] = sim.deps.store.runs({ stack: 'shop' });
     sim.crash();
-    sim.house.store.putRun({ ...killed!, id: 'r', operation: 'restore', trigger: 'request r' });
+    sim.deps.store.putRun({ ...killed!, id: 'r', operation: 'restore', trigger: 'request r' });
     await sim.apply();
-    const findOutcome = (id: string) => sim.house.store.runs({ stack: 'shop' }).find((run) => run.id === id)?.outcome;
+    const findOutcome = (id: string) => sim.deps.store.runs({ stack: 'shop' }).find((run) => run.id === id)?.outcome;
     expect(findOutcome(killed!.id)).toBe('interrupted');
     // A request is recorded before it takes the lease, so its process may still be running.
     expect(findOutcome('r')).toBe('running');
@@ -603,7 +604,7 @@ describe('a controller crash during a deploy with hooks', () => {
   it('an outcome that a full disk prevented from being stored is written once there is space', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n', 'exit 3'));
-    const { store } = sim.house;
+    const { store } = sim.deps;
     const putRun = store.putRun.bind(store);
     let isFull = true;
     store.putRun = (run) => {
@@ -632,7 +633,7 @@ describe('a controller crash during a deploy with hooks', () => {
     const outcome = sim.apply();
     while (!sim.world.containersOf('shop').some((container) => /post_install-say/.test(container.name)))
       await sim.clock.sleep(100);
-    const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     await controller.start();
     expect(latestRun(sim).outcome).toBe('running');
     await sim.run(controller.stop());
@@ -643,7 +644,7 @@ describe('a controller crash during a deploy with hooks', () => {
   describe('when a controller starts', () => {
     const hooks =
       '  pre_update: [{ scale: { web: 0 } }, { job: say, retries: 1 }, { scale: { web: "ref+hook://previous" } }]\n';
-    const open: { sim: SimHouse; controller: Controller }[] = [];
+    const open: { sim: SimEnvironment; controller: Controller }[] = [];
     afterEach(async () => {
       for (const { sim, controller } of open.splice(0)) {
         await sim.run(controller.stop());
@@ -652,8 +653,8 @@ describe('a controller crash during a deploy with hooks', () => {
     });
 
     /** Crashes during the job of a pre phase, while the service is scaled down. */
-    async function killed(script: string): Promise<SimHouse> {
-      const sim = new SimHouse(1);
+    async function killed(script: string): Promise<SimEnvironment> {
+      const sim = new SimEnvironment(1);
       sim.source.push({ ...files(hooks), 'stacks/other/compose.yaml': compose() });
       await applySuccessfully(sim);
       sim.source.push(files(hooks, script, 'windlass-test/web:1'));
@@ -663,22 +664,22 @@ describe('a controller crash during a deploy with hooks', () => {
       sim.crash();
       return sim;
     }
-    const start = async (sim: SimHouse): Promise<void> => {
-      const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const start = async (sim: SimEnvironment): Promise<void> => {
+      const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
       open.push({ sim, controller });
       await sim.run(controller.start());
     };
-    const until = async (sim: SimHouse, holds: () => boolean): Promise<void> => {
+    const until = async (sim: SimEnvironment, holds: () => boolean): Promise<void> => {
       for (let tries = 0; tries < 900 && !holds(); tries++) await sim.run(sim.clock.sleep(500));
       expect(holds()).toBe(true);
     };
-    const running = (sim: SimHouse): string[] =>
+    const running = (sim: SimEnvironment): string[] =>
       sim.world
         .containersOf('shop')
         .filter((container) => /^shop-web-\d+$/.test(container.name))
         .map((container) => container.spec.image);
-    const ended = (sim: SimHouse): string[] =>
-      sim.house.store
+    const ended = (sim: SimEnvironment): string[] =>
+      sim.deps.store
         .runs({ stack: 'shop', limit: 10 })
         .flatMap((run) => run.hooks ?? [])
         .map((hook) => `${hook.phase} ${hook.outcome}${hook.message === '' ? '' : `: ${hook.message}`}`);
@@ -687,7 +688,7 @@ describe('a controller crash during a deploy with hooks', () => {
       const sim = await killed('sleep 200');
       sim.source.push(files(hooks, 'echo newer', 'windlass-test/web:2'));
       await start(sim);
-      await until(sim, () => sim.house.store.attempt('shop') === null);
+      await until(sim, () => sim.deps.store.attempt('shop') === null);
       expect(ended(sim).sort()).toEqual(['pre_update succeeded', 'pre_update superseded: a newer revision arrived']);
       expect(running(sim)).toEqual(['windlass-test/web:2', 'windlass-test/web:2']);
       expect(counts(sim)).toEqual({ web: 2, side: 1 });
@@ -703,19 +704,19 @@ describe('a controller crash during a deploy with hooks', () => {
 
     describe('a rollback', () => {
       const back = `${hooks}${hooks.replace('pre_update', 'pre_rollback')}`;
-      const fetchSnapshot = (sim: SimHouse) => sim.source.fetch().then((commit) => sim.bench.reader.read(commit));
+      const fetchSnapshot = (sim: SimEnvironment) => sim.source.fetch().then((commit) => sim.ctx.reader.read(commit));
 
       /** Deploys two revisions and requests a rollback to the first. */
-      async function requestRollback(script = 'sleep 20'): Promise<SimHouse> {
-        const sim = new SimHouse(1);
+      async function requestRollback(script = 'sleep 20'): Promise<SimEnvironment> {
+        const sim = new SimEnvironment(1);
         const first = sim.source.push({ ...files(back, script), 'stacks/other/compose.yaml': compose() });
         await applySuccessfully(sim);
         sim.source.push(files(back, 'echo hi', 'windlass-test/web:1'));
         await applySuccessfully(sim);
-        await manualRollback(sim.bench, 'shop', await fetchSnapshot(sim), first);
+        await recordManualRollback(sim.ctx, 'shop', await fetchSnapshot(sim), first);
         return sim;
       }
-      async function crashDuringRollback(): Promise<SimHouse> {
+      async function crashDuringRollback(): Promise<SimEnvironment> {
         const sim = await requestRollback();
         sim.apply().catch(() => {});
         while (counts(sim)['web'] !== undefined) await sim.clock.sleep(100);
@@ -723,14 +724,14 @@ describe('a controller crash during a deploy with hooks', () => {
         sim.crash();
         return sim;
       }
-      const rollbackResults = (sim: SimHouse) => ended(sim).filter((hook) => hook.startsWith('pre_rollback'));
+      const rollbackResults = (sim: SimEnvironment) => ended(sim).filter((hook) => hook.startsWith('pre_rollback'));
 
       it('is superseded by a revision of the stack pushed during the downtime', async () => {
         const sim = await crashDuringRollback();
         sim.source.push(files(back, 'echo newer', 'windlass-test/web:2'));
         await start(sim);
         await until(sim, () => running(sim).every((image) => image === 'windlass-test/web:2'));
-        await until(sim, () => sim.house.store.attempt('shop') === null);
+        await until(sim, () => sim.deps.store.attempt('shop') === null);
         expect(rollbackResults(sim)).toEqual(['pre_rollback superseded: a newer revision arrived']);
         expect(counts(sim)).toEqual({ web: 2, side: 1 });
       });
@@ -741,14 +742,14 @@ describe('a controller crash during a deploy with hooks', () => {
         await start(sim);
         await until(sim, () => rollbackResults(sim).length > 0);
         expect(rollbackResults(sim)).toEqual(['pre_rollback succeeded']);
-        await until(sim, () => sim.house.store.attempt('shop') === null);
+        await until(sim, () => sim.deps.store.attempt('shop') === null);
         expect(running(sim)).toEqual(['windlass-test/busybox:1', 'windlass-test/busybox:1']);
       });
 
       it('supersedes the interrupted phase of the revision that it reverts', async () => {
         const sim = await killed('sleep 200');
         const commit = await fetchSnapshot(sim);
-        await manualRollback(sim.bench, 'shop', commit, sim.house.store.applied('shop')!.revision);
+        await recordManualRollback(sim.ctx, 'shop', commit, sim.deps.store.applied('shop')!.revision);
         await start(sim);
         await until(sim, () => ended(sim).length > 0);
         expect(ended(sim)).toEqual(['pre_update superseded: a newer revision arrived']);
@@ -777,7 +778,7 @@ describe('a controller crash during a deploy with hooks', () => {
       async (actor) => {
         const twice = '  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: second }]\n';
         const second = { 'stacks/shop/second.job.yaml': job('sleep 200') };
-        const sim = new SimHouse(1);
+        const sim = new SimEnvironment(1);
         sim.source.push({ ...files(twice), ...second });
         await applySuccessfully(sim);
         sim.source.push({ ...files(twice, 'echo hi', 'windlass-test/web:1'), ...second });
@@ -788,8 +789,7 @@ describe('a controller crash during a deploy with hooks', () => {
         sim.crash();
         const [first] = begun('say');
         const expectedMessage = expect.stringMatching(/^pre_update .*shop.*job second: interrupted/);
-        const failed = () =>
-          sim.house.store.runs({ stack: 'shop', limit: 9 }).filter((run) => run.outcome === 'failed');
+        const failed = () => sim.deps.store.runs({ stack: 'shop', limit: 9 }).filter((run) => run.outcome === 'failed');
         if (actor === 'apply') {
           expect([...(await sim.apply())!.failures.values()].map((fault) => [fault.code, fault.message])).toEqual([
             ['HOOK_FAILED', expectedMessage],
@@ -797,14 +797,14 @@ describe('a controller crash during a deploy with hooks', () => {
           sims.push(sim);
         } else {
           await start(sim);
-          const ready = () => sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
+          const ready = () => sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
           await until(sim, () => ready()?.status === 'False');
           expect(ready()?.message).toEqual(expectedMessage);
         }
         expect(begun('say').map((container) => container.id)).toEqual([first!.id]);
         expect(counts(sim)).toEqual({ web: 2, side: 1 });
         expect(failed().map((run) => run.message)).toEqual([expectedMessage]);
-        expect(sim.house.store.attempt('shop')?.lastFault).toEqual({ code: 'HOOK_FAILED', message: expectedMessage });
+        expect(sim.deps.store.attempt('shop')?.lastFault).toEqual({ code: 'HOOK_FAILED', message: expectedMessage });
         // The controller later retries as it would after any other failure.
         if (actor === 'controller') await until(sim, () => begun('second').length > 0);
       },
@@ -818,9 +818,9 @@ describe('a controller crash during a deploy with hooks', () => {
       await until(sim, () =>
         sim.world.containersOf('other').some((container) => container.spec.image === 'windlass-test/web:1'),
       );
-      await until(sim, () => sim.house.store.attempt('other') === null);
+      await until(sim, () => sim.deps.store.attempt('other') === null);
       expect(ended(sim)).toEqual([]);
-      await until(sim, () => sim.house.store.attempt('shop') === null);
+      await until(sim, () => sim.deps.store.attempt('shop') === null);
       expect(ended(sim)).toEqual(['pre_update succeeded']);
       expect(running(sim)).toEqual(['windlass-test/web:1', 'windlass-test/web:1']);
     });
@@ -831,9 +831,9 @@ describe('a controller crash during a deploy with hooks', () => {
     sim.source.push(files('  post_install: [{ job: say }]\n', 'exit 3'));
     await sim.apply();
     sim.source.push({ 'stacks/shop/say.job.yaml': job('sleep 20') });
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
     const { signal } = new AbortController();
-    const byHand = runByHand(sim.bench, snapshot, 'shop', 'post_install', { signal });
+    const byHand = runHookManually(sim.ctx, snapshot, 'shop', 'post_install', { signal });
     byHand.catch(() => {});
     while (
       !sim.world
@@ -842,8 +842,8 @@ describe('a controller crash during a deploy with hooks', () => {
     )
       await sim.clock.advance(100);
     sim.crash();
-    await sim.run(takeUpHooks(sim.bench, null, { signal }));
-    expect(sim.house.store.attempt('shop')?.completedPhases).not.toContain('post_install');
+    await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal }));
+    expect(sim.deps.store.attempt('shop')?.completedPhases).not.toContain('post_install');
     await applySuccessfully(sim);
     expect(phases(sim)).toBe('post_install');
   });

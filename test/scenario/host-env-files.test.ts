@@ -3,10 +3,10 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 it('deploys once a missing env file appears, follows edits, and stops when it vanishes', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   const overlay = join(sim.dir, 'checkout');
   const dotenv = join(overlay, 'shop/.env');
   mkdirSync(join(overlay, 'shop'), { recursive: true });
@@ -17,12 +17,12 @@ it('deploys once a missing env file appears, follows edits, and stops when it va
   other: { image: "windlass-test/busybox:1" }
 `,
   });
-  const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
+  const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
   onTestFinished(async () => {
     await sim.run(controller.stop());
     sim.dispose();
   });
-  const conditions = () => sim.house.store.conditions('shop');
+  const conditions = () => sim.deps.store.conditions('shop');
   const isInvalid = (): boolean => conditions().some(({ reason }) => reason === 'InvalidSpec');
   const isReady = (): boolean => conditions().some(({ type, status }) => type === 'Ready' && status === 'True');
   const containerIds = (): string[] => sim.world.containersOf('shop').map(({ id }) => id);

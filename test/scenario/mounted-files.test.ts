@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import type { DeployOutcome } from '../../src/operations/deploy.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const compose = (more = '') => `services:
   web:
@@ -15,7 +15,7 @@ const BUILT = '  other: { image: built, build: ./conf }\n';
 const HOOK = 'apiVersion: windlass/v1\nkind: Stack\nhooks: { pre_update: [{ http: { url: "http://10.0.0.9/" } }] }\n';
 
 describe('the mounted files of a stack', () => {
-  let sim: SimHouse;
+  let sim: SimEnvironment;
   const hostPath = (path: string): string => join(sim.dir, 'stacks/shop/tree/stacks/shop', path);
   const conf = (): string => readFileSync(hostPath('conf/c'), 'utf8');
   const push = (files: Record<string, string>): string =>
@@ -23,7 +23,7 @@ describe('the mounted files of a stack', () => {
   const codes = (outcome: DeployOutcome | null) => [...outcome!.failures.values()].map(({ code }) => code);
 
   beforeEach(async () => {
-    sim = new SimHouse();
+    sim = new SimEnvironment();
     push({ 'compose.yaml': compose(), 'conf/c': '1' });
     expect(codes(await sim.apply())).toEqual([]);
     expect(conf()).toBe('1');
@@ -33,12 +33,12 @@ describe('the mounted files of a stack', () => {
   it('get an overwrite warning if they were edited, even when the service changes anyway', async () => {
     writeFileSync(hostPath('conf/c'), 'edited');
     push({ 'compose.yaml': compose('    environment: { A: b }\n') });
-    expect(await sim.survey()).toMatchObject([{ diff: { warnings: [expect.stringContaining('/conf of web')] } }]);
+    expect(await sim.evaluate()).toMatchObject([{ diff: { warnings: [expect.stringContaining('/conf of web')] } }]);
   });
 
   it('get a warning if they are outside the stack folder, as does an unused backup.yaml', async () => {
     push({ 'compose.yaml': compose().replace('./data', '../media'), 'stack.yaml': HOOK, 'backup.yaml': '' });
-    expect(await sim.survey()).toMatchObject([
+    expect(await sim.evaluate()).toMatchObject([
       {
         stack: { warnings: [{ code: 'BACKUP_FILE_UNUSED' }] },
         resolved: { diagnostics: [{ code: 'MOUNT_NOT_SHARED' }] },
@@ -67,7 +67,7 @@ describe('the mounted files of a stack', () => {
     expect(codes(await sim.apply())).toHaveLength(1);
     expect(conf()).toBe('1');
     expect(() => readFileSync(hostPath('conf/new'))).toThrow(/ENOENT/);
-    expect(sim.house.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'FilesAhead')).toEqual([]);
+    expect(sim.deps.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'FilesAhead')).toEqual([]);
     push({ 'stack.yaml': HOOK.replace(/hooks.*/, '') });
     expect(codes(await sim.apply())).toEqual([]);
     expect([conf(), readFileSync(hostPath('conf/new'), 'utf8')]).toEqual(['2', 'x']);
@@ -100,7 +100,7 @@ describe('the mounted files of a stack', () => {
       },
     };
     expect(codes(await sim.apply({ progress }))).toHaveLength(1);
-    expect(sim.house.store.events({ stack: 'shop' }).map(({ reason, message }) => [reason, message])).toContainEqual([
+    expect(sim.deps.store.events({ stack: 'shop' }).map(({ reason, message }) => [reason, message])).toContainEqual([
       'FilesAhead',
       expect.stringMatching(/\b[0-9a-f]{7}.*the disk is gone/),
     ]);
@@ -109,7 +109,7 @@ describe('the mounted files of a stack', () => {
   it('keep the original error and release the lease if both the revert and its event fail', async () => {
     push({ 'compose.yaml': compose(BUILT), 'conf/c': '2' });
     const { source } = sim;
-    const { store } = sim.house;
+    const { store } = sim.deps;
     const [read, appendEvent] = [source.blob.bind(source), store.appendEvent.bind(store)];
     sim.world.failNext('build');
     const progress = {
@@ -132,7 +132,7 @@ describe('the mounted files of a stack', () => {
     'fail with FILES_FAILED, not an engine error, if the %s of their step cannot be journaled',
     async (when) => {
       push({ 'conf/c': '2' });
-      const { store } = sim.house;
+      const { store } = sim.deps;
       const journal = store.journal.bind(store);
       store.journal = (entry) => {
         if (entry.step === 'materialize' && entry.event === when)
@@ -150,7 +150,7 @@ describe('the mounted files of a stack', () => {
     mkdirSync(hostPath('data'), { recursive: true });
     writeFileSync(hostPath('data/db'), 'precious');
     push({ 'data/db': 'seed', 'conf/c': '2' });
-    expect(await sim.survey()).toMatchObject([
+    expect(await sim.evaluate()).toMatchObject([
       { fault: { code: 'FILE_IN_THE_WAY', data: { path: 'stacks/shop/data/db' } } },
     ]);
     expect(await sim.apply()).toBeNull();
@@ -189,7 +189,7 @@ describe('the mounted files of a stack', () => {
     writeFileSync(hostPath('data/db'), 'precious');
     writeFileSync(hostPath('data/same'), 'of both');
     push({ 'data/db': 'seed', 'data/same': 'of both' });
-    expect(await sim.survey()).toMatchObject([{ fault: { code: 'FILE_IN_THE_WAY' } }]);
+    expect(await sim.evaluate()).toMatchObject([{ fault: { code: 'FILE_IN_THE_WAY' } }]);
     expect(await sim.apply()).toBeNull();
     expect(['db', 'same'].map((name) => readFileSync(hostPath(`data/${name}`), 'utf8'))).toEqual([
       'precious',
@@ -237,7 +237,7 @@ describe('the mounted files of a stack', () => {
     writeFileSync(hostPath('data/deep/db'), 'precious');
     sim.source.push({ ...moved, ...to });
     sim.world.clearCalls();
-    const [refused] = await sim.survey();
+    const [refused] = await sim.evaluate();
     expect(refused).toMatchObject({
       kind: 'refused',
       fault: { code: 'DATA_LEFT_BEHIND', message: expect.stringContaining('data/deep/db') },
@@ -263,7 +263,7 @@ describe('the mounted files of a stack', () => {
       'fleet.yaml': fleet,
       ...to,
     });
-    const [refused] = await sim.survey();
+    const [refused] = await sim.evaluate();
     expect(refused).toMatchObject({ kind: 'refused', fault: { code: 'DATA_LEFT_BEHIND' } });
     mkdirSync(hostPath('app'), { recursive: true });
     renameSync(hostPath('data'), hostPath('app/data'));
@@ -272,7 +272,7 @@ describe('the mounted files of a stack', () => {
   });
 
   it('fail with FILE_REWRITTEN and are not retried if the service rewrites them at each start', async () => {
-    const { runtime } = sim.house;
+    const { engine: runtime } = sim.deps;
     const up = runtime.up.bind(runtime);
     runtime.up = async (input) => {
       await up(input);
@@ -299,7 +299,7 @@ describe('the mounted files of a stack', () => {
     expect(codes(await sim.apply({ progress }))).toEqual(['HOOK_FAILED']);
     expect([readFileSync(hostPath('data/db'), 'utf8'), conf()]).toEqual(['seed 2 and rows', '1']);
     expect(() => readFileSync(hostPath('data/x'))).toThrow(/ENOENT/);
-    const events = sim.house.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'FilesAhead');
+    const events = sim.deps.store.events({ stack: 'shop' }).filter(({ reason }) => reason === 'FilesAhead');
     expect(events.map(({ message }) => message)).toEqual([
       expect.stringMatching(/some files.*stacks.shop.data.db.*in git/),
     ]);

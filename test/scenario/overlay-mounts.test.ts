@@ -15,9 +15,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { listMountSources } from '../../src/core/render/mount-sources.ts';
 import { storedOverlay } from '../../src/operations/overlay/setting.ts';
 import { memoryFolder } from '../sim/memory-folder.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
-let sim: SimHouse;
+let sim: SimEnvironment;
 let disk: string;
 let overlay: string;
 
@@ -38,21 +38,21 @@ function push(files: Record<string, string | null>): void {
 
 /** The stack's mount sources, or the code with which it is refused. */
 async function sources(): Promise<readonly string[] | string | undefined> {
-  const [stack] = await sim.survey();
-  if (stack?.kind === 'judged') return listMountSources(await stack.resolved.shown()).map(({ path }) => path);
+  const [stack] = await sim.evaluate();
+  if (stack?.kind === 'judged') return listMountSources(await stack.resolved.modelText()).map(({ path }) => path);
   return stack?.kind === 'refused' ? stack.fault.code : stack?.diagnostics[0]?.code;
 }
 
 async function converge(): Promise<void> {
   expect((await sim.apply())?.failures).toEqual(new Map());
-  expect(await sim.survey()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
 }
 
 beforeEach(() => {
   disk = mkdtempSync(join(memoryFolder(), 'wlt-overlay-'));
   overlay = join(disk, 'checkout');
   write(join(overlay, 'README'), '');
-  sim = new SimHouse();
+  sim = new SimEnvironment();
   sim.useOverlay(overlay);
 });
 afterEach(() => {
@@ -67,7 +67,7 @@ describe('an untracked mount source', () => {
     await converge();
     expect(await sources()).toEqual([inOverlay(path)]);
     expect(existsSync(inOverlay('data/.gitkeep'))).toBe(false);
-    expect(storedOverlay(sim.house.store)).toBe(overlay);
+    expect(storedOverlay(sim.deps.store)).toBe(overlay);
   });
 
   it('may be a link, but not a dangling one', async () => {
@@ -99,7 +99,7 @@ describe('an untracked mount source', () => {
     write(inOverlay('token'), 'first-token');
     expect(await sim.apply()).toBeNull();
     write(inOverlay('token'), 'second-token');
-    expect(await sim.survey()).toMatchObject([{ diff: { changes: [{ repair: 'recreate' }] } }]);
+    expect(await sim.evaluate()).toMatchObject([{ diff: { changes: [{ repair: 'recreate' }] } }]);
     await converge();
     expect(sim.hidden).toContain('second-token');
   });

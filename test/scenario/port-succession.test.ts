@@ -2,17 +2,17 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 import { pluggedApp, uses } from './plugged-app.ts';
 
 const publishing = (port: number, image = 'busybox:1') =>
   `services:\n  w:\n    image: windlass-test/${image}\n    ports: ["127.0.0.1:${port}:80"]\n`;
 const PLAIN = 'services:\n  w:\n    image: windlass-test/busybox:1\n';
 
-const readPlan = async (sim: SimHouse) => JSON.parse((await windlass(sim, ['plan', '-o', 'json'])).out);
+const readPlan = async (sim: SimEnvironment) => JSON.parse((await windlass(sim, ['plan', '-o', 'json'])).out);
 
 /** Asserts that the plan refuses a stack, and returns the error's message. */
-async function readConflict(sim: SimHouse, name: string, code: 'PORT_TAKEN' | 'NAME_TAKEN'): Promise<string> {
+async function readConflict(sim: SimEnvironment, name: string, code: 'PORT_TAKEN' | 'NAME_TAKEN'): Promise<string> {
   const entry = (await readPlan(sim)).stacks.find(({ stack }: { stack: string }) => stack === name);
   expect(entry).toMatchObject({ state: 'refused', code });
   return entry.message;
@@ -21,19 +21,19 @@ async function readConflict(sim: SimHouse, name: string, code: 'PORT_TAKEN' | 'N
 const RELEASED = 'releases it';
 
 describe('a port handover', () => {
-  const sims: SimHouse[] = [];
+  const sims: SimEnvironment[] = [];
   afterEach(() => {
     for (const sim of sims.splice(0)) sim.dispose();
   });
-  async function deployed(files: Record<string, string>): Promise<SimHouse> {
-    const sim = new SimHouse();
+  async function deployed(files: Record<string, string>): Promise<SimEnvironment> {
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(files);
     expect((await windlass(sim, ['apply', '--yes'])).code).toBe(0);
     return sim;
   }
-  const run = (sim: SimHouse, line: string) => windlass(sim, line.split(' '));
-  const running = (sim: SimHouse) =>
+  const run = (sim: SimEnvironment, line: string) => windlass(sim, line.split(' '));
+  const running = (sim: SimEnvironment) =>
     ['old', 'new', 'a', 'b'].filter((stack) =>
       sim.world.containersOf(stack).some((container) => container.state === 'running'),
     );
@@ -77,20 +77,20 @@ describe('a port handover', () => {
 
   it('under the controller keeps the old stack running until its successor can be deployed', async () => {
     const sim = await deployed({ 'stacks/old/compose.yaml': publishing(28091), 'stacks/a/compose.yaml': PLAIN });
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     try {
       sim.source.push(renamed('web:7'));
       const failed = () =>
-        sim.house.store.runs({ stack: 'new', limit: 9 }).some((record) => record.outcome === 'failed');
+        sim.deps.store.runs({ stack: 'new', limit: 9 }).some((record) => record.outcome === 'failed');
       for (let tries = 0; tries < 100 && !failed(); tries++) await sim.run(sim.clock.sleep(100));
       expect(failed()).toBe(true);
       expect(running(sim)).toEqual(['old', 'a']);
       sim.world.addImage('windlass-test/web:7');
-      const ready = () => sim.house.store.conditions('new').find((condition) => condition.type === 'Ready')?.status;
+      const ready = () => sim.deps.store.conditions('new').find((condition) => condition.type === 'Ready')?.status;
       for (let tries = 0; tries < 100 && ready() !== 'True'; tries++) await sim.run(sim.clock.sleep(500));
       expect(running(sim)).toEqual(['new', 'a']);
-      expect(sim.house.store.events({ stack: 'old', limit: 9 }).map((event) => event.reason)).toContain('Uninstalled');
+      expect(sim.deps.store.events({ stack: 'old', limit: 9 }).map((event) => event.reason)).toContain('Uninstalled');
     } finally {
       await sim.run(controller.stop());
     }
@@ -104,23 +104,23 @@ describe('a port handover', () => {
     await run(sim, 'apply --yes');
     expect(running(sim)).toEqual(['a', 'b']);
     await run(sim, 'rollback a --yes');
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     await sim.run(sim.clock.sleep(60_000));
     await sim.run(controller.stop());
     expect(running(sim)).toContain('b');
-    expect(sim.house.store.events({ stack: 'b', limit: 50 }).map((event) => event.reason)).not.toContain('Uninstalled');
+    expect(sim.deps.store.events({ stack: 'b', limit: 50 }).map((event) => event.reason)).not.toContain('Uninstalled');
   });
 
   it('returns a port from a pruned stack to a drifted one', async () => {
     const sim = await deployed({ 'stacks/a/compose.yaml': publishing(28091) });
     for (const container of sim.world.containersOf('a'))
-      await sim.run(sim.house.runtime.stop(container.id, new AbortController().signal));
+      await sim.run(sim.deps.engine.stop(container.id, new AbortController().signal));
     sim.source.push({ 'stacks/a': null, 'stacks/old/compose.yaml': publishing(28091) });
     await run(sim, 'apply --yes --no-prune');
     expect(running(sim)).toEqual(['old']);
     sim.source.push({ 'stacks/a/compose.yaml': publishing(28091), 'stacks/old': null });
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     for (let tries = 0; tries < 60 && String(running(sim)) !== 'a'; tries++) await sim.run(sim.clock.sleep(500));
     await sim.run(controller.stop());
@@ -141,12 +141,12 @@ describe('a port handover', () => {
 });
 
 describe('port and name conflicts', () => {
-  const sims: SimHouse[] = [];
+  const sims: SimEnvironment[] = [];
   afterEach(() => {
     for (const sim of sims.splice(0)) sim.dispose();
   });
   const fleet = (files: Readonly<Record<string, string>>) => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     sim.source.push(
       Object.fromEntries(Object.entries(files).map(([name, text]) => [`stacks/${name}/compose.yaml`, text])),
@@ -213,7 +213,7 @@ describe('port and name conflicts', () => {
   });
 
   it('asks for two commits when a stack releases a name to its own dependency', async () => {
-    const sim = new SimHouse();
+    const sim = new SimEnvironment();
     sims.push(sim);
     const needs = 'plugs: { db: { interface: it } }\n';
     const files = (base: string, site: string) => ({

@@ -4,22 +4,29 @@ import { join } from 'node:path';
 import { generateX25519Identity } from 'age-encryption';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type EmbeddedVault, openVault } from '../../src/adapters/vault/embedded.ts';
-import { identityFile } from '../../src/adapters/vault/identity.ts';
+import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { encodeGroup } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { Recover } from '../../src/core/spec/request.ts';
 import {
+  computeRecoverDigest,
   planRecover,
   type RecoverPlan,
   type RecoverRequest,
-  recoverDigest,
 } from '../../src/operations/archive/plan-recover.ts';
-import { recover, recoverRecord } from '../../src/operations/archive/recover.ts';
-import { restoreRecord, unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
-import { deployedSubject } from '../../src/operations/hook-subject.ts';
-import { changesOf, doWork, leasesOf, planWork, stackOf, workDigest } from '../../src/operations/trust/request-work.ts';
+import { getRecoverRecord, recover } from '../../src/operations/archive/recover.ts';
+import { getRestoreRecord, listUnfinishedRestores } from '../../src/operations/archive/restore-record.ts';
+import { loadDeployedSubject } from '../../src/operations/hook-subject.ts';
+import {
+  computeOperationDigest,
+  describeOperationChanges,
+  executeRequestOperation,
+  getOperationStack,
+  listOperationLeases,
+  planRequestOperation,
+} from '../../src/operations/trust/request-work.ts';
 import { pluggedApp, uses } from './plugged-app.ts';
-import { faultOf, never, Process, RestoreWorld } from './restore-world.ts';
+import { CrashingProcess, faultOf, never, RestoreWorld } from './restore-world.ts';
 
 const APPS: Record<string, string> = {
   ...pluggedApp('pg'),
@@ -80,22 +87,22 @@ async function deployShop(files: Record<string, string> = APPS, stacks = STACKS)
 }
 
 const planned = async (world: RestoreWorld, request: Partial<RecoverRequest> & { archive: string }) => {
-  const result = await world.sim.run(planRecover(world.bench, { stacks: STACKS, ...request }, never));
+  const result = await world.sim.run(planRecover(world.ctx, { stacks: STACKS, ...request }, never));
   if (result.kind === 'wait') throw new Error(result.why);
   return result.plan;
 };
 const run = (world: RestoreWorld, plan: RecoverPlan, signal = never) =>
-  world.sim.run(recover(world.bench, plan, { signal, backup: world.backup, id: 'q1' }));
+  world.sim.run(recover(world.ctx, plan, { signal, backup: world.backup, id: 'q1' }));
 const environmentOf = async (world: RestoreWorld, stack: string): Promise<Record<string, string>> => {
-  const subject = await world.sim.run(deployedSubject(world.bench, world.sim.house.store.applied(stack)!, never));
+  const subject = await world.sim.run(loadDeployedSubject(world.ctx, world.sim.deps.store.applied(stack)!, never));
   return JSON.parse((await subject.resolved.model(never)).text).services[service(stack)].environment;
 };
 const statesOf = (world: RestoreWorld) =>
   Object.fromEntries(
-    Object.entries(recoverRecord(world.sim.house, 'q1')?.outcomes ?? {}).map(([name, { state }]) => [name, state]),
+    Object.entries(getRecoverRecord(world.sim.deps, 'q1')?.outcomes ?? {}).map(([name, { state }]) => [name, state]),
   );
 const listHoldReasons = (world: RestoreWorld, stack: string) =>
-  world.sim.house.store.holds(stack).map((hold) => hold.reason);
+  world.sim.deps.store.holds(stack).map((hold) => hold.reason);
 
 describe('a recovery', () => {
   it('checks free space for all stacks together', async () => {
@@ -113,16 +120,18 @@ describe('a recovery', () => {
 
   it('has a deterministic plan that is computed without side effects', async () => {
     const { world, archive, old } = await deployShop();
-    const process = new Process();
+    const process = new CrashingProcess();
     world.restart(process);
     const plan = await planned(world, { archive });
-    expect(process.story.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
+    expect(process.callLog.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
     expect(plan.lines[0]).toMatch(/recover 4 stacks from .*: mail, pg; then api; then site/);
     expect(plan.lines.join('\n')).toMatch(/api: volume api_data .* is replaced/);
     for (const secret of Object.values(old)) expect(JSON.stringify(plan)).not.toContain(secret);
     expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
-    expect(recoverDigest(await planned(world, { archive }))).toBe(recoverDigest(plan));
-    expect(recoverDigest(await planned(world, { archive, safety: 'none' }))).not.toBe(recoverDigest(plan));
+    expect(computeRecoverDigest(await planned(world, { archive }))).toBe(computeRecoverDigest(plan));
+    expect(computeRecoverDigest(await planned(world, { archive, safety: 'none' }))).not.toBe(
+      computeRecoverDigest(plan),
+    );
   });
 
   it('restores the stacks in order with their archived secrets and reports each outcome', async () => {
@@ -131,9 +140,9 @@ describe('a recovery', () => {
     const summary = await run(world, plan);
     expect(summary).toMatch(/^mail: done .*; pg: done .*; api: done .*; site: done/);
     for (const stack of STACKS) {
-      expect(world.sees(container(stack), '/data')).toBe(`old ${stack}`);
+      expect(world.readMount(container(stack), '/data')).toBe(`old ${stack}`);
       expect((await environmentOf(world, stack))['SECRET']).toBe(old[stack]);
-      expect(restoreRecord(world.sim.house, `q1-${stack}`)?.phase).toBe('done');
+      expect(getRestoreRecord(world.sim.deps, `q1-${stack}`)?.phase).toBe('done');
       expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
     }
     expect(await environmentOf(world, 'api')).toMatchObject({ HOST: 'pg', PASSWORD: old['pg'] });
@@ -149,14 +158,14 @@ describe('a recovery', () => {
     const rename = { pg: 'pg2', api: 'api2', site: 'site2' };
     await run(world, await planned(world, { archive, stacks: ['pg', 'api', 'site'], rename }));
     for (const stack of ['pg', 'api', 'site']) {
-      expect(world.sees(container(`${stack}2`), '/data')).toBe(`old ${stack}`);
-      expect(world.sees(container(stack), '/data')).toBe(`new ${stack}`);
+      expect(world.readMount(container(`${stack}2`), '/data')).toBe(`old ${stack}`);
+      expect(world.readMount(container(stack), '/data')).toBe(`new ${stack}`);
       expect(world.secrets.get(`stack/${stack} secret`)).toBe(`new ${stack}`);
     }
     expect(await environmentOf(world, 'api2')).toMatchObject({ HOST: 'pg2', PASSWORD: old['pg'] });
     expect(world.safety).toEqual([]);
     // A consumer stays readable without its provider's synthetic commit.
-    world.sim.house.store.deleteValue(`restored/${world.sim.house.store.applied('pg2')!.revision}`);
+    world.sim.deps.store.deleteValue(`restored/${world.sim.deps.store.applied('pg2')!.revision}`);
     world.restart();
     expect(await environmentOf(world, 'api2')).toMatchObject({ HOST: 'pg2' });
   });
@@ -182,7 +191,7 @@ describe('a recovery', () => {
       expires: '2027-01-01T00:00:00Z',
     };
     const tryPlan = (ports: NonNullable<Recover['ports']>) =>
-      world.sim.run(planWork(world.bench, { ...request, ports }, never));
+      world.sim.run(planRequestOperation(world.ctx, { ...request, ports }, never));
     expect(await tryPlan({ pg: { pg: ['8081'] } })).toEqual({
       kind: 'wait',
       code: 'PORT_TAKEN',
@@ -194,7 +203,7 @@ describe('a recovery', () => {
       why: expect.stringMatching(/site2 .*8081\/tcp.*stack pg2.*--port site\.site=PORT/),
     });
     // A quiesced stack releases its port only until its backup ends.
-    const { house: deps } = world.sim;
+    const { deps } = world.sim;
     deps.store.putValue('quiesced/site', [{ id: world.sim.world.container('site-site-1').id, how: 'stop' }]);
     world.sim.world.stop('site-site-1');
     expect(await tryPlan({ pg: { pg: ['8081'] } })).toEqual({
@@ -206,13 +215,13 @@ describe('a recovery', () => {
     world.sim.world.start('site-site-1');
     const result = await tryPlan({ pg: { pg: ['8081'] }, site: { site: ['8091:80'] } });
     if (result.kind === 'wait') throw new Error(result.why);
-    await world.sim.run(doWork(world.bench, 'q1', result.work, { signal: never }));
-    const portsOf = (stack: string) => world.sim.house.store.applied(stack)?.desired.services[0]?.ports;
+    await world.sim.run(executeRequestOperation(world.ctx, 'q1', result.work, { signal: never }));
+    const portsOf = (stack: string) => world.sim.deps.store.applied(stack)?.desired.services[0]?.ports;
     expect(portsOf('pg2')).toEqual([{ hostIp: '127.0.0.1', published: 8081, target: 80, protocol: 'tcp' }]);
     expect(portsOf('site2')).toEqual([{ hostIp: '', published: 8091, target: 80, protocol: 'tcp' }]);
     for (const stack of ['pg', 'site']) {
-      expect(world.sees(container(`${stack}2`), '/data')).toBe(`old ${stack}`);
-      expect(world.sees(container(stack), '/data')).toBe(`new ${stack}`);
+      expect(world.readMount(container(`${stack}2`), '/data')).toBe(`old ${stack}`);
+      expect(world.readMount(container(stack), '/data')).toBe(`new ${stack}`);
     }
   });
 
@@ -220,13 +229,13 @@ describe('a recovery', () => {
     const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive, stacks: ['pg', 'api'], rename: { pg: 'pg2' } }));
     expect(await environmentOf(world, 'api')).toMatchObject({ HOST: 'pg2' });
-    expect(world.sees('pg-pg-1', '/data')).toBe('new pg');
+    expect(world.readMount('pg-pg-1', '/data')).toBe('new pg');
   });
 
   it('leaves skipped plugs unconnected, and needs a provider that is not skipped', async () => {
     const { world, archive } = await deployShop();
     world.sim.source.push({ 'stacks/api.yaml': null, 'stacks/pg.yaml': null, 'stacks/site.yaml': null });
-    for (const stack of ['api', 'pg', 'site']) world.sim.house.store.deleteApplied(stack);
+    for (const stack of ['api', 'pg', 'site']) world.sim.deps.store.deleteApplied(stack);
     const wanted = { archive, stacks: ['site'], rename: { site: 'site2' } };
     expect(await faultOf(planned(world, wanted))).toMatchObject({
       code: 'NOT_FOUND',
@@ -234,14 +243,14 @@ describe('a recovery', () => {
     });
     const plan = await planned(world, { ...wanted, skipIntegration: ['backend'] });
     await run(world, plan);
-    expect(world.sees('site2-site-1', '/data')).toBe('old site');
+    expect(world.readMount('site2-site-1', '/data')).toBe('old site');
   });
 
   it('treats a single stack archive as a group of one', async () => {
     const { world, members } = await deployShop();
     const archive = members.find((member) => member.stack === 'mail')!.archive;
     await run(world, await planned(world, { archive, stacks: ['mail'] }));
-    expect(world.sees('mail-pg-1', '/data')).toBe('old mail');
+    expect(world.readMount('mail-pg-1', '/data')).toBe('old mail');
     expect((await faultOf(planned(world, { archive, stacks: ['pg'] }))).code).toBe('NOT_FOUND');
   });
 
@@ -276,7 +285,7 @@ describe('a recovery', () => {
     bare.restart();
     await run(bare, await planned(bare, { archive }));
     for (const stack of STACKS) {
-      expect(bare.sees(container(stack), '/data')).toBe(`old ${stack}`);
+      expect(bare.readMount(container(stack), '/data')).toBe(`old ${stack}`);
       expect(bare.secrets.get(`stack/${stack} secret`)).toBe(old[stack]);
     }
     expect(await environmentOf(bare, 'api')).toMatchObject({ HOST: 'pg', PASSWORD: old['pg'] });
@@ -293,7 +302,7 @@ describe('a recover request', () => {
     const withKey = (key: string): EmbeddedVault => {
       const redactor = { add() {} };
       const { dir: directory, clock } = bare.sim;
-      const vault = openVault({ directory, clock, redactor, identity: identityFile({ directory, key, redactor }) });
+      const vault = openVault({ directory, clock, redactor, identity: openAgeIdentity({ directory, key, redactor }) });
       vaults.push(vault);
       bare.vault = () => vault;
       bare.restart();
@@ -310,17 +319,17 @@ describe('a recover request', () => {
       reason: 'a new machine',
       expires: '2027-01-01T00:00:00Z',
     };
-    const waits = await bare.sim.run(planWork(bare.bench, request, never));
+    const waits = await bare.sim.run(planRequestOperation(bare.ctx, request, never));
     expect(waits).toEqual({
       kind: 'wait',
       code: 'VAULT_KEY_WRONG',
       why: expect.stringMatching(/age1\w+.*WINDLASS_AGE_KEY.*age1\w+/),
     });
     const vault = withKey(first);
-    const result = await bare.sim.run(planWork(bare.bench, request, never));
+    const result = await bare.sim.run(planRequestOperation(bare.ctx, request, never));
     if (result.kind === 'wait') throw new Error(result.why);
-    await bare.sim.run(doWork(bare.bench, 'q1', result.work, { signal: never }));
-    expect(bare.sees('pg-pg-1', '/data')).toBe('old pg');
+    await bare.sim.run(executeRequestOperation(bare.ctx, 'q1', result.work, { signal: never }));
+    expect(bare.readMount('pg-pg-1', '/data')).toBe('old pg');
     expect(await vault.find('secret', ['stack/pg'])).toBe(old['pg']);
     for (const opened of vaults) opened.close();
   });
@@ -336,14 +345,16 @@ describe('a recover request', () => {
       reason: 'a look at the data of before',
       expires: '2027-01-01T00:00:00Z',
     };
-    const result = await world.sim.run(planWork(world.bench, request, never));
+    const result = await world.sim.run(planRequestOperation(world.ctx, request, never));
     if (result.kind === 'wait') throw new Error(result.why);
     const { work } = result;
-    expect([work.operation, stackOf(work), leasesOf(work)]).toEqual(['recover', 'pg', []]);
-    expect(workDigest(work)).toMatch(/^[0-9a-f]{64}$/);
-    expect(changesOf(work)[0]).toMatch(/^recover 2 stacks from [0-9a-f]{12}: pg; then api2$/);
+    expect([work.operation, getOperationStack(work), listOperationLeases(work)]).toEqual(['recover', 'pg', []]);
+    expect(computeOperationDigest(work)).toMatch(/^[0-9a-f]{64}$/);
+    expect(describeOperationChanges(work)[0]).toMatch(/^recover 2 stacks from [0-9a-f]{12}: pg; then api2$/);
     // A conflict leaves the request pending, so its approvals are not consumed.
-    const conflicting = await world.sim.run(planWork(world.bench, { ...request, rename: { api: 'pg' } }, never));
+    const conflicting = await world.sim.run(
+      planRequestOperation(world.ctx, { ...request, rename: { api: 'pg' } }, never),
+    );
     expect(conflicting).toMatchObject({ kind: 'wait', why: expect.stringMatching(/both be recovered as pg/) });
   });
 });
@@ -352,22 +363,22 @@ describe('a partly failed recovery', () => {
   it('rolls back the failed stack, blocks only its consumers and reports every outcome', async () => {
     const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
-    const { house: deps } = world.sim;
+    const { deps } = world.sim;
     deps.store.putHold('site', { kind: 'held', reason: 'by hand', sinceMs: 1, untilMs: 0, service: '' });
     const safety = world.backup;
     const backup = async (stack: string) => {
       if (stack === 'api') world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
       return safety(stack);
     };
-    const work = () => world.sim.run(recover(world.bench, plan, { signal: never, backup, id: 'q1' }));
+    const work = () => world.sim.run(recover(world.ctx, plan, { signal: never, backup, id: 'q1' }));
     const fault = await faultOf(work());
     expect(fault.code).toBe('RESTORE_FAILED');
     expect(fault.message).toMatch(/mail: done .*; pg: done .*; api: failed \(no\); site: blocked \(.*api/);
     expect(statesOf(world)).toEqual({ mail: 'done', pg: 'done', api: 'failed', site: 'blocked' });
-    expect(world.sees('pg-pg-1', '/data')).toBe('old pg');
-    expect(world.sees('mail-pg-1', '/data')).toBe('old mail');
-    expect(world.sees('api-api-1', '/data')).toBe('new api');
-    expect(world.sees('site-site-1', '/data')).toBe('new site');
+    expect(world.readMount('pg-pg-1', '/data')).toBe('old pg');
+    expect(world.readMount('mail-pg-1', '/data')).toBe('old mail');
+    expect(world.readMount('api-api-1', '/data')).toBe('new api');
+    expect(world.readMount('site-site-1', '/data')).toBe('new site');
     expect(listHoldReasons(world, 'api')).toEqual([]);
     expect(listHoldReasons(world, 'site')).toEqual(['by hand']);
     // A finished recovery is not run again.
@@ -380,9 +391,9 @@ describe('a partly failed recovery', () => {
     const { world, archive } = await deployShop(APPS, ['pg']);
     const plan = await planned(world, { archive, stacks: ['pg'] });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-    world.sim.house.payloads!.removeVolume = () => Promise.reject(new Fault('ENGINE_REFUSED', 'volume is in use'));
+    world.sim.deps.payloads!.removeVolume = () => Promise.reject(new Fault('ENGINE_REFUSED', 'volume is in use'));
     expect((await faultOf(run(world, plan))).code).toBe('RESTORE_FAILED');
-    expect(unfinishedRestores(world.sim.house)).toMatchObject([{ id: 'q1-pg', phase: 'back' }]);
+    expect(listUnfinishedRestores(world.sim.deps)).toMatchObject([{ id: 'q1-pg', phase: 'back' }]);
     expect(listHoldReasons(world, 'pg')).toEqual([expect.stringContaining('q1-pg')]);
   });
 
@@ -396,14 +407,14 @@ describe('a partly failed recovery', () => {
       'mail',
     ]);
     const wanted = { archive, stacks: ['mail'] };
-    const process = new Process();
+    const process = new CrashingProcess();
     world.restart(process);
     await run(world, await planned(world, wanted));
-    const findCalls = (name: string) => process.story.flatMap((call, index) => (call === name ? [index] : []));
+    const findCalls = (name: string) => process.callLog.flatMap((call, index) => (call === name ? [index] : []));
     const [pre = 0, post = 0] = findCalls('oneShots.start');
     expect(findCalls('oneShots.start')).toHaveLength(2);
     expect(findCalls('payloads.write').every((index) => index > pre && index < post)).toBe(true);
-    expect(recoverRecord(world.sim.house, 'q1')?.outcomes['mail']?.phases).toEqual(['pre_recover', 'post_recover']);
+    expect(getRecoverRecord(world.sim.deps, 'q1')?.outcomes['mail']?.phases).toEqual(['pre_recover', 'post_recover']);
 
     const failingJob = files['apps/pg/say.job.yaml'].replace('echo hi', '"echo no; exit 3"');
     const other = await deployShop(
@@ -413,8 +424,8 @@ describe('a partly failed recovery', () => {
     const both = await planned(other.world, { archive: other.archive, stacks: ['mail', 'pg'] });
     const fault = await faultOf(run(other.world, both));
     expect(fault.message).toMatch(/mail: failed .*; pg: done/);
-    expect(restoreRecord(other.world.sim.house, 'q1-mail')).toBeNull();
-    expect(other.world.sees('mail-pg-1', '/data')).toBe('new mail');
+    expect(getRestoreRecord(other.world.sim.deps, 'q1-mail')).toBeNull();
+    expect(other.world.readMount('mail-pg-1', '/data')).toBe('new mail');
     expect(listHoldReasons(other.world, 'mail')).toEqual([]);
   });
 
@@ -427,7 +438,7 @@ describe('a partly failed recovery', () => {
     });
     await world.sim.apply();
     expect((await faultOf(run(world, plan))).code).toBe('PLAN_STALE');
-    expect(recoverRecord(world.sim.house, 'q1')).toBeNull();
+    expect(getRecoverRecord(world.sim.deps, 'q1')).toBeNull();
   });
 });
 
@@ -440,21 +451,21 @@ describe('an interrupted recovery', () => {
       if (stack === 'api') abort.abort();
       return world.backup(stack);
     };
-    const work = recover(world.bench, plan, { signal: abort.signal, backup, id: 'q1' });
+    const work = recover(world.ctx, plan, { signal: abort.signal, backup, id: 'q1' });
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
-    expect(world.sees('pg-pg-1', '/data')).toBe('old pg');
-    expect(world.sees('api-api-1', '/data')).toBe('new api');
+    expect(world.readMount('pg-pg-1', '/data')).toBe('old pg');
+    expect(world.readMount('api-api-1', '/data')).toBe('new api');
     expect(listHoldReasons(world, 'site')).toEqual([expect.stringContaining('q1')]);
     await run(world, plan);
     expect(Object.values(statesOf(world))).toEqual(['done', 'done', 'done', 'done']);
-    expect(restoreRecord(world.sim.house, 'q1-api')?.phase).toBe('failed');
-    expect(restoreRecord(world.sim.house, 'q1-api-2')?.phase).toBe('done');
+    expect(getRestoreRecord(world.sim.deps, 'q1-api')?.phase).toBe('failed');
+    expect(getRestoreRecord(world.sim.deps, 'q1-api-2')?.phase).toBe('done');
   });
 
   const TWO = ['pg', 'api'];
   it('is completed after a crash without restoring any stack twice', async () => {
     const counting = await deployShop(APPS, TWO);
-    const process = new Process();
+    const process = new CrashingProcess();
     const plan = await planned(counting.world, { archive: counting.archive, stacks: TWO });
     counting.world.restart(process);
     await run(counting.world, plan);
@@ -463,7 +474,7 @@ describe('an interrupted recovery', () => {
     for (let call = 1; call <= points; call += 11) {
       const { world, archive } = await deployShop(APPS, TWO);
       const again = await planned(world, { archive, stacks: TWO });
-      const crashing = new Process(call, Math.floor(call / 11) % 2 === 0 ? 'before' : 'after');
+      const crashing = new CrashingProcess(call, Math.floor(call / 11) % 2 === 0 ? 'before' : 'after');
       world.restart(crashing);
       await run(world, again).then(
         () => {},
@@ -471,11 +482,11 @@ describe('an interrupted recovery', () => {
       );
       world.restart();
       await run(world, again).catch((error) => {
-        throw new Error(`at ${call} (${crashing.story.at(-1)}): ${error}`, { cause: error });
+        throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
       });
-      expect(unfinishedRestores(world.sim.house)).toEqual([]);
+      expect(listUnfinishedRestores(world.sim.deps)).toEqual([]);
       for (const stack of TWO) {
-        expect(world.sees(container(stack), '/data'), `at ${call}`).toBe(`old ${stack}`);
+        expect(world.readMount(container(stack), '/data'), `at ${call}`).toBe(`old ${stack}`);
         expect(world.sim.world.engine.volumes.has(`${stack}_data_g2`)).toBe(false);
         expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
       }

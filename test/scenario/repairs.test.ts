@@ -1,19 +1,19 @@
 // Repairs that involve several containers, on the simulator. They run in the right order, and one apply is enough.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
-import { byHand } from '../../src/operations/by-hand.ts';
+import { runLifecycleAction } from '../../src/operations/by-hand.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const FILE = 'stacks/shop/compose.yaml';
 const image = 'image: windlass-test/busybox:1';
 
 describe('one apply', () => {
-  let sim: SimHouse;
+  let sim: SimEnvironment;
   afterEach(() => sim.dispose());
 
   async function deployed(text: string): Promise<void> {
-    sim = new SimHouse();
+    sim = new SimEnvironment();
     sim.source.push({ [FILE]: text });
     await applied();
   }
@@ -38,12 +38,12 @@ describe('one apply', () => {
   }
 
   it.each(['node: edge-1', 'runtime: swarm'])('refuses a stack with %s', async (line) => {
-    sim = new SimHouse();
+    sim = new SimEnvironment();
     sim.source.push({
       [FILE]: `services: { web: { ${image} } }`,
       'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${line}\n`,
     });
-    expect(await sim.survey()).toMatchObject([
+    expect(await sim.evaluate()).toMatchObject([
       { kind: 'invalid', diagnostics: [{ summary: expect.stringContaining(line) }] },
     ]);
   });
@@ -69,7 +69,7 @@ describe('one apply', () => {
   it('is kept running by the controller while a newer commit uses a missing image', async () => {
     await deployed(`services: { web: { ${image} } }`);
     sim.source.push({ [FILE]: 'services: { web: { image: typo } }' });
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     await sim.run(sim.clock.sleep(3_000));
     sim.world.kill('shop-web-1');
@@ -77,11 +77,11 @@ describe('one apply', () => {
     await sim.run(controller.stop());
     expect(err.match(/still waiting for shop/g)).toHaveLength(2);
     expect(sim.world.container('shop-web-1').state).toBe('running');
-    expect(sim.house.store.conditions('shop').find(({ type }) => type === 'Ready')?.reason).toBe('ImageMissing');
+    expect(sim.deps.store.conditions('shop').find(({ type }) => type === 'Ready')?.reason).toBe('ImageMissing');
   });
 
   it('applies the declared owner to a recreated volume', async () => {
-    sim = new SimHouse();
+    sim = new SimEnvironment();
     sim.source.push({
       'apps/db/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
       'apps/db/compose.yaml': `services: { db: { ${image}, volumes: ["data:/data:rw:0700:26:26"] } }\nvolumes: { data: {} }\n`,
@@ -249,7 +249,7 @@ describe('one apply', () => {
   it('does not take a name from an external container', async () => {
     await deployed(pair());
     sim.world.rename('shop-a-1', 'mine');
-    const external = sim.world.addForeign('shop-a-1');
+    const external = sim.world.addExternalContainer('shop-a-1');
     const outcome = await sim.apply();
     expect(outcome?.failures.get('shop')?.message).toMatch(/already in use/);
     expect(idOf('shop-a-1')).toBe(external);
@@ -257,7 +257,7 @@ describe('one apply', () => {
 
   it('gives up with STILL_DIFFERS when its repairs are undone each time', async () => {
     await deployed(pair());
-    const { runtime } = sim.house;
+    const { engine: runtime } = sim.deps;
     const rename = runtime.rename.bind(runtime);
     runtime.rename = async (id, name, signal) => {
       await rename(id, name, signal);
@@ -285,7 +285,7 @@ describe('one apply', () => {
     await deployed(hooked);
     const act = async (action: 'start' | 'stop' | 'restart'): Promise<readonly string[]> => {
       sim.world.clearCalls();
-      await byHand(sim.bench, 'shop', action, new AbortController().signal);
+      await runLifecycleAction(sim.ctx, 'shop', action, new AbortController().signal);
       return sim.world.mutatingCalls().map((call) => `${call.method} ${nameOf(call.target)}`);
     };
     expect(await act('stop')).toEqual(['stopServices shop: side', 'stopServices shop: web', 'stop shop-plain-1']);
@@ -307,7 +307,7 @@ describe('one apply', () => {
     await deployed(hooked);
     sim.crash();
     sim.source.lose(await sim.source.fetch());
-    const { unhooked } = await byHand(sim.bench, 'shop', 'stop', new AbortController().signal);
+    const { unhooked } = await runLifecycleAction(sim.ctx, 'shop', 'stop', new AbortController().signal);
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['exited', 'exited', 'exited']);
     // The result explains why the Compose hooks were skipped.
     expect(unhooked).toContain('there is no commit');
@@ -320,10 +320,10 @@ describe('one apply', () => {
   const states = (): readonly string[] => sim.world.containersOf('shop').map((container) => container.state);
   it('keeps the manual replica count of a suspended stack across restarts', async () => {
     await deployed(scaled);
-    sim.house.store.putHold('shop', suspended);
+    sim.deps.store.putHold('shop', suspended);
     expect((await sim.run(windlass(sim, ['stack', 'scale', 'shop', 'web=3']))).code).toBe(0);
     for (const act of ['restart', 'stop', 'start'] as const)
-      await byHand(sim.bench, 'shop', act, new AbortController().signal);
+      await runLifecycleAction(sim.ctx, 'shop', act, new AbortController().signal);
     expect(states()).toEqual(['running', 'running', 'running']);
   });
   it('scales a service with Compose hooks down through Compose, for both a commit and a manual scale', async () => {
@@ -332,7 +332,7 @@ describe('one apply', () => {
     sim.source.push({ 'stacks/shop/compose.yaml': scaled.replace('scale: 1', 'scale: 2') });
     await applied();
     expect([lastCalls, names()]).toEqual([['up shop: web'], ['shop-web-1', 'shop-web-2']]);
-    sim.house.store.putHold('shop', suspended);
+    sim.deps.store.putHold('shop', suspended);
     sim.world.clearCalls();
     expect((await sim.run(windlass(sim, ['stack', 'scale', 'shop', 'web=1']))).code).toBe(0);
     expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['up']);
@@ -340,29 +340,29 @@ describe('one apply', () => {
   });
   it('starts the containers that a crashed manual restart had stopped, even in a suspended stack', async () => {
     await deployed(scaled);
-    sim.house.store.putHold('shop', suspended);
+    sim.deps.store.putHold('shop', suspended);
     // Crash just before the `up`.
     sim.world.crashAt(2, 'before', 'mutating');
-    void byHand(sim.bench, 'shop', 'restart', new AbortController().signal).catch(() => {});
+    void runLifecycleAction(sim.ctx, 'shop', 'restart', new AbortController().signal).catch(() => {});
     await sim.run(sim.clock.sleep(1_000));
     sim.crash();
-    Object.assign(sim.house.settings, { owner: 'next', hasEnded: (owner: string) => owner === 'test' });
+    Object.assign(sim.deps.settings, { owner: 'next', hasEnded: (owner: string) => owner === 'test' });
     expect(states()).toEqual(['exited']);
     const { out } = await sim.run(windlass(sim, ['get', 'shop']));
     expect(out).toMatch(/RestoreFailed.*restart was interrupted/);
-    const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: sim.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     await sim.run(controller.start());
     await sim.run(sim.clock.sleep(10_000));
     await sim.run(controller.stop());
     expect(states()).toEqual(['running']);
-    expect([...sim.house.store.values('quiesced/').keys()]).toEqual([]);
+    expect([...sim.deps.store.values('quiesced/').keys()]).toEqual([]);
   });
 });
 
 describe('a controller', () => {
   it('follows the events of an external container whose namespace a stack shares, and waits while it is missing', async () => {
-    const sim = new SimHouse();
-    const controller = new Controller({ house: sim.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const sim = new SimEnvironment();
+    const controller = new Controller({ deps: sim.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     try {
       const dependent = () => sim.world.container('shop-app-1');
       const joins = (id: string): boolean => dependent().spec.shares?.some((share) => share.id === id) ?? false;
@@ -370,11 +370,11 @@ describe('a controller', () => {
         for (let tries = 0; tries < 100 && !isDone(); tries++) await sim.run(sim.clock.sleep(500));
         expect(isDone()).toBe(true);
       };
-      const first = sim.world.addForeign('vpn');
+      const first = sim.world.addExternalContainer('vpn');
       sim.source.push({ [FILE]: `services:\n  app: {${image}, network_mode: "container:vpn"}\n` });
       await sim.run(controller.start());
       await until(() =>
-        sim.house.store
+        sim.deps.store
           .conditions('shop')
           .some((condition) => condition.type === 'Ready' && condition.status === 'True'),
       );
@@ -391,11 +391,11 @@ describe('a controller', () => {
       sim.world.clearCalls();
       await sim.run(sim.clock.sleep(60_000));
       expect(sim.world.mutatingCalls()).toEqual([]);
-      expect(sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready')?.status).toBe('False');
+      expect(sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready')?.status).toBe('False');
       const { out } = await sim.run(windlass(sim, ['plan', 'shop']));
       expect(out).toMatch(/app cannot start.*container vpn/);
 
-      const second = sim.world.addForeign('other');
+      const second = sim.world.addExternalContainer('other');
       sim.world.rename('other', 'vpn');
       await until(() => joins(second) && dependent().state === 'running');
     } finally {

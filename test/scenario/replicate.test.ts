@@ -11,15 +11,20 @@ import { withReplicas } from '../../src/adapters/archive/with-replicas.ts';
 import { Replication } from '../../src/controller/replication.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { bringBack, replicaStatuses, replicate, replicateOnRecord } from '../../src/operations/archive/replicate.ts';
-import type { House } from '../../src/operations/house.ts';
+import {
+  fetchFromReplica,
+  listReplicaStatuses,
+  replicate,
+  replicateAndRecord,
+} from '../../src/operations/archive/replicate.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
 import type { ArchiveStore } from '../../src/ports/archive.ts';
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3-double.ts';
-import { chunksOf, faultOf, s3PlaceOf } from '../adapters/archive/store-fixture.ts';
+import { catchFault, chunksOf, createS3Config } from '../adapters/archive/store-fixture.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '../core/archive/sample.ts';
 import { entry } from '../program.ts';
 import { memoryFolder } from '../sim/memory-folder.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const signal = new AbortController().signal;
 const MIB = 1024 * 1024;
@@ -27,22 +32,22 @@ const MIB = 1024 * 1024;
 describe('replication', () => {
   let folder: string;
   let double: S3Double;
-  let sim: SimHouse;
+  let sim: SimEnvironment;
   let main: DirStore;
   let remote: RemoteStore;
-  let deps: House;
+  let deps: Dependencies;
 
   const openRemote = (): RemoteStore =>
     new RemoteStore({
       objects: new S3Objects({
-        place: s3PlaceOf(double),
-        patience: { tries: 2, deadlineMs: 2_000, pauseMs: 2 },
+        config: createS3Config(double),
+        retry: { tries: 2, deadlineMs: 2_000, pauseMs: 2 },
       }),
-      patience: { tries: 2, deadlineMs: 2_000, pauseMs: 2 },
+      retry: { tries: 2, deadlineMs: 2_000, pauseMs: 2 },
     });
 
-  const createDeps = (own: ArchiveStore): House => ({
-    ...sim.house,
+  const createDeps = (own: ArchiveStore): Dependencies => ({
+    ...sim.deps,
     archives: {
       own,
       store: withReplicas(own, [{ name: 'offsite', store: remote }]),
@@ -61,7 +66,7 @@ describe('replication', () => {
   beforeEach(async () => {
     folder = await mkdtemp(join(memoryFolder(), 'wl-replicate-'));
     double = await S3Double.start();
-    sim = new SimHouse(1);
+    sim = new SimEnvironment(1);
     main = new DirStore({ directory: join(folder, 'main') });
     remote = openRemote();
     deps = createDeps(main);
@@ -94,7 +99,7 @@ describe('replication', () => {
     const before = puts();
     expect(await replicate(deps, offsite(), { signal })).toMatchObject({ archives: [], blobs: 0 });
     expect(puts(), 'the second run writes nothing').toBe(before);
-    expect(replicaStatuses(deps)).toMatchObject([{ name: 'offsite', has: new Set(ids) }]);
+    expect(listReplicaStatuses(deps)).toMatchObject([{ name: 'offsite', has: new Set(ids) }]);
   });
 
   it('copies groups and their members but skips safety archives', async () => {
@@ -116,7 +121,7 @@ describe('replication', () => {
   it('skips an untrusted archive and continues with the others', async () => {
     const good = await archive({ madeAtMs: 1 });
     const untrusted = await archive({ madeAtMs: 2 }, 'signed by somebody');
-    const { done, fault } = await replicateOnRecord(deps, offsite(), { signal });
+    const { done, fault } = await replicateAndRecord(deps, offsite(), { signal });
     expect(done?.failures).toMatchObject([{ id: untrusted, code: 'ARCHIVE_UNTRUSTED' }]);
     expect(fault?.message).toContain(untrusted.slice(0, 12));
     expect((await remote.list()).map((entry) => entry.id)).toEqual([good]);
@@ -126,41 +131,41 @@ describe('replication', () => {
     await archive();
     const events: string[] = [];
     const replication = new Replication({
-      house: deps,
-      say: (level, reason, message) => void events.push(`${level} ${reason} ${message}`),
+      deps,
+      emit: (level, reason, message) => void events.push(`${level} ${reason} ${message}`),
       log: () => {},
       signal,
     });
     double.behave = () => ({ kind: 'answer', status: 403, code: 'AccessDenied' });
-    await replication.look();
-    const [status] = replicaStatuses(deps);
+    await replication.runDue();
+    const [status] = listReplicaStatuses(deps);
     expect(status?.failing).toMatchObject({ failures: 1, code: 'ARCHIVE_DENIED' });
     const calls = double.calls.length;
-    await replication.look();
+    await replication.runDue();
     expect(double.calls.length, 'no retry during the backoff').toBe(calls);
     await sim.clock.advance(400_000);
-    await replication.look();
-    expect(replicaStatuses(deps)[0]?.failing?.failures).toBe(2);
+    await replication.runDue();
+    expect(listReplicaStatuses(deps)[0]?.failing?.failures).toBe(2);
     expect(events).toHaveLength(1);
     expect(events[0]).toMatch(/^error ReplicationFailed .*offsite.*AccessDenied/);
     expect(events.join()).not.toContain(SECRET_KEY);
     double.behave = () => null;
     await sim.clock.advance(700_000);
-    await replication.look();
+    await replication.runDue();
     expect(events[1]).toMatch(/^info Replicated .*offsite/);
-    expect(replicaStatuses(deps)[0]).toMatchObject({ failing: null, lastMs: sim.clock.nowMs() });
+    expect(listReplicaStatuses(deps)[0]).toMatchObject({ failing: null, lastMs: sim.clock.nowMs() });
     const quiet = double.calls.length;
-    await replication.look();
+    await replication.runDue();
     expect(double.calls.length, 'an up-to-date replica is not contacted').toBe(quiet);
   });
 
   it('copies lost archives again at the next full check', async () => {
     const id = await archive();
-    const replication = new Replication({ house: deps, say: () => {}, log: () => {}, signal });
-    await replication.look();
+    const replication = new Replication({ deps, emit: () => {}, log: () => {}, signal });
+    await replication.runDue();
     double.objects.clear();
     await sim.clock.advance(7 * 3600_000);
-    await replication.look();
+    await replication.runDue();
     expect((await remote.verify(id)).wrong).toEqual([]);
   });
 
@@ -178,7 +183,7 @@ describe('replication', () => {
     expect(await replicate(deps, offsite(), { signal, ids: [id] })).toMatchObject({ blobs: 1, failures: [] });
     expect((await remote.verify(id)).wrong).toEqual([]);
     await rm(join(folder, 'main', 'blobs', 'sha256'), { recursive: true, force: true });
-    expect(await bringBack(deps, offsite(), id, signal)).toMatchObject({ blobs: SAMPLE_TEXTS.length });
+    expect(await fetchFromReplica(deps, offsite(), id, signal)).toMatchObject({ blobs: SAMPLE_TEXTS.length });
     expect((await main.verify(id)).wrong).toEqual([]);
   });
 
@@ -190,7 +195,7 @@ describe('replication', () => {
     const path = join(folder, 'main', 'blobs', 'sha256', digest.slice(0, 2), digest);
     await chmod(path, 0o600);
     await writeFile(path, 'x'.repeat((SAMPLE_TEXTS[0] ?? '').length));
-    expect(await bringBack(deps, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: 1 });
+    expect(await fetchFromReplica(deps, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: 1 });
     expect((await main.verify(id)).wrong).toEqual([]);
   });
 
@@ -209,7 +214,10 @@ describe('replication', () => {
     const newHost = createDeps(bare);
     expect(await newHost.archives!.store.manifest(id), 'read through').toMatchObject({ id });
     expect(await bare.list()).toEqual([]);
-    expect(await bringBack(newHost, offsite(), id, signal)).toMatchObject({ manifests: 1, blobs: SAMPLE_TEXTS.length });
+    expect(await fetchFromReplica(newHost, offsite(), id, signal)).toMatchObject({
+      manifests: 1,
+      blobs: SAMPLE_TEXTS.length,
+    });
     expect((await bare.verify(id)).wrong).toEqual([]);
     await bare.close();
   });
@@ -217,7 +225,7 @@ describe('replication', () => {
   it('refuses to fetch an untrusted archive', async () => {
     for (const text of SAMPLE_TEXTS) await remote.putBlob(chunksOf(text));
     const id = await remote.putManifest(encodeManifest(sampleManifest()).bytes, 'signed by a thief');
-    const fault = await faultOf(bringBack(deps, offsite(), id, signal));
+    const fault = await catchFault(fetchFromReplica(deps, offsite(), id, signal));
     expect(fault.code).toBe('ARCHIVE_UNTRUSTED');
     expect(await main.list()).toEqual([]);
   });

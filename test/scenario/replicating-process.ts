@@ -8,7 +8,7 @@ const [directory = '', endpoint = '', bucket = '', region = '', accessKeyId = ''
   process.argv.slice(2);
 
 const objects = new S3Objects({
-  place: {
+  config: {
     endpoint,
     bucket,
     region,

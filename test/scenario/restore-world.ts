@@ -8,25 +8,25 @@ import { CrashError } from '../../src/adapters/sim/world.ts';
 import { encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { blobOid } from '../../src/operations/archive/synthetic-commit.ts';
-import type { House } from '../../src/operations/house.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { computeBlobOid } from '../../src/operations/archive/synthetic-commit.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports/payloads.ts';
 import type { Scope, Vault } from '../../src/ports/vault.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 export const never = new AbortController().signal;
 const sha = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex');
 
 /** Simulates a process that crashes before or after its nth mutating call. */
-export class Process {
+export class CrashingProcess {
   calls = 0;
-  dead = false;
+  hasCrashed = false;
   readonly #crashAt: number;
   readonly #when: 'before' | 'after';
-  readonly story: string[] = [];
+  readonly callLog: string[] = [];
   /** Also crashes before the first call with this name. */
-  dieAt = '';
+  crashBefore = '';
 
   constructor(crashAt = Number.POSITIVE_INFINITY, when: 'before' | 'after' = 'before') {
     this.#crashAt = crashAt;
@@ -39,13 +39,13 @@ export class Process {
         const value = Reflect.get(target, key, target);
         if (typeof value !== 'function' || typeof key !== 'string') return value;
         return (...args: unknown[]): unknown => {
-          if (this.dead && key !== 'close') throw new CrashError('the process is dead');
+          if (this.hasCrashed && key !== 'close') throw new CrashError('the process is dead');
           const call = (): unknown => Reflect.apply(value, target, args);
           if (!changes(key)) return call();
           this.calls += 1;
-          this.story.push(`${name}.${key}`);
+          this.callLog.push(`${name}.${key}`);
           const isCrashPoint = this.calls === this.#crashAt;
-          if ((isCrashPoint && this.#when === 'before') || `${name}.${key}` === this.dieAt) this.#crash();
+          if ((isCrashPoint && this.#when === 'before') || `${name}.${key}` === this.crashBefore) this.#crash();
           const result = call();
           if (!isCrashPoint) return result;
           if (result instanceof Promise)
@@ -60,7 +60,7 @@ export class Process {
   }
 
   #crash(): never {
-    this.dead = true;
+    this.hasCrashed = true;
     throw new CrashError('the process died here');
   }
 }
@@ -70,40 +70,40 @@ export const crashPoints = (callLog: readonly string[]): readonly number[] =>
   callLog.flatMap((name, index) => (name === callLog[index - 1] && name === callLog[index + 1] ? [] : [index + 1]));
 
 export class RestoreWorld {
-  readonly sim: SimHouse;
+  readonly sim: SimEnvironment;
   readonly archives: DirStore;
   /** The text content of each volume. */
   readonly data = new Map<string, string>();
   readonly secrets = new Map<string, string>();
   /** The policy of each generated secret: `<scope> <key>` maps to `<length> <alphabet>`. */
   readonly policies: Record<string, string> = {};
-  process = new Process();
-  bench: Workbench;
+  process = new CrashingProcess();
+  ctx: OperationContext;
   safety: string[] = [];
 
   constructor(seed = 1) {
-    this.sim = new SimHouse(seed);
+    this.sim = new SimEnvironment(seed);
     this.archives = new DirStore({ directory: join(this.sim.dir, 'archives') });
-    this.bench = this.#open();
+    this.ctx = this.#open();
   }
 
   /** Discards all in-memory state, as SIGKILL would. */
-  restart(process = new Process()): void {
+  restart(process = new CrashingProcess()): void {
     this.sim.crash();
     this.process = process;
-    this.bench = this.#open();
+    this.ctx = this.#open();
   }
 
-  #open(): Workbench {
+  #open(): OperationContext {
     const { process } = this;
-    const { house: deps } = this.sim;
+    const { deps } = this.sim;
     const reads =
       /^(find|mark|list|read|inspectVolume|volumeSizeBytes|diskOf|sweepHelpers|close|info|observe|events|resolve|logs)/;
-    const opened: House = {
+    const opened: Dependencies = {
       ...deps,
       store: process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name)),
-      runtime: process.guard('runtime', deps.runtime, (name) => !reads.test(name)),
-      oneShots: process.guard('oneShots', deps.oneShots, (name) => /^(start|remove|kill)$/.test(name)),
+      engine: process.guard('runtime', deps.engine, (name) => !reads.test(name)),
+      jobs: process.guard('oneShots', deps.jobs, (name) => /^(start|remove|kill)$/.test(name)),
       payloads: process.guard('payloads', this.payloads(), (name) => !reads.test(name)),
       vault: process.guard('vault', this.vault(), (name) => /^(put|remove|mint)$/.test(name)),
       envelope: {
@@ -123,9 +123,9 @@ export class RestoreWorld {
         importFrom: () => Promise.reject(new Error('not here')),
       },
     };
-    this.sim.house = opened;
-    this.sim.bench = new Workbench(opened);
-    return this.sim.bench;
+    this.sim.deps = opened;
+    this.sim.ctx = new OperationContext(opened);
+    return this.sim.ctx;
   }
 
   /** The disks of the engine and of the state directory. Null makes a disk invisible. */
@@ -213,19 +213,19 @@ export class RestoreWorld {
       },
       inspectVolume,
       volumeSizeBytes: async () => 3 * 1024 * 1024,
-      diskOf: async (where) => {
+      findDisk: async (where) => {
         if (where === 'volumes') return this.disks.volumes;
         const mountPoints = [...this.mounted.keys()].filter((folder) => `${where.folder}/`.startsWith(`${folder}/`));
         const longest = mountPoints.sort((a, b) => b.length - a.length)[0];
         return longest === undefined ? this.disks.folders : (this.mounted.get(longest) ?? null);
       },
-      sweepHelpers: async () => [],
+      removeStaleHelpers: async () => [],
       close: () => {},
     };
   }
 
   /** Returns the text in the volume or folder that a container mounts at `target`. */
-  sees(container: string, target: string): string {
+  readMount(container: string, target: string): string {
     const mount = this.sim.world.container(container).spec.mounts.find((candidate) => candidate.destination === target);
     if (!mount) throw new Error(`${container} mounts nothing at ${target}`);
     if (mount.kind === 'volume') return this.data.get(mount.name) ?? '';
@@ -269,7 +269,7 @@ export class RestoreWorld {
       readonly without?: readonly (keyof Manifest)[];
     },
   ): Promise<string> {
-    const snapshot = await this.bench.reader.read(await this.sim.source.fetch());
+    const snapshot = await this.ctx.reader.read(await this.sim.source.fetch());
     const declared = snapshot.fleet.stacks.get(stack)!;
     const { layout } = declared;
     const files: Manifest['files'][number][] = [];
@@ -403,4 +403,4 @@ const sortedDeep = (value: unknown): unknown =>
         )
       : value;
 
-export { blobOid };
+export { computeBlobOid };

@@ -6,23 +6,23 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { LoadedStack } from '../../src/core/spec/loaded.ts';
-import { holdOf } from '../../src/operations/active-holds.ts';
-import { Archives } from '../../src/operations/archive/archives.ts';
+import { selectActiveHold } from '../../src/operations/active-holds.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
 import { backup } from '../../src/operations/archive/backup.ts';
-import { backupStatusOf, isBackupDue } from '../../src/operations/archive/backup-due.ts';
-import { generationOf, keep, keptData } from '../../src/operations/archive/generations.ts';
+import { getBackupStatus, isBackupDue } from '../../src/operations/archive/backup-due.ts';
+import { getGeneration, listRetainedData, putRetainedData } from '../../src/operations/archive/generations.ts';
 import { planRestore } from '../../src/operations/archive/plan-restore.ts';
 import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { restore, resumeRestore } from '../../src/operations/archive/restore.ts';
 import type { RestorePlan, RestoreRequest } from '../../src/operations/archive/restore-plan.ts';
-import { restoreRecord, unfinishedRestores } from '../../src/operations/archive/restore-record.ts';
-import { GRACE_MS, sweepKept } from '../../src/operations/archive/retained-data.ts';
-import { checkRoom } from '../../src/operations/archive/room.ts';
-import { deployedSubject } from '../../src/operations/hook-subject.ts';
-import { restoreOptions } from '../../src/operations/trust/request-work.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { getRestoreRecord, listUnfinishedRestores } from '../../src/operations/archive/restore-record.ts';
+import { RESTORE_GRACE_MS, removeExpiredData } from '../../src/operations/archive/retained-data.ts';
+import { checkRestoreSpace } from '../../src/operations/archive/room.ts';
+import { loadDeployedSubject } from '../../src/operations/hook-subject.ts';
+import { buildRestoreOptions } from '../../src/operations/trust/request-work.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
-import { crashPoints, faultOf, never, Process, RestoreWorld } from './restore-world.ts';
+import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from './restore-world.ts';
 
 const COMPOSE = `services:
   web:
@@ -80,33 +80,33 @@ async function deployShop(
 }
 
 const planned = async (world: RestoreWorld, request: Partial<RestoreRequest> & { archive: string }) => {
-  const result = await world.sim.run(planRestore(world.bench, { stack: 'shop', ...request }, never));
+  const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', ...request }, never));
   if (result.kind === 'wait') throw new Error(result.why);
   return result.plan;
 };
 const run = (world: RestoreWorld, plan: RestorePlan, id = 'r1') =>
-  world.sim.run(restore(world.bench, plan, { signal: never, backup: world.backup, id }));
+  world.sim.run(restore(world.ctx, plan, { signal: never, backup: world.backup, id }));
 const getImage = (world: RestoreWorld, container: string): string => world.sim.world.container(container).spec.image;
 const hooks = (world: RestoreWorld, stack = 'shop') =>
-  world.sim.house.store.runs({ stack, limit: 1 })[0]?.hooks?.map((hook) => hook.phase);
+  world.sim.deps.store.runs({ stack, limit: 1 })[0]?.hooks?.map((hook) => hook.phase);
 const volumes = (world: RestoreWorld) => [...world.sim.world.engine.volumes.keys()].sort();
 
 function expectRestored(world: RestoreWorld, cache = 'cache'): void {
-  expect(world.sees('shop-web-1', '/data')).toBe('old data');
-  expect(world.sees('shop-web-1', '/conf')).toBe('old conf');
-  expect(world.sees('shop-web-1', '/cache')).toBe(cache);
+  expect(world.readMount('shop-web-1', '/data')).toBe('old data');
+  expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
+  expect(world.readMount('shop-web-1', '/cache')).toBe(cache);
   expect(world.data.get('shop_cache')).toBe('cache');
   expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
   expect(world.data.get('shop_data')).toBe('new data');
 }
 function expectUnchanged(world: RestoreWorld): void {
-  expect(world.sees('shop-web-1', '/data')).toBe('new data');
-  expect(world.sees('shop-web-1', '/conf')).toBe('');
+  expect(world.readMount('shop-web-1', '/data')).toBe('new data');
+  expect(world.readMount('shop-web-1', '/conf')).toBe('');
   expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
   expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
-  expect(generationOf(world.sim.house.store, 'shop')).toBeNull();
+  expect(getGeneration(world.sim.deps.store, 'shop')).toBeNull();
 }
 
 describe('a fleet secret in a restore', () => {
@@ -127,7 +127,7 @@ describe('a fleet secret in a restore', () => {
     return { world, archive };
   }
   const secretsOf = (world: RestoreWorld) => Object.fromEntries(world.secrets);
-  const itemOf = (world: RestoreWorld) => restoreRecord(world.sim.house, 'r1')?.items['secret TOKEN'];
+  const itemOf = (world: RestoreWorld) => getRestoreRecord(world.sim.deps, 'r1')?.items['secret TOKEN'];
 
   it.each<[string, Record<string, string>, Record<string, string>]>([
     ['stays shared if it is unchanged', { 'fleet TOKEN': 'old' }, { 'fleet TOKEN': 'old' }],
@@ -188,18 +188,18 @@ describe('a fleet secret in a restore', () => {
       const counting = await reader();
       counting.world.secrets.clear();
       const counted = await planned(counting.world, { archive: counting.archive });
-      const process = new Process();
+      const process = new CrashingProcess();
       counting.world.restart(process);
       await run(counting.world, counted);
       const { world, archive } = await reader();
       world.secrets.clear();
       const plan = await planned(world, { archive });
-      world.restart(new Process(process.story.indexOf('vault.put') + 1, when));
+      world.restart(new CrashingProcess(process.callLog.indexOf('vault.put') + 1, when));
       await expect(run(world, plan)).rejects.toThrow('the process');
       expect(secretsOf(world)).toEqual(when === 'before' ? {} : { 'fleet TOKEN': 'old' });
       world.secrets.set('fleet TOKEN', 'set by a person');
       world.restart();
-      await world.sim.run(resumeRestore(world.bench, 'r1', { signal: never, backup: world.backup }));
+      await world.sim.run(resumeRestore(world.ctx, 'r1', { signal: never, backup: world.backup }));
       expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'set by a person', 'stack/shop TOKEN': 'old' });
       expect(itemOf(world)).toMatch(/stack\/shop .*own copy/);
     },
@@ -214,8 +214,8 @@ describe('backup settings after a restore', () => {
     const { world, archive } = await deployShop({ spec: { ...spec, backup: { restic: ['data'] } } });
     await run(world, await planned(world, { archive, safety: 'none' }));
     // The stack stays at the archived revision. Only the settings come from the newer commit.
-    const running = world.sim.house.store.applied('shop')?.revision;
-    const backUp = () => world.sim.run(backup(world.bench, 'shop', { signal: never }));
+    const running = world.sim.deps.store.applied('shop')?.revision;
+    const backUp = () => world.sim.run(backup(world.ctx, 'shop', { signal: never }));
     const { archive: archiveId } = await backUp();
     const read = readManifest((await world.archives.manifest(archiveId)).bytes);
     if (read.kind !== 'archive') throw new Error('no archive');
@@ -224,12 +224,12 @@ describe('backup settings after a restore', () => {
     const tip = world.sim.source.push(
       withBackupSettings('backup: { schedule: "0 3 * * *", keep: { last: 1 }, restic: [data] }\n'),
     );
-    expect(world.sim.house.store.applied('shop')?.revision).toBe(running);
+    expect(world.sim.deps.store.applied('shop')?.revision).toBe(running);
     expect((await faultOf(backUp())).code).toBe('REPOSITORY_REFUSED');
-    const snapshot = await world.bench.reader.read(tip);
-    await isBackupDue(world.bench, snapshot, 'shop');
-    expect(backupStatusOf(world.bench, 'shop')?.schedule).toBe('0 3 * * *');
-    const verdicts = await new Archives(world.sim.house).prune(snapshot, 'shop', false);
+    const snapshot = await world.ctx.reader.read(tip);
+    await isBackupDue(world.ctx, snapshot, 'shop');
+    expect(getBackupStatus(world.ctx, 'shop')?.schedule).toBe('0 3 * * *');
+    const verdicts = await new ArchiveCatalog(world.sim.deps).prune(snapshot, 'shop', false);
     expect(verdicts.some(({ why }) => why.join().includes('last'))).toBe(true);
   });
 
@@ -238,7 +238,7 @@ describe('backup settings after a restore', () => {
     const { world, archive } = await deployShop({ spec: { ...spec, backup: { restic: ['data'] } } });
     await run(world, await planned(world, { archive, safety: 'none' }));
     world.sim.source.push({ 'stacks/shop/stack.yaml': null, 'stacks/shop/compose.yaml': null });
-    const fault = await faultOf(world.sim.run(backup(world.bench, 'shop', { signal: never })));
+    const fault = await faultOf(world.sim.run(backup(world.ctx, 'shop', { signal: never })));
     expect(fault.code).toBe('REPOSITORY_REFUSED');
   });
 });
@@ -276,7 +276,7 @@ describe('a restore in place', () => {
     const { world, archive } = await deployShop();
     const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
     Object.assign(world.disks, { volumes: disk('a', 1e9), folders: disk('b', 1e9) });
-    const folder = join(world.sim.house.settings.stateDir, 'stacks', 'shop');
+    const folder = join(world.sim.deps.settings.stateDir, 'stacks', 'shop');
     world.mounted.set(folder, disk('c', 9));
     expect(await faultOf(planned(world, { archive }))).toMatchObject({
       code: 'PAYLOAD_NO_SPACE',
@@ -292,12 +292,12 @@ describe('a restore in place', () => {
     const mib = 1024 * 1024;
     const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
     const directory = '/srv/archives';
-    const archives = { ...world.sim.house.archives!, directory };
+    const archives = { ...world.sim.deps.archives!, directory };
     const sizes: Record<string, number | null> = {};
-    const payloads = Object.assign(Object.create(world.sim.house.payloads!) as Payloads, {
+    const payloads = Object.assign(Object.create(world.sim.deps.payloads!) as Payloads, {
       volumeSizeBytes: async (name: string) => sizes[name] ?? null,
     });
-    const ctx = new Workbench({ ...world.sim.house, archives, payloads });
+    const ctx = new OperationContext({ ...world.sim.deps, archives, payloads });
     const plan = (safety: 'archive' | 'none') =>
       world.sim.run(planRestore(ctx, { stack: 'shop', archive, safety }, never));
     Object.assign(world.disks, { volumes: disk('a', 3 * mib), folders: disk('b', 1e9) });
@@ -323,9 +323,9 @@ describe('a restore in place', () => {
     world.mounted.set(directory, disk('a', 3 * mib));
     // An invalid backup.yaml gives a warning too.
     const { manifest } = await readArchive(archives, archive);
-    const checkSpace = () => world.sim.run(checkRoom(ctx, [{ manifest, target: 'shop', safety: true }], never));
+    const checkSpace = () => world.sim.run(checkRestoreSpace(ctx, [{ manifest, target: 'shop', safety: true }], never));
     await expect(checkSpace()).rejects.toMatchObject({ code: 'PAYLOAD_NO_SPACE' });
-    const snapshot = await ctx.reader.read(world.sim.house.store.applied('shop')!.revision);
+    const snapshot = await ctx.reader.read(world.sim.deps.store.applied('shop')!.revision);
     const app = { name: 'shop', directory: 'apps/shop', texts: { 'backup.yaml': 'kind: [' } };
     const invalid = { ...snapshot.fleet.stacks.get('shop')!, layout: { kind: 'app', app } } as unknown as LoadedStack;
     ctx.reader.read = async () => ({ ...snapshot, fleet: { ...snapshot.fleet, stacks: new Map([['shop', invalid]]) } });
@@ -334,7 +334,7 @@ describe('a restore in place', () => {
 
   it('checks the store disk only if the store is local and the engine disk is not visible', async () => {
     const { world, archive } = await deployShop();
-    const archives = { ...world.sim.house.archives!, store: world.archives };
+    const archives = { ...world.sim.deps.archives!, store: world.archives };
     const full = new Proxy(world.archives, {
       get: (target, name) => {
         if (name === 'freeBytes') return async () => 5;
@@ -344,7 +344,7 @@ describe('a restore in place', () => {
     });
     const plannedOn = (isRemote: boolean) =>
       planRestore(
-        new Workbench({ ...world.sim.house, archives: { ...archives, store: full, isRemote } }),
+        new OperationContext({ ...world.sim.deps, archives: { ...archives, store: full, isRemote } }),
         { stack: 'shop', archive },
         never,
       );
@@ -357,11 +357,11 @@ describe('a restore in place', () => {
   it('is planned without side effects, and the plan describes the changes', async () => {
     const { world, archive } = await deployShop();
     world.sim.world.clearCalls();
-    const process = new Process();
+    const process = new CrashingProcess();
     world.restart(process);
     const plan = await planned(world, { archive });
     expect(world.sim.world.mutatingCalls()).toEqual([]);
-    expect(process.story.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
+    expect(process.callLog.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
     const description = plan.lines.join('\n');
     expect(description).toMatch(/boots once: its data is files/);
@@ -382,23 +382,23 @@ describe('a restore in place', () => {
     await run(world, plan);
     expectRestored(world);
     expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
-    expect(world.sim.house.store.runs({ stack: 'shop', limit: 1 })[0]?.operation).toBe('restore');
+    expect(world.sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.operation).toBe('restore');
     expect(world.safety).toEqual(['shop']);
-    expect(keptData(world.sim.house.store).map((retained) => retained.name)).toEqual(
+    expect(listRetainedData(world.sim.deps.store).map((retained) => retained.name)).toEqual(
       ['shop_data', join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf')].sort(),
     );
-    expect(restoreRecord(world.sim.house, 'r1')).toMatchObject({ phase: 'done', vaultBefore: null });
+    expect(getRestoreRecord(world.sim.deps, 'r1')).toMatchObject({ phase: 'done', vaultBefore: null });
     // The hold lasts until the stack's declaration changes.
-    const holds = world.sim.house.store.holds('shop');
+    const holds = world.sim.deps.store.holds('shop');
     const declared = async () =>
-      (await world.bench.reader.read(await world.sim.source.fetch())).fleet.stacks.get('shop')!;
-    expect(holdOf(await declared(), holds, world.sim.clock.nowMs())?.kind).toBe('held');
+      (await world.ctx.reader.read(await world.sim.source.fetch())).fleet.stacks.get('shop')!;
+    expect(selectActiveHold(await declared(), holds, world.sim.clock.nowMs())?.kind).toBe('held');
     world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:2') });
-    expect(holdOf(await declared(), holds, world.sim.clock.nowMs())).toBeNull();
+    expect(selectActiveHold(await declared(), holds, world.sim.clock.nowMs())).toBeNull();
     // The new declaration is then deployed on the restored data.
     const after = await world.sim.apply();
     expect([...after!.failures.values()].map(String)).toEqual([]);
-    expect(world.sees('shop-web-1', '/data')).toBe('old data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('old data');
     expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:2');
     expect(await world.sim.apply()).toBeNull();
   });
@@ -407,8 +407,8 @@ describe('a restore in place', () => {
     const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive }));
     world.restart();
-    const applied = world.sim.house.store.applied('shop')!;
-    const subject = await world.sim.run(deployedSubject(world.bench, applied, never));
+    const applied = world.sim.deps.store.applied('shop')!;
+    const subject = await world.sim.run(loadDeployedSubject(world.ctx, applied, never));
     expect(subject.resolved.desired.digest).toBe(applied.desired.digest);
     expect(subject.resolved.desired.volumes.map((volume) => volume.name)).toEqual(['shop_cache', 'shop_data_g1']);
   });
@@ -419,20 +419,20 @@ describe('a restore in place', () => {
     await run(world, await planned(world, { archive, then: 'follow-git', safety: 'none' }));
     expectRestored(world);
     expect(world.safety).toEqual([]);
-    expect(world.sim.house.store.holds('shop')).toEqual([]);
+    expect(world.sim.deps.store.holds('shop')).toEqual([]);
     world.data.set('shop_data_g1', 'written since');
     const again = await planned(world, { archive });
     expect(again.lines.join('\n')).not.toMatch(/git differs: .*(?:generation|tree)/);
     await run(world, again, 'r2');
-    expect(world.sees('shop-web-1', '/data')).toBe('old data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('old data');
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1', 'shop_data_g2']);
-    const pins = () => [...world.sim.house.store.values('archive-pin/').values()];
+    const pins = () => [...world.sim.deps.store.values('archive-pin/').values()];
     expect(pins()).toContain('safety archive of the restore r2');
     // After the grace period, only the volumes in use remain.
     await world.sim.clock.advance(8 * 24 * 60 * 60_000);
-    await world.sim.run(sweepKept(world.bench, never));
+    await world.sim.run(removeExpiredData(world.ctx, never));
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data_g2']);
-    expect(keptData(world.sim.house.store)).toEqual([]);
+    expect(listRetainedData(world.sim.deps.store)).toEqual([]);
     expect(pins()).toEqual(['the stack shop is restored from it']);
   });
 
@@ -444,17 +444,17 @@ describe('a restore in place', () => {
     await world.sim.apply();
     const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
     await run(world, await planned(world, { archive }));
-    expect(world.sees('shop-web-1', '/conf')).toBe('old conf');
+    expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
     const live = join(world.sim.dir, 'stacks/shop/tree/.generation-1/stacks/shop/conf');
     expect(existsSync(live)).toBe(true);
     await run(world, await planned(world, { archive, safety: 'none' }), 'r2');
-    expect(world.sees('shop-web-1', '/conf')).toBe('old conf');
-    expect(Object.values(generationOf(world.sim.house.store, 'shop')!.folders)).toEqual([
+    expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
+    expect(Object.values(getGeneration(world.sim.deps.store, 'shop')!.folders)).toEqual([
       '.generation-2/stacks/shop/conf',
     ]);
     // The replaced folder is retained like a volume.
     expect(existsSync(live)).toBe(true);
-    expect(keptData(world.sim.house.store).map((retained) => retained.name)).toContain(live);
+    expect(listRetainedData(world.sim.deps.store).map((retained) => retained.name)).toContain(live);
   });
 
   it('spares an unlisted generation folder, and an old folder with a live mount inside', async () => {
@@ -470,8 +470,8 @@ describe('a restore in place', () => {
     for (const folder of folders) mkdirSync(folder, { recursive: true });
     const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
     await run(world, await planned(world, { archive }));
-    await world.sim.clock.advance(GRACE_MS + 1);
-    await sweepKept(world.bench, never);
+    await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+    await removeExpiredData(world.ctx, never);
     expect(folders.filter((folder) => existsSync(folder))).toEqual(folders);
   });
 
@@ -479,18 +479,18 @@ describe('a restore in place', () => {
     const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     const backup = async (stack: string, purpose: 'safety') => {
-      const again = resumeRestore(world.bench, 'r1', { signal: never, backup: world.backup });
+      const again = resumeRestore(world.ctx, 'r1', { signal: never, backup: world.backup });
       expect((await faultOf(again)).code).toBe('LOCK_HELD');
       expect(purpose).toBe('safety');
       return world.backup(stack);
     };
-    await world.sim.run(restore(world.bench, plan, { signal: never, backup, id: 'r1' }));
+    await world.sim.run(restore(world.ctx, plan, { signal: never, backup, id: 'r1' }));
     expectRestored(world);
   });
 
   it('has its record deleted after 90 days, unless it is unfinished or has retained data', async () => {
     const { world } = await deployShop();
-    const { store } = world.sim.house;
+    const { store } = world.sim.deps;
     const nowMs = world.sim.clock.nowMs();
     for (const [id, endedAtMs] of [
       ['old', nowMs],
@@ -498,7 +498,7 @@ describe('a restore in place', () => {
       ['needed', nowMs],
     ] as const)
       store.putValue(`restore/${id}`, { id, endedAtMs, startedAtMs: 1, plan: { target: 'shop' } });
-    keep(store, {
+    putRetainedData(store, {
       kind: 'volume',
       name: 'v',
       stack: 'shop',
@@ -506,29 +506,29 @@ describe('a restore in place', () => {
       sinceMs: 1,
       untilMs: Number.MAX_SAFE_INTEGER,
     });
-    await world.sim.run(sweepKept(world.bench, never));
+    await world.sim.run(removeExpiredData(world.ctx, never));
     expect([...store.values('restore/').keys()]).toEqual(['restore/needed', 'restore/old', 'restore/open']);
     await world.sim.clock.advance(91 * 86_400_000);
-    await world.sim.run(sweepKept(world.bench, never));
+    await world.sim.run(removeExpiredData(world.ctx, never));
     expect([...store.values('restore/').keys()]).toEqual(['restore/needed', 'restore/open']);
   });
 
   it('never removes live data, even if it is listed as expired', async () => {
     const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive }));
-    const { store } = world.sim.house;
+    const { store } = world.sim.deps;
     const listed = { stack: 'shop', restore: 'r0', sinceMs: 0, untilMs: 1 } as const;
-    for (const name of ['shop_data_g1', 'shop_cache']) keep(store, { kind: 'volume', name, ...listed });
+    for (const name of ['shop_data_g1', 'shop_cache']) putRetainedData(store, { kind: 'volume', name, ...listed });
     const folder = join(world.sim.dir, 'stacks/shop/tree/.generation-1/stacks/shop/conf');
-    keep(store, { kind: 'folder', name: folder, ...listed });
+    putRetainedData(store, { kind: 'folder', name: folder, ...listed });
     for (const container of world.sim.world.containersOf('shop')) world.sim.world.remove(container.name);
-    expect(await world.sim.run(sweepKept(world.bench, never))).toEqual([]);
+    expect(await world.sim.run(removeExpiredData(world.ctx, never))).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1']);
     expect(existsSync(folder)).toBe(true);
     // Without applied state, any of the copies could be the live one.
     store.deleteApplied('shop');
     await world.sim.clock.advance(8 * 24 * 60 * 60_000);
-    expect(await world.sim.run(sweepKept(world.bench, never))).toEqual([]);
+    expect(await world.sim.run(removeExpiredData(world.ctx, never))).toEqual([]);
   });
 
   it('rolls back data, files and secrets if the deploy fails', async () => {
@@ -537,12 +537,15 @@ describe('a restore in place', () => {
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     expect((await faultOf(run(world, plan))).message).toBe('no');
     expectUnchanged(world);
-    expect(restoreRecord(world.sim.house, 'r1')).toMatchObject({ phase: 'failed', fault: { code: 'COMPOSE_FAILED' } });
-    expect(restoreRecord(world.sim.house, 'r1')?.items).toMatchObject({
+    expect(getRestoreRecord(world.sim.deps, 'r1')).toMatchObject({
+      phase: 'failed',
+      fault: { code: 'COMPOSE_FAILED' },
+    });
+    expect(getRestoreRecord(world.sim.deps, 'r1')?.items).toMatchObject({
       shop: expect.stringContaining('rolled back'),
       'volume shop_data_g1': expect.stringContaining('removed'),
     });
-    expect(world.sim.house.store.holds('shop')).toEqual([]);
+    expect(world.sim.deps.store.holds('shop')).toEqual([]);
     expect(await world.sim.apply()).toBeNull();
   });
 
@@ -554,7 +557,7 @@ describe('a restore in place', () => {
       abort.abort();
       return 'a'.repeat(64);
     };
-    const work = restore(world.bench, plan, { signal: abort.signal, backup, id: 'r1' });
+    const work = restore(world.ctx, plan, { signal: abort.signal, backup, id: 'r1' });
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
     expectUnchanged(world);
   });
@@ -577,28 +580,28 @@ describe('a restore to another name', () => {
     await faultOf(run(world, plan));
     expect(world.sim.world.containersOf('shop2')).toEqual([]);
     expect(world.secrets.has('stack/shop2 PASSWORD')).toBe(false);
-    expect(world.sim.house.store.applied('shop2')).toBeNull();
+    expect(world.sim.deps.store.applied('shop2')).toBeNull();
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
     await run(world, await planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }), 'r2');
-    expect(world.sees('shop2-web-1', '/data')).toBe('old data');
-    expect(world.sees('shop2-web-1', '/conf')).toBe('old conf');
+    expect(world.readMount('shop2-web-1', '/data')).toBe('old data');
+    expect(world.readMount('shop2-web-1', '/conf')).toBe('old conf');
     expect(world.sim.world.container('shop2-web-1').spec.ports.map((port) => port.published)).toEqual([8081]);
     expect(world.secrets.get('stack/shop2 PASSWORD')).toBe('old secret');
     expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
-    expect(world.sees('shop-web-1', '/data')).toBe('new data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('new data');
     expect(hooks(world, 'shop2')).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
     // Git never declared the copy, so it must not be pruned.
-    expect(world.sim.house.store.applied('shop2')?.prune).toBe(false);
+    expect(world.sim.deps.store.applied('shop2')?.prune).toBe(false);
   });
 
   it('keeps its requested ports when it is backed up and restored again', async () => {
     const { world, archive: first } = await deployShop();
     await run(world, await planned(world, { archive: first, target: 'shop2', ports: { web: ['127.0.0.1:8081:80'] } }));
-    const { archive } = await world.sim.run(backup(world.bench, 'shop2', { signal: never }));
+    const { archive } = await world.sim.run(backup(world.ctx, 'shop2', { signal: never }));
     const portsOf = (stack: string) => world.sim.world.container(`${stack}-web-1`).spec.ports;
     await run(world, await planned(world, { archive, stack: 'shop2' }), 'r2');
     expect(portsOf('shop2')).toMatchObject([{ hostIp: '127.0.0.1', published: 8081, target: 80 }]);
-    expect(restoreRecord(world.sim.house, 'r2')?.items['beside its archive']).toMatch(/none differs/);
+    expect(getRestoreRecord(world.sim.deps, 'r2')?.items['beside its archive']).toMatch(/none differs/);
     await run(
       world,
       await planned(world, { archive, stack: 'shop2', target: 'shop3', ports: { web: ['8082'] } }),
@@ -620,7 +623,7 @@ describe('a restore to another name', () => {
 
   it('rejects a port conflict during planning', async () => {
     const { world, archive } = await deployShop();
-    world.sim.world.addForeign('other', { publishedPort: 8081 });
+    world.sim.world.addExternalContainer('other', { publishedPort: 8081 });
     const fault = await faultOf(planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }));
     expect(fault.code).toBe('PORT_TAKEN');
   });
@@ -628,19 +631,19 @@ describe('a restore to another name', () => {
 
 it('restores a stopped stack with a missing volume and folder, after archiving the remaining data', async () => {
   const { world, archive } = await deployShop();
-  const { store } = world.sim.house;
+  const { store } = world.sim.deps;
   store.putHold('shop', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
   for (const { id } of world.sim.world.containersOf('shop')) world.sim.world.remove(id);
   world.sim.world.engine.removeVolume('shop_data');
   const notes: string[] = [];
-  const options = restoreOptions(world.bench, { signal: never, note: (line) => void notes.push(line) }, 'test');
-  await world.sim.run(restore(world.bench, await planned(world, { archive }), options));
+  const options = buildRestoreOptions(world.ctx, { signal: never, note: (line) => void notes.push(line) }, 'test');
+  await world.sim.run(restore(world.ctx, await planned(world, { archive }), options));
   expect(notes.filter((line) => /^(not backed up|reading)/.test(line))).toEqual([
     expect.stringMatching(/volume shop_data does not exist/),
     expect.stringMatching(/folder stacks\/shop\/conf does not exist/),
     'reading volume cache',
   ]);
-  expect([world.sees('shop-web-1', '/data'), store.holds('shop').map(({ kind }) => kind)]).toEqual([
+  expect([world.readMount('shop-web-1', '/data'), store.holds('shop').map(({ kind }) => kind)]).toEqual([
     'old data',
     ['held'],
   ]);
@@ -657,7 +660,7 @@ describe('a restored stack whose state was lost', () => {
   function loseState(world: RestoreWorld): void {
     for (const ending of ['', '-wal', '-shm']) rmSync(join(world.sim.dir, `windlass.db${ending}`), { force: true });
     world.restart();
-    expect(world.sim.house.store.applied('shop')).toBeNull();
+    expect(world.sim.deps.store.applied('shop')).toBeNull();
   }
 
   it('keeps its volumes and folders through the next deploy', async () => {
@@ -666,7 +669,7 @@ describe('a restored stack whose state was lost', () => {
     world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE });
     await world.sim.apply();
     expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
-    expect([world.sees('shop-web-1', '/data'), world.sees('shop-web-1', '/conf')]).toEqual([
+    expect([world.readMount('shop-web-1', '/data'), world.readMount('shop-web-1', '/conf')]).toEqual([
       'written since',
       'old conf',
     ]);
@@ -680,7 +683,7 @@ describe('a restored stack whose state was lost', () => {
     world.sim.world.remove('shop-web-1');
     loseState(world);
     await world.sim.apply();
-    expect(world.sees('shop-web-1', '/data')).toBe('newest');
+    expect(world.readMount('shop-web-1', '/data')).toBe('newest');
   });
 
   it('is not overwritten by the next restore', async () => {
@@ -710,7 +713,7 @@ describe('a restored stack whose state was lost', () => {
       if (older.startsWith('volume')) world.sim.world.remove('shop-web-1');
       loseState(world);
       world.secrets.clear();
-      expect(await world.sim.survey()).toMatchObject([
+      expect(await world.sim.evaluate()).toMatchObject([
         { kind: 'refused', fault: { code: 'VAULT_SECRET_LOST', message: expect.stringContaining(older) } },
       ]);
       world.secrets.set('stack/shop PASSWORD', 'old secret');
@@ -748,7 +751,7 @@ volumes: { data: {} }
 
 describe('a restore of an app', () => {
   const resolvedOf = async (world: RestoreWorld, name: string) => {
-    const subject = await world.sim.run(deployedSubject(world.bench, world.sim.house.store.applied(name)!, never));
+    const subject = await world.sim.run(loadDeployedSubject(world.ctx, world.sim.deps.store.applied(name)!, never));
     const { text } = await subject.resolved.model(never);
     return JSON.parse(text).services.site.environment as Record<string, string>;
   };
@@ -772,7 +775,7 @@ describe('a restore of an app', () => {
     await run(world, await planned(world, { stack: 'site', archive }));
     const password = world.secrets.get('stack/pg password');
     expect(await resolvedOf(world, 'site')).toEqual({ HOST: 'pg', PASSWORD: password, TITLE: 'plain', KEY: key });
-    expect(world.sees('site-site-1', '/data')).toBe('old data');
+    expect(world.readMount('site-site-1', '/data')).toBe('old data');
     expect([...world.secrets.keys()].sort()).toEqual(['stack/pg password', 'stack/pg2 password', 'stack/site key']);
 
     const request = { stack: 'site', target: 'site2', archive, integrate: { db: 'pg2' }, vars: { title: 'mine' } };
@@ -786,7 +789,7 @@ describe('a restore of an app', () => {
     expect(world.secrets.get('stack/site2 key')).toBe(key);
 
     world.sim.source.push({ 'stacks/pg.yaml': null, 'stacks/site.yaml': null });
-    world.sim.house.store.deleteApplied('pg');
+    world.sim.deps.store.deleteApplied('pg');
     const fault = await faultOf(planned(world, { stack: 'site', target: 'site3', archive }));
     expect(fault).toMatchObject({ code: 'NOT_FOUND', data: { provider: 'pg' } });
     const skipped = planned(world, { stack: 'site', target: 'site3', archive, skipIntegration: ['db'] });
@@ -817,7 +820,7 @@ describe('an unusable or incomplete archive', () => {
     expect(plan.lines.join('\n')).toMatch(/`files`.*current declaration of stack shop/);
     expect(plan.boot.kind).toBe('double');
     await run(world, plan);
-    expect(world.sees('shop-web-1', '/data')).toBe('older data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('older data');
   });
 });
 
@@ -831,8 +834,8 @@ describe('an archive with unlisted or unmounted payloads', () => {
     const plan = await planned(world, { archive });
     expect(plan.lines).toContainEqual(expect.stringMatching(/`volumes`.*`local`/));
     await run(world, plan);
-    expect(world.sees('shop-web-1', '/data')).toBe('older data');
-    expect(world.sees('shop-web-1', '/cache')).toBe('older cache');
+    expect(world.readMount('shop-web-1', '/data')).toBe('older data');
+    expect(world.readMount('shop-web-1', '/cache')).toBe('older cache');
   });
 
   it('is rejected without a `volumes` field if a first boot could mount a live volume', async () => {
@@ -875,7 +878,7 @@ describe('a restore with two boots', () => {
     expect(ups[0]).toContain('shop-boot1');
     expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_cache_g1', 'shop_data', 'shop_data_g1']);
-    expect(world.sim.house.store.applied('shop-boot1')).toBeNull();
+    expect(world.sim.deps.store.applied('shop-boot1')).toBeNull();
     expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
   });
 
@@ -900,40 +903,38 @@ describe('a crash', async () => {
   ] as const) {
     it(`at any point of a restore with ${name} ends with entirely old or entirely new data`, async () => {
       const counting = await deployShop(change, QUIET_STACK);
-      const process = new Process();
+      const process = new CrashingProcess();
       const plan = await planned(counting.world, { archive: counting.archive });
       counting.world.restart(process);
       await run(counting.world, plan);
-      const all = crashPoints(process.story);
+      const all = crashPoints(process.callLog);
       expect(all.length).toBeGreaterThanOrEqual(POINTS);
       // Spread the points evenly, and alternate between crashing before and after the call.
       const points = Array.from({ length: POINTS }, (_, index) => all[Math.floor((index * all.length) / POINTS)]!);
       for (const [index, call] of points.entries()) {
         const { world, archive } = await deployShop(change, QUIET_STACK);
         const again = await planned(world, { archive });
-        const crashing = new Process(call, index % 2 === 0 ? 'before' : 'after');
+        const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
         world.restart(crashing);
         await run(world, again).then(
           () => {},
           () => {},
         );
         world.restart();
-        for (const { id } of unfinishedRestores(world.sim.house))
-          await world.sim
-            .run(resumeRestore(world.bench, id, { signal: never, backup: world.backup }))
-            .catch((error) => {
-              throw new Error(`at ${call} (${crashing.story.at(-1)}): ${error}`, { cause: error });
-            });
-        const record = restoreRecord(world.sim.house, 'r1');
+        for (const { id } of listUnfinishedRestores(world.sim.deps))
+          await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch((error) => {
+            throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
+          });
+        const record = getRestoreRecord(world.sim.deps, 'r1');
         try {
           if (record) {
             expect(record.phase).toBe('done');
             expectRestored(world, 'boot' in change ? '' : 'cache');
           } else expectUnchanged(world);
           expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
-          expect(world.sim.house.store.attempt('shop')).toBeNull();
+          expect(world.sim.deps.store.attempt('shop')).toBeNull();
         } catch (error) {
-          throw new Error(`at ${call} of ${process.calls} (${crashing.story.at(-1)})`, { cause: error });
+          throw new Error(`at ${call} of ${process.calls} (${crashing.callLog.at(-1)})`, { cause: error });
         }
         worlds.splice(worlds.indexOf(world), 1);
         world.dispose();
@@ -942,7 +943,7 @@ describe('a crash', async () => {
   }
 
   it('during a rollback never mixes old and new data', async () => {
-    const failing = async (crashing: Process) => {
+    const failing = async (crashing: CrashingProcess) => {
       const { world, archive } = await deployShop({}, QUIET_STACK);
       const plan = await planned(world, { archive });
       world.restart(crashing);
@@ -950,18 +951,18 @@ describe('a crash', async () => {
       await run(world, plan).catch(() => {});
       return world;
     };
-    const counting = new Process();
+    const counting = new CrashingProcess();
     await failing(counting);
-    const from = counting.story.indexOf('runtime.up') + 1;
+    const from = counting.callLog.indexOf('runtime.up') + 1;
     expect(from).toBeGreaterThan(20);
-    const points = crashPoints(counting.story).filter((call) => call >= from);
+    const points = crashPoints(counting.callLog).filter((call) => call >= from);
     for (const [index, call] of points.entries()) {
-      const crashing = new Process(call, index % 2 === 0 ? 'before' : 'after');
+      const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
       const world = await failing(crashing);
       world.restart();
-      for (const { id } of unfinishedRestores(world.sim.house))
-        await world.sim.run(resumeRestore(world.bench, id, { signal: never, backup: world.backup })).catch(() => {});
-      const record = restoreRecord(world.sim.house, 'r1');
+      for (const { id } of listUnfinishedRestores(world.sim.deps))
+        await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch(() => {});
+      const record = getRestoreRecord(world.sim.deps, 'r1');
       try {
         // If the crash came before the failure was recorded, the resumed restore continues.
         if (record?.phase === 'done') expectRestored(world);
@@ -970,7 +971,7 @@ describe('a crash', async () => {
           expectUnchanged(world);
         }
       } catch (error) {
-        throw new Error(`at ${call} (${crashing.story.at(-1)})`, { cause: error });
+        throw new Error(`at ${call} (${crashing.callLog.at(-1)})`, { cause: error });
       }
       worlds.splice(worlds.indexOf(world), 1);
       world.dispose();

@@ -2,13 +2,13 @@
 import { afterEach, expect, it } from 'vitest';
 import { Controller, FLEET } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { accept, hasGoneOn } from '../../src/operations/lineage.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { acceptRevision, descendsFrom } from '../../src/operations/lineage.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const web = (image: string) => ({
   'stacks/shop/compose.yaml': `services:\n  web:\n    image: windlass-test/${image}\n`,
 });
-const open: { sim: SimHouse; controller: Controller }[] = [];
+const open: { sim: SimEnvironment; controller: Controller }[] = [];
 afterEach(async () => {
   for (const { sim, controller } of open.splice(0)) {
     await sim.run(controller.stop());
@@ -17,11 +17,11 @@ afterEach(async () => {
 });
 
 /** Rewrites the branch, calls `fix`, and returns the fleet's last event. */
-async function readEventAfter(fix: (sim: SimHouse, rejected: string, first: string) => unknown): Promise<string> {
-  const sim = new SimHouse();
-  const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+async function readEventAfter(fix: (sim: SimEnvironment, rejected: string, first: string) => unknown): Promise<string> {
+  const sim = new SimEnvironment();
+  const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
   open.push({ sim, controller });
-  const reason = (): string | undefined => sim.house.store.conditions(FLEET)[0]?.reason;
+  const reason = (): string | undefined => sim.deps.store.conditions(FLEET)[0]?.reason;
   const until = async (wanted: string): Promise<void> => {
     for (let tries = 0; tries < 100 && reason() !== wanted; tries++) await sim.run(sim.clock.sleep(500));
     expect(reason()).toBe(wanted);
@@ -33,27 +33,27 @@ async function readEventAfter(fix: (sim: SimHouse, rejected: string, first: stri
   await until('HistoryRewritten');
   await fix(sim, rejected, first);
   await until('Succeeded');
-  const last = sim.house.store.events({ stack: FLEET, limit: 1 })[0];
+  const last = sim.deps.store.events({ stack: FLEET, limit: 1 })[0];
   return `${last?.reason}: ${last?.message}`;
 }
 
 it('reports that the operator accepted the rewritten history', async () => {
-  expect(await readEventAfter((sim, rejected) => sim.run(accept(sim.house, rejected, { rewritten: true })))).toMatch(
-    /^SourceRecovered: .*rewritten history/,
-  );
+  expect(
+    await readEventAfter((sim, rejected) => sim.run(acceptRevision(sim.deps, rejected, { rewritten: true }))),
+  ).toMatch(/^SourceRecovered: .*rewritten history/);
 });
 
 it('reports the acceptance of a second rewritten tip', async () => {
   const event = await readEventAfter(async (sim) => {
     const second = sim.source.push(web('busybox:3'), []);
     await sim.run(open[0]!.controller.refresh('push'));
-    await sim.run(accept(sim.house, second, { rewritten: true }));
+    await sim.run(acceptRevision(sim.deps, second, { rewritten: true }));
   });
   expect(event).toMatch(/^SourceRecovered: .*rewritten history/);
 });
 
 it('does not mistake an unreadable object for a rewritten history', async () => {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   try {
     const accepted = sim.source.push(web('busybox:1'));
     const tip = sim.source.push(web('busybox:2'));
@@ -61,11 +61,11 @@ it('does not mistake an unreadable object for a rewritten history', async () => 
       sim.source.descends = () => Promise.reject(new Fault('GIT_OBJECT_MISSING', 'no answer', { data }));
     };
     unreadable({ oid: tip });
-    await expect(hasGoneOn(sim.house, tip, accepted)).rejects.toThrow('no answer');
+    await expect(descendsFrom(sim.deps, tip, accepted)).rejects.toThrow('no answer');
     unreadable({ damaged: accepted });
-    await expect(hasGoneOn(sim.house, tip, accepted)).rejects.toThrow('no answer');
+    await expect(descendsFrom(sim.deps, tip, accepted)).rejects.toThrow('no answer');
     unreadable({ oid: accepted });
-    expect(await hasGoneOn(sim.house, tip, accepted)).toBe(false);
+    expect(await descendsFrom(sim.deps, tip, accepted)).toBe(false);
   } finally {
     sim.dispose();
   }

@@ -3,24 +3,24 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { envSecrets } from '../../src/adapters/secrets/env.ts';
-import { fileSecrets } from '../../src/adapters/secrets/file.ts';
-import { sopsSecrets } from '../../src/adapters/secrets/sops.ts';
-import { recipientOf } from '../../src/adapters/vault/age.ts';
+import { createEnvSecretProvider } from '../../src/adapters/secrets/env.ts';
+import { createFileSecretProvider } from '../../src/adapters/secrets/file.ts';
+import { createSopsSecretProvider } from '../../src/adapters/secrets/sops.ts';
+import { deriveAgeRecipient } from '../../src/adapters/vault/age.ts';
 import { type EmbeddedVault, openVault } from '../../src/adapters/vault/embedded.ts';
-import { identityFile } from '../../src/adapters/vault/identity.ts';
+import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import type { Vault } from '../../src/ports/vault.ts';
-import { bundledApps } from '../../src/wire.ts';
+import { readBundledApps } from '../../src/wire.ts';
 import { sealSops } from '../adapters/secrets/seal-sops.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const FLEET = resolve(import.meta.dirname, '../../fixtures/app-fleet');
 
-const fixtures: { sim: SimHouse; vault: EmbeddedVault }[] = [];
+const fixtures: { sim: SimEnvironment; vault: EmbeddedVault }[] = [];
 afterEach(() => {
   for (const { sim, vault } of fixtures.splice(0)) {
     vault.close();
@@ -29,7 +29,7 @@ afterEach(() => {
 });
 
 interface Fixture {
-  readonly sim: SimHouse;
+  readonly sim: SimEnvironment;
   readonly vault: EmbeddedVault;
   /** The models that were passed to `compose up`. */
   readonly models: readonly string[];
@@ -41,24 +41,29 @@ function setUp(
   files: Readonly<Record<string, string>> | null = null,
   wrapVault: (vault: Vault) => Vault = (vault) => vault,
 ): Fixture {
-  const sim = new SimHouse();
+  const sim = new SimEnvironment();
   const added: string[] = [];
   const redactor = { add: (value: string) => void added.push(value) };
-  const identity = identityFile({ directory: sim.dir, redactor });
+  const identity = openAgeIdentity({ directory: sim.dir, redactor });
   const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
   fixtures.push({ sim, vault });
-  const { house } = sim;
+  const { deps: house } = sim;
   for (const image of ['redis:7', 'postgres:15']) sim.world.addImage(`windlass-test/${image}`);
   const models: string[] = [];
   const runtime = {
-    ...house.runtime,
-    up: (input: Parameters<typeof house.runtime.up>[0]) => {
+    ...house.engine,
+    up: (input: Parameters<typeof house.engine.up>[0]) => {
       models.push(input.model.text);
-      return house.runtime.up(input);
+      return house.engine.up(input);
     },
   };
-  sim.house = { ...house, runtime, vault: wrapVault(vault), settings: { ...house.settings, bundled: bundledApps() } };
-  sim.bench = new Workbench(sim.house);
+  sim.deps = {
+    ...house,
+    engine: runtime,
+    vault: wrapVault(vault),
+    settings: { ...house.settings, bundled: readBundledApps() },
+  };
+  sim.ctx = new OperationContext(sim.deps);
   sim.source.push(files ?? readFolder(FLEET));
   return {
     sim,
@@ -77,7 +82,7 @@ function readFolder(folder: string): Record<string, string> {
   return Object.fromEntries(paths.map((path) => [path, readFileSync(join(folder, path), 'utf8')]));
 }
 
-const containers = (sim: SimHouse): Record<string, string> =>
+const containers = (sim: SimEnvironment): Record<string, string> =>
   Object.fromEntries([...sim.world.engine.containers.values()].map((container) => [container.spec.name, container.id]));
 
 const MINTING = `apiVersion: windlass/v1
@@ -100,7 +105,7 @@ describe('a read-only command', () => {
       expect(vaultFiles()).toEqual([]);
       expect(await vault.list()).toEqual([]);
       expect(vaultFiles()).toEqual([]);
-      expect(sim.house.store.resolved('pg')).toBeNull();
+      expect(sim.deps.store.resolved('pg')).toBeNull();
       expect(sim.world.mutatingCalls()).toEqual([]);
     },
   );
@@ -133,7 +138,7 @@ configs:
 
   it('lets validate and render work without a vault', async () => {
     const { sim, run, vaultFiles } = setUp(ELSEWHERE);
-    sim.house = { ...sim.house, vault: null };
+    sim.deps = { ...sim.deps, vault: null };
     expect((await run('validate')).code).toBe(0);
     const { code, out } = await run('render shop');
     expect([code, out]).toEqual([0, expect.stringMatching(/PASSWORD: \(secret\)/)]);
@@ -143,16 +148,16 @@ configs:
 
   it('caches nothing that a later deploy would use', async () => {
     const { sim, vault, models } = setUp(SHOP);
-    const snapshot = await sim.bench.reader.read(await sim.source.fetch());
+    const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
     const [stack] = snapshot.fleet.stacks.values();
     if (!stack) throw new Error('no stack');
-    const closed = await sim.bench.resolver.resolve(stack, snapshot, undefined, { closed: true });
+    const closed = await sim.ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
     expect(closed.unminted).toHaveLength(1);
     await expect(closed.model()).rejects.toMatchObject({ code: 'VAULT_SECRET_MISSING' });
     await vault.put('PASSWORD', 'stack/shop', 'set before the deploy');
     await sim.apply();
     expect(models.at(-1)).toContain('set before the deploy');
-    const again = await sim.bench.resolver.resolve(stack, snapshot, undefined, { closed: true });
+    const again = await sim.ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
     expect(again.unminted).toEqual([]);
   });
 });
@@ -221,9 +226,9 @@ describe('a value that changes', () => {
   it('is noticed by a process that cached the old value', async () => {
     const { sim, run, vault } = setUp(SHOP);
     await run('apply --yes');
-    const before = (await sim.survey())[0];
+    const before = (await sim.evaluate())[0];
     await vault.put('PASSWORD', 'stack/shop', 'chosen by a person');
-    const after = (await sim.survey())[0];
+    const after = (await sim.evaluate())[0];
     if (before?.kind !== 'judged' || after?.kind !== 'judged') throw new Error('not judged');
     expect(after.resolved.desired.digest).not.toBe(before.resolved.desired.digest);
     expect((await after.resolved.model()).text).toContain('chosen by a person');
@@ -278,7 +283,7 @@ ${definition}
     for (const value of ['first value', 'second value']) {
       expect(labels).not.toContain(value);
       expect(digests).not.toContain(createHash('sha256').update(value).digest('hex'));
-      expect(JSON.stringify(sim.house.store.resolved('shop'))).not.toContain(value);
+      expect(JSON.stringify(sim.deps.store.resolved('shop'))).not.toContain(value);
     }
     expect((await run('plan --detailed-exitcode')).code).toBe(0);
   });
@@ -361,14 +366,14 @@ describe('secrets from env, file and SOPS references', () => {
     const fixture = setUp(files);
     const { sim } = fixture;
     const redactor = { add: () => {} };
-    const identity = identityFile({ directory: sim.dir, redactor });
+    const identity = openAgeIdentity({ directory: sim.dir, redactor });
     mkdirSync(join(sim.dir, 'secrets'));
-    sim.house = {
-      ...sim.house,
+    sim.deps = {
+      ...sim.deps,
       providers: {
-        env: envSecrets({ env, allowed: [], redactor }),
-        file: fileSecrets({ directory: join(sim.dir, 'secrets'), redactor }),
-        sops: sopsSecrets({
+        env: createEnvSecretProvider({ env, allowed: [], redactor }),
+        file: createFileSecretProvider({ directory: join(sim.dir, 'secrets'), redactor }),
+        sops: createSopsSecretProvider({
           blob: (oid, maxBytes) => sim.source.blob(oid, maxBytes),
           identity: () => identity.read(),
           env: {},
@@ -376,7 +381,7 @@ describe('secrets from env, file and SOPS references', () => {
         }),
       },
     };
-    sim.bench = new Workbench(sim.house);
+    sim.ctx = new OperationContext(sim.deps);
     return { ...fixture, identity };
   }
 
@@ -420,7 +425,7 @@ describe('secrets from env, file and SOPS references', () => {
 
   it('a SOPS value comes from the commit that is evaluated', async () => {
     const { run, models, sim, identity } = withProviders(stackWith('ref+sops://secrets/shop.yaml#smtp'));
-    const recipients = [await recipientOf(await identity.readOrMake())];
+    const recipients = [await deriveAgeRecipient(await identity.readOrCreate())];
     const push = async (smtp: string) =>
       sim.source.push({ 'secrets/shop.yaml': (await sealSops({ smtp }, { recipients })).text });
     await push('first value');
@@ -445,8 +450,8 @@ describe('the controller', () => {
         return vault.mark(key, scopes);
       },
     }));
-    const controller = new Controller({ house: sim.house, pollMs: 60_000, intervalMs: 5_000, log: () => {} });
-    const ready = () => sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
+    const controller = new Controller({ deps: sim.deps, pollMs: 60_000, intervalMs: 5_000, log: () => {} });
+    const ready = () => sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
     const until = async (status: string) => {
       for (let step = 0; step < 400 && ready()?.status !== status; step++) await sim.run(sim.clock.sleep(500));
       return ready();
@@ -480,8 +485,8 @@ describe('the controller', () => {
         },
       }),
     );
-    const controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 5_000, log: () => {} });
-    const ready = () => sim.house.store.conditions('shop').find((condition) => condition.type === 'Ready');
+    const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 5_000, log: () => {} });
+    const ready = () => sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
     const until = async (status: string, revision: string) => {
       const isReached = () =>
         ready()?.status === status && ready()?.revision === revision && ready()?.reason !== 'Progressing';
@@ -495,7 +500,7 @@ describe('the controller', () => {
     const next = sim.source.push({ 'stacks/shop/stack.yaml': MINTING });
     expect(await until('Unknown', next)).toMatchObject({ status: 'Unknown', message: expect.stringMatching(/vault/) });
     await sim.run(sim.clock.sleep(30_000));
-    expect(sim.house.store.value('refused/shop')).toBeUndefined();
+    expect(sim.deps.store.value('refused/shop')).toBeUndefined();
     expect(sim.world.mutatingCalls()).toEqual([]);
     down = false;
     expect(await until('True', next)).toMatchObject({ status: 'True', revision: next });

@@ -15,26 +15,25 @@ import {
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Side } from '../../src/core/state/file-record.ts';
-import { manualRollback } from '../../src/operations/rollback.ts';
+import { recordManualRollback } from '../../src/operations/rollback.ts';
 import { uninstall } from '../../src/operations/uninstall.ts';
-import { Surface } from '../../src/surface.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { App } from '../../src/surface.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const MOUNTS = ['./acme.json:/acme.json', './data:/data', './conf:/conf:ro'];
 const compose = (mounts = MOUNTS, extra = ''): string =>
   `services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: ${JSON.stringify(mounts)}\n${extra}`;
 const { signal } = new AbortController();
 
-let sim: SimHouse;
+let sim: SimEnvironment;
 const hostPath = (path: string): string => join(sim.dir, 'stacks/shop/tree/shop', path);
 const read = (path: string): string => readFileSync(hostPath(path), 'utf8');
 const write = (path: string, text = 'rows'): void => writeFileSync(hostPath(path), text);
 const push = (files: Record<string, string | null>): string =>
   sim.source.push(Object.fromEntries(Object.entries(files).map(([path, text]) => [`shop/${path}`, text])));
-const resolve = (side: Side, ...paths: string[]) =>
-  new Surface(sim.house).resolveFiles('shop', { side, paths, signal });
+const resolve = (side: Side, ...paths: string[]) => new App(sim.deps).resolveFiles('shop', { side, paths, signal });
 const listOwned = async () =>
-  (await new Surface(sim.house).statusOf('shop')).serviceFiles?.map(({ path, change }) => `${path} ${change}`);
+  (await new App(sim.deps).getStackStatus('shop')).serviceFiles?.map(({ path, change }) => `${path} ${change}`);
 const readSaved = (): string[] =>
   readdirSync(join(sim.dir, 'stacks/shop/saved'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -42,7 +41,7 @@ const readSaved = (): string[] =>
     .sort();
 
 async function expectInSync(): Promise<void> {
-  expect(await sim.survey()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
 }
 
 async function deploy(files?: Record<string, string | null>): Promise<void> {
@@ -52,13 +51,13 @@ async function deploy(files?: Record<string, string | null>): Promise<void> {
 }
 
 async function expectConflict(path: string): Promise<void> {
-  expect(await sim.survey()).toMatchObject([
+  expect(await sim.evaluate()).toMatchObject([
     { kind: 'refused', fault: { code: 'FILE_IN_THE_WAY', data: { path: `shop/${path}` } } },
   ]);
 }
 
 async function rollBack(): Promise<void> {
-  await manualRollback(sim.bench, 'shop', await sim.bench.reader.read(await sim.source.fetch()), undefined);
+  await recordManualRollback(sim.ctx, 'shop', await sim.ctx.reader.read(await sim.source.fetch()), undefined);
 }
 
 function replaceWithFolder(path: string): void {
@@ -68,7 +67,7 @@ function replaceWithFolder(path: string): void {
 }
 
 beforeEach(async () => {
-  sim = new SimHouse();
+  sim = new SimEnvironment();
   await deploy({ 'compose.yaml': compose(), 'acme.json': '', 'data/sub/db': 'seed', 'conf/c': '1' });
 });
 afterEach(() => sim.dispose());
@@ -151,7 +150,7 @@ describe('a file that only the service changed', () => {
   it.each([[['./conf:/conf:ro']], [['./conf:/conf:ro', './data:/data:ro']]])(
     'stays when written at shutdown as the mounts become %j',
     async (mounts) => {
-      const { runtime } = sim.house;
+      const { engine: runtime } = sim.deps;
       const up = runtime.up.bind(runtime);
       runtime.up = (input) => {
         write('data/sub/db');
@@ -171,12 +170,9 @@ describe('a file that only the service changed', () => {
   });
 
   it.each<[string, () => unknown]>([
-    ['an uninstall', () => sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', signal))],
-    ['the loss of the database', () => sim.house.store.forget('shop')],
-    [
-      'an upgrade from state without a list of writable files',
-      () => sim.house.store.deleteValue('writable/shop/files'),
-    ],
+    ['an uninstall', () => sim.run(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', signal))],
+    ['the loss of the database', () => sim.deps.store.deleteStack('shop')],
+    ['an upgrade from state without a list of writable files', () => sim.deps.store.deleteValue('writable/shop/files')],
   ])('survives %s', async (_title, act) => {
     write('acme.json');
     await act();
@@ -206,7 +202,7 @@ describe('a file that only the service changed', () => {
   });
 
   it('is not confused with what an interrupted deploy wrote or removed', async () => {
-    const { files } = sim.house;
+    const { files } = sim.deps;
     const materialize = files.materialize.bind(files);
     push({ 'acme.json': 'v2', 'data/sub/db': null });
     files.materialize = async (input) => {
@@ -277,7 +273,7 @@ describe.each(['service', 'git'] as const)('a conflict resolved for %s', (side) 
 
   it('lets a reinstall continue', async () => {
     write('acme.json');
-    await sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', signal));
+    await sim.run(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', signal));
     push({ 'acme.json': 'v2' });
     await expectConflict('acme.json');
     await resolve(side);

@@ -5,9 +5,9 @@ import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { sopsFiles } from '../../src/adapters/secrets/sops-decrypt.ts';
 import { uninstall } from '../../src/operations/uninstall.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import { sealSops } from '../adapters/secrets/seal-sops.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const key = await generateX25519Identity();
 const recipients = [await identityToRecipient(key)];
@@ -24,7 +24,7 @@ const FOLDER = 'volumes: ["./conf:/conf:ro"]';
 const MOUNTS = [FOLDER, 'volumes: ["./conf/secret:/secret"]', 'secrets: [s]', 'configs: [c]'];
 const USES = [...MOUNTS, 'env_file: conf/secret'];
 
-let sim: SimHouse;
+let sim: SimEnvironment;
 let identity: string | null;
 const privateDir = (): string => join(sim.dir, 'stacks/shop/decrypted');
 const plaintextPath = (): string => join(privateDir(), 'stacks/shop/conf/secret');
@@ -32,9 +32,9 @@ const push = (files: Record<string, string>): string =>
   sim.source.push(Object.fromEntries(Object.entries(files).map(([path, text]) => [`stacks/shop/${path}`, text])));
 const apply = async (): Promise<void> => expect((await sim.apply())?.failures).toEqual(new Map());
 const expectChanges = async (...changes: object[]): Promise<void> =>
-  expect(await sim.survey()).toMatchObject([{ kind: 'judged', diff: { changes } }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes } }]);
 const expectBlocked = async (code: string): Promise<void> =>
-  expect(await sim.survey()).toMatchObject([{ kind: 'invalid', diagnostics: [{ code }] }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'invalid', diagnostics: [{ code }] }]);
 const findOnDisk = (text: string): string[] =>
   readdirSync(sim.dir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -42,9 +42,9 @@ const findOnDisk = (text: string): string[] =>
     .filter((path) => readFileSync(path).includes(text));
 
 function provideKeys(): void {
-  const providers = { sopsFiles: sopsFiles({ env: {}, identity: () => identity, redactor: { add: sim.house.hide } }) };
-  sim.house = { ...sim.house, providers };
-  sim.bench = new Workbench(sim.house);
+  const providers = { sopsFiles: sopsFiles({ env: {}, identity: () => identity, redactor: { add: sim.deps.hide } }) };
+  sim.deps = { ...sim.deps, providers };
+  sim.ctx = new OperationContext(sim.deps);
 }
 
 function createOverlayFile(): string {
@@ -57,7 +57,7 @@ function createOverlayFile(): string {
 }
 
 beforeEach(() => {
-  sim = new SimHouse();
+  sim = new SimEnvironment();
   identity = key;
   provideKeys();
 });
@@ -160,7 +160,7 @@ it('removes plaintext that is no longer mounted, and on uninstall', async () => 
     await apply();
     expect(existsSync(privateDir())).toBe(use === FOLDER);
   }
-  await sim.run(uninstall(sim.bench, sim.house.store.applied('shop')!, 'test', new AbortController().signal));
+  await sim.run(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', new AbortController().signal));
   expect(existsSync(privateDir())).toBe(false);
 });
 
@@ -168,11 +168,11 @@ it('keeps the variable names of an env file that cannot be decrypted', async () 
   const { data } = JSON.parse(FIRST);
   push({ 'compose.yaml': compose('env_file: a.env'), 'a.env': `A=${data}\nB=clear\nsops_mac=${data}\n` });
   await expectBlocked('SOPS_INVALID');
-  const snapshot = await sim.bench.reader.read(await sim.source.fetch());
-  const resolved = await sim.bench.resolver.resolve(snapshot.fleet.stacks.get('shop')!, snapshot, undefined, {
+  const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+  const resolved = await sim.ctx.resolver.resolve(snapshot.fleet.stacks.get('shop')!, snapshot, undefined, {
     allowBlocked: true,
   });
-  expect(JSON.parse(await resolved.shown()).services.web.environment).toEqual({
+  expect(JSON.parse(await resolved.modelText()).services.web.environment).toEqual({
     A: expect.not.stringContaining('ENC['),
     B: 'clear',
   });

@@ -21,19 +21,19 @@ import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { formatInstant } from '../../src/core/spec/request.ts';
 import { formatStatement, type StatementType } from '../../src/core/state/trust/statement.ts';
-import type { House } from '../../src/operations/house.ts';
-import { accept, brokenLineage } from '../../src/operations/lineage.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
+import { acceptRevision, checkAncestry } from '../../src/operations/lineage.ts';
 import { checkTrustDocuments } from '../../src/operations/trust/check-documents.ts';
-import { signerNow, verifyDeploy } from '../../src/operations/trust/deploy-gate.ts';
-import { lookAtTrust } from '../../src/operations/trust/look.ts';
+import { identifyCommitSigner, verifyDeploy } from '../../src/operations/trust/deploy-gate.ts';
+import { loadTrustSnapshot } from '../../src/operations/trust/look.ts';
 import { runRequests } from '../../src/operations/trust/run-requests.ts';
-import { unverified } from '../../src/operations/unverified.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
+import { checkRevisionSignatures } from '../../src/operations/unverified.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
 import type { Payloads } from '../../src/ports/payloads.ts';
-import { Surface } from '../../src/surface.ts';
-import { type Ran, windlass } from '../cli/fake-terminal.ts';
+import { App } from '../../src/surface.ts';
+import { type CliResult, windlass } from '../cli/fake-terminal.ts';
 import { memoryFolder } from '../sim/memory-folder.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const FLEET = 'fleet-0001';
 const REF = 'refs/heads/main';
@@ -49,7 +49,7 @@ beforeAll(() => {
 afterAll(() => rmSync(keys, { recursive: true, force: true }));
 
 class Fleet {
-  readonly sim = new SimHouse();
+  readonly sim = new SimEnvironment();
   readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-trust-'));
   readonly clone = join(this.dir, 'clone');
   /** The controller fetches from the clone itself, so a commit acts as a push. A real push starts eight processes. */
@@ -60,7 +60,7 @@ class Fleet {
   readonly #closers: (() => unknown)[] = [];
   /** Called in the middle of the removal of a volume. */
   onRemove: (name: string) => void = () => {};
-  ctx: Workbench;
+  ctx: OperationContext;
   /** How far the signers' clock is ahead of the controller's. */
   aheadMs = 0;
   #nonce = 0;
@@ -181,7 +181,7 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
     return this.commit({}, this.message('approve', subject, more), key);
   }
 
-  open(deploy: 'none' | 'head' | 'all' = 'none'): Workbench {
+  open(deploy: 'none' | 'head' | 'all' = 'none'): OperationContext {
     const { sim } = this;
     const source = openSource({
       spec: { name: 'main', url: this.bare, ref: 'main' },
@@ -215,8 +215,8 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
       maxLifetimeMs: 30 * 24 * HOUR,
     };
     const revoked = join(this.dir, 'revoked');
-    const deps: House = {
-      ...sim.house,
+    const deps: Dependencies = {
+      ...sim.deps,
       source,
       payloads,
       trust: {
@@ -226,13 +226,13 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
         files: async () => (existsSync(revoked) ? { revoked: readFileSync(revoked) } : {}),
       },
     };
-    this.ctx = new Workbench(deps);
+    this.ctx = new OperationContext(deps);
     return this.ctx;
   }
 
   /** Simulates a controller that starts with an empty state directory. */
   deleteLedger(): void {
-    this.ctx.house.trust!.ledger!.close();
+    this.ctx.deps.trust!.ledger!.close();
     for (const suffix of ['', '-wal', '-shm']) rmSync(join(this.sim.dir, `ledger.db${suffix}`), { force: true });
     this.open();
   }
@@ -247,15 +247,15 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
 
   /** Runs one controller poll and returns the request states. */
   async poll(): Promise<Record<string, string>> {
-    const { house: deps } = this.ctx;
+    const { deps } = this.ctx;
     const tip = await deps.source.fetch();
-    await accept(deps, tip);
+    await acceptRevision(deps, tip);
     await this.sim.run(runRequests(this.ctx, tip, new AbortController().signal));
     return this.states();
   }
 
   states(): Record<string, string> {
-    const { ledger } = this.ctx.house.trust!;
+    const { ledger } = this.ctx.deps.trust!;
     return Object.fromEntries(
       ledger!.snapshots().map((snapshot) => [snapshot.id, `${snapshot.state} ${snapshot.reason}`]),
     );
@@ -290,7 +290,7 @@ describe('a finished request', () => {
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({ 'README.md': 'tidied up\n' });
     await fleet.poll();
-    const app = new Surface(fleet.ctx.house);
+    const app = new App(fleet.ctx.deps);
     const [view] = await app.requests('one');
     expect(view).toMatchObject({ evaluation: null, claimed: { request: { kind: 'Purge', stack: 'shop' } } });
     const out = await showRequest(fleet, 'one');
@@ -304,12 +304,12 @@ describe('a finished request', () => {
 
 /** What `windlass requests ID` prints. */
 async function showRequest(fleet: Fleet, id: string): Promise<string> {
-  return (await runCommand(fleet.ctx.house, 'requests', id)).out;
+  return (await runCommand(fleet.ctx.deps, 'requests', id)).out;
 }
 
 /** Runs the CLI without advancing the simulated clock. */
-const runCommand = (deps: House, ...argv: string[]): Promise<Ran> =>
-  windlass({ house: deps, run: (work) => work }, argv);
+const runCommand = (deps: Dependencies, ...argv: string[]): Promise<CliResult> =>
+  windlass({ deps, run: (work) => work }, argv);
 
 describe("a signer's reason", () => {
   it('is shown truncated, even after the file is removed, but only for known keys', async () => {
@@ -328,7 +328,7 @@ describe("a signer's reason", () => {
       new RegExp(`^ {2}comment +cleo \\(reject, ${oid}\\): not\\\\u\\{9\\}while the audit runs x{400,490}…$`, 'm'),
     );
     expect(output).not.toMatch(/mallory was here/);
-    const [view] = await new Surface(fleet.ctx.house).requests('one');
+    const [view] = await new App(fleet.ctx.deps).requests('one');
     expect(view?.said.map(({ type, principal }) => `${principal} ${type}`)).toEqual(['bert approve', 'cleo reject']);
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({}, 'tidy up');
@@ -355,7 +355,7 @@ describe('a request', () => {
     expect(await fleet.poll()).toMatchObject({ one: 'succeeded done', two: 'refused request-replayed' });
     expect(await showRequest(fleet, 'two')).toMatch(/request-replayed: ran as one \(succeeded\)/);
     expect(fleet.removed).toEqual(['shop_data']);
-    const receipt = fleet.ctx.house.trust!.ledger!.receipt('one');
+    const receipt = fleet.ctx.deps.trust!.ledger!.receipt('one');
     expect(receipt).toMatchObject({ outcome: 'succeeded', detail: 'removed shop_data' });
     expect(receipt?.statements).toHaveLength(3);
   });
@@ -374,7 +374,7 @@ describe('a request', () => {
     fleet.git('rm', '-q', 'requests/a0.yaml');
     fleet.commit({}, 'remove the copy');
     expect(await fleet.poll()).toMatchObject({ q9: 'succeeded done' });
-    expect(fleet.ctx.house.trust!.ledger!.claims().map(({ id }) => id)).toEqual(['q9']);
+    expect(fleet.ctx.deps.trust!.ledger!.claims().map(({ id }) => id)).toEqual(['q9']);
   });
 
   it('can be rejected while it has a duplicate, and ignores duplicates once claimed', async () => {
@@ -390,12 +390,13 @@ describe('a request', () => {
     const two = fleet.request('two');
     fleet.approve(two, 'bert');
     fleet.approve(two, 'cleo');
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     fleet.commit({ 'requests/a2.yaml': fleet.file('requests/two.yaml') });
     const tip = await deps.source.fetch();
     const standing = async (except?: string) =>
-      (await lookAtTrust(deps, tip, except === undefined ? {} : { except })).requests.find(({ id }) => id === 'two')
-        ?.evaluation.state;
+      (await loadTrustSnapshot(deps, tip, except === undefined ? {} : { except })).requests.find(
+        ({ id }) => id === 'two',
+      )?.evaluation.state;
     expect([await standing(), await standing('two')]).toEqual(['refused', 'ready']);
   });
 
@@ -420,14 +421,14 @@ describe('a request', () => {
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
-    const list = vi.spyOn(fleet.ctx.house.source, 'list');
+    const list = vi.spyOn(fleet.ctx.deps.source, 'list');
     for (const again of [1, 2]) {
       list.mockClear();
       expect((await fleet.poll())['one']).toMatch(/^(verifying|refused) request-altered/);
       // The trees of earlier commits are large, and never change.
       const trees = new Set(list.mock.calls.map(([commit]) => commit)).size;
       expect([again, trees > 1]).toEqual([again, again === 1]);
-      const { detail } = fleet.ctx.house.trust!.ledger!.snapshot('one')!;
+      const { detail } = fleet.ctx.deps.trust!.ledger!.snapshot('one')!;
       expect(`${again} ${detail}`).toMatch(
         new RegExp(`${again} changed after [0-9a-f]{12} \\((cleo|bert|anna)\\) .*${subject}`),
       );
@@ -442,7 +443,7 @@ describe('a request', () => {
     const fleet = await open();
     fleet.request('one');
     fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
-    const { source } = fleet.ctx.house;
+    const { source } = fleet.ctx.deps;
     const tip = await source.fetch();
     const { list } = source;
     const away = vi.spyOn(source, 'list').mockImplementation(async (commit) => {
@@ -535,8 +536,8 @@ describe('a request', () => {
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     const tip = fleet.approve(subject, 'cleo');
-    const { house: deps } = fleet.ctx;
-    await accept(deps, await deps.source.fetch());
+    const { deps } = fleet.ctx;
+    await acceptRevision(deps, await deps.source.fetch());
     fleet.onRemove = () => {
       fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
     };
@@ -576,14 +577,14 @@ describe('a request', () => {
     // Later commits must neither change the reported commit nor repeat the event.
     fleet.commit({}, 'unrelated');
     await fleet.poll();
-    const ledger = fleet.ctx.house.trust!.ledger!;
+    const ledger = fleet.ctx.deps.trust!.ledger!;
     const { removedAtCommit, ...olderFormat } = ledger.snapshot('one')!;
     expect(removedAtCommit).toBe(fleet.git('rev-parse', tip));
     ledger.putSnapshot(olderFormat);
     await fleet.poll();
     const expected = `left-the-branch: .*requests/one.yaml .*${tip}`;
     expect(await showRequest(fleet, 'one')).toMatch(new RegExp(`state +gone\n.*${expected}\n`));
-    const events = () => fleet.ctx.house.store.events({}).filter(({ message }) => message.includes('left-the-branch'));
+    const events = () => fleet.ctx.deps.store.events({}).filter(({ message }) => message.includes('left-the-branch'));
     expect(events()).toMatchObject([{ level: 'warning', message: expect.stringMatching(`^one ${expected}$`) }]);
     expect(fleet.removed).toEqual([]);
     fleet.git('revert', '--no-edit', '--no-gpg-sign', tip);
@@ -614,8 +615,8 @@ describe('a request', () => {
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     await fleet.poll();
-    const ledger = fleet.ctx.house.trust!.ledger!;
-    ledger.forget('one');
+    const ledger = fleet.ctx.deps.trust!.ledger!;
+    ledger.deleteSnapshot('one');
     expect(ledger.snapshot('one')?.state).toBe('succeeded');
   });
 
@@ -704,10 +705,10 @@ describe('a request', () => {
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
     expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
-    const countEvents = () => fleet.ctx.house.store.events({}).filter(({ reason }) => reason === 'Request').length;
+    const countEvents = () => fleet.ctx.deps.store.events({}).filter(({ reason }) => reason === 'Request').length;
     const before = countEvents();
     expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
-    expect([countEvents(), fleet.ctx.house.trust!.ledger!.claims()]).toEqual([before, []]);
+    expect([countEvents(), fleet.ctx.deps.trust!.ledger!.claims()]).toEqual([before, []]);
     sim.world.remove('shop-web-1');
     expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
   });
@@ -721,10 +722,10 @@ describe('a misnamed request file', () => {
     fleet.commit(Object.fromEntries([...paths, 'requests/README.md'].map((path) => [path, text])));
     await fleet.poll();
     await fleet.poll();
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const events = deps.store.events({}).filter(({ level, reason }) => level === 'warning' && reason === 'Request');
     expect(events.map(({ message }) => message.match(/"[^"]+"/g))).toEqual([paths.map((path) => `"${path}"`)]);
-    const { misnamed } = await lookAtTrust(deps, (await deps.source.tip())!);
+    const { misnamed } = await loadTrustSnapshot(deps, (await deps.source.tip())!);
     expect(misnamed.map(({ id, evaluation }) => `${id} ${evaluation.reason}`)).toEqual(
       paths.map((path) => `${path} request-path`),
     );
@@ -738,7 +739,7 @@ describe('the volumes of a purge', () => {
     const subject = fleet.request(id, 'anna', volumes);
     for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
     await fleet.poll();
-    const { state, reason, detail } = fleet.ctx.house.trust!.ledger!.snapshot(id)!;
+    const { state, reason, detail } = fleet.ctx.deps.trust!.ledger!.snapshot(id)!;
     return `${state} ${reason}: ${detail}`;
   };
 
@@ -757,7 +758,7 @@ describe('the volumes of a purge', () => {
 
   it('are shown with their size before, during and after the purge', async () => {
     const fleet = await open();
-    const { payloads } = fleet.ctx.house;
+    const { payloads } = fleet.ctx.deps;
     const sizes = { volumeSizeBytes: async () => 3 * 1024 * 1024 };
     const removeVolume = payloads!.removeVolume.bind(payloads);
     const gone = { ...sizes, removeVolume: () => Promise.reject(new Fault('ENGINE_UNREACHABLE', 'it is away')) };
@@ -784,11 +785,11 @@ describe('the volumes of a purge', () => {
 
   it('are logged once when missing, as are missing approvals', async () => {
     const fleet = await open();
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const readLines = async (): Promise<readonly string[]> =>
-      (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).told;
+      (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).messages;
     const subject = fleet.request('one', 'anna', '[pgdata]');
-    await accept(deps, await deps.source.fetch());
+    await acceptRevision(deps, await deps.source.fetch());
     expect(await readLines()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);
     for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
     expect(await readLines()).toEqual([
@@ -805,10 +806,10 @@ describe('the volumes of a purge', () => {
     );
     fleet.sim.world.engine.addVolume('pgdata', { 'com.docker.compose.project': 'bank' });
     await fleet.poll();
-    const { ledger } = fleet.ctx.house.trust!;
+    const { ledger } = fleet.ctx.deps.trust!;
     expect(ledger!.snapshot('one')?.detail).toMatch(/pgdata does not belong .*shop/);
     expect([ledger!.claims(), fleet.removed]).toEqual([[], []]);
-    const events = fleet.ctx.house.store.events({}).filter(({ message }) => message.includes('waits: stack shop'));
+    const events = fleet.ctx.deps.store.events({}).filter(({ message }) => message.includes('waits: stack shop'));
     expect(events.length).toBe(1);
     fleet.sim.world.engine.volumes.delete('shop_data');
     expect(await purge(fleet, 'two', 'all')).toMatch(/^scheduled waits: .*shop has no volumes/);
@@ -831,7 +832,7 @@ describe('a used request ID', () => {
     await fleet.poll();
     expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     expect(fleet.removed).toEqual(['shop_data']);
-    const events = fleet.ctx.house.store
+    const events = fleet.ctx.deps.store
       .events({})
       .filter(({ level, reason }) => level === 'warning' && reason === 'Request');
     expect(events.map(({ message }) => message)).toEqual([
@@ -847,8 +848,8 @@ describe('a manual reconcile without a controller', () => {
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.request('two');
-    const reconcile = async (): Promise<Ran> => {
-      return windlass({ house: fleet.ctx.house, run: (work) => fleet.sim.run(work) }, ['reconcile', '--all']);
+    const reconcile = async (): Promise<CliResult> => {
+      return windlass({ deps: fleet.ctx.deps, run: (work) => fleet.sim.run(work) }, ['reconcile', '--all']);
     };
     expect((await reconcile()).err).not.toMatch(/not executed/);
     fleet.approve(subject, 'cleo');
@@ -868,8 +869,8 @@ describe('a waiting request that is edited and approved again', () => {
     const two = fleet.request('one', 'anna', 'all');
     for (const key of ['bert', 'cleo']) fleet.approve(two, key);
     expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
-    const { ledger } = fleet.ctx.house.trust!;
-    expect([ledger!.snapshot('one')?.subject, ledger!.claimOf('one')?.subject]).toEqual([two, two]);
+    const { ledger } = fleet.ctx.deps.trust!;
+    expect([ledger!.snapshot('one')?.subject, ledger!.findClaim('one')?.subject]).toEqual([two, two]);
   });
 });
 
@@ -889,7 +890,7 @@ describe('after a crash', () => {
     fleet.onRemove = () => {
       throw Object.assign(new Error('killed'), {});
     };
-    const ledger = fleet.ctx.house.trust!.ledger!;
+    const ledger = fleet.ctx.deps.trust!.ledger!;
     const { claim } = ledger;
     Object.assign(ledger, {
       claim: (...args: Parameters<typeof claim>) => {
@@ -904,14 +905,14 @@ describe('after a crash', () => {
     fleet.onRemove = () => {};
     expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
     expect(fleet.removed).toEqual(['shop_data', 'shop_more']);
-    const receipt = fleet.ctx.house.trust!.ledger!.receipt('one');
+    const receipt = fleet.ctx.deps.trust!.ledger!.receipt('one');
     expect(receipt).toMatchObject({ subject: fleet.subject('requests/one.yaml'), outcome: 'succeeded' });
     expect(receipt?.statements).toHaveLength(3);
   });
 
   it('a claimed request without a stored plan becomes indeterminate and changes nothing', async () => {
     const fleet = await approved();
-    const ledger = fleet.ctx.house.trust!.ledger!;
+    const ledger = fleet.ctx.deps.trust!.ledger!;
     const { claim } = ledger;
     Object.assign(ledger, {
       claim: (...args: Parameters<typeof claim>) => {
@@ -921,7 +922,7 @@ describe('after a crash', () => {
     });
     await expect(fleet.poll()).rejects.toThrow('killed');
     Object.assign(ledger, { claim });
-    fleet.ctx.house.store.deleteValue('request-intent/one');
+    fleet.ctx.deps.store.deleteValue('request-intent/one');
     expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
     expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
     expect(fleet.removed).toEqual([]);
@@ -929,7 +930,7 @@ describe('after a crash', () => {
 
   it('a resumed purge does not remove a recreated volume', async () => {
     const fleet = await approved();
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const ledger = deps.trust!.ledger!;
     let hasCrashed = false;
     fleet.onRemove = (name) => {
@@ -988,7 +989,7 @@ describe('after a crash', () => {
     fleet.recreateVolume('shop_data');
     await loseLedger(fleet);
     // This holds even if the new ledger starts at a commit before the request.
-    fleet.ctx.house.trust!.ledger!.acceptTip(fleet.git('rev-parse', 'HEAD~3'), null, fleet.sim.clock.nowMs());
+    fleet.ctx.deps.trust!.ledger!.acceptTip(fleet.git('rev-parse', 'HEAD~3'), null, fleet.sim.clock.nowMs());
     expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger' });
     expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
     const subject = fleet.request('two');
@@ -1004,9 +1005,9 @@ describe('after a crash', () => {
     await fleet.poll();
     await loseLedger(fleet);
     fleet.git('reset', '-q', '--hard', before);
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const { ledger } = deps.trust!;
-    const controller = new Controller({ house: deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
     await fleet.sim.run(controller.start());
     try {
       await fleet.sim.run(fleet.sim.clock.sleep(3_000));
@@ -1023,10 +1024,10 @@ describe('after a crash', () => {
   it('a ledger copied to another host does not rerun requests', async () => {
     const fleet = await approved();
     expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
-    fleet.ctx.house.trust!.ledger!.close();
+    fleet.ctx.deps.trust!.ledger!.close();
     const copy = readFileSync(join(fleet.sim.dir, 'ledger.db'));
     await loseLedger(fleet);
-    fleet.ctx.house.trust!.ledger!.close();
+    fleet.ctx.deps.trust!.ledger!.close();
     for (const suffix of ['-wal', '-shm']) rmSync(join(fleet.sim.dir, `ledger.db${suffix}`), { force: true });
     writeFileSync(join(fleet.sim.dir, 'ledger.db'), copy);
     fleet.open();
@@ -1078,7 +1079,7 @@ describe('a state directory that cannot be written', () => {
   const onLedger =
     (name: 'claim' | 'firstSeen' | 'putSnapshot' | 'acceptTip', when: (payload: string) => boolean): InjectFault =>
     ({ ctx }) => {
-      const { ledger } = ctx.house.trust!;
+      const { ledger } = ctx.deps.trust!;
       const real = ledger![name] as (...args: unknown[]) => unknown;
       let hasFailed = false;
       const put = (...args: unknown[]) => {
@@ -1091,7 +1092,7 @@ describe('a state directory that cannot be written', () => {
   const onStore =
     (name: 'putValue' | 'putRun' | 'deleteValue', when: (payload: string) => boolean): InjectFault =>
     ({ ctx }) => {
-      const { store } = ctx.house;
+      const { store } = ctx.deps;
       const real = store[name].bind(store) as (...args: unknown[]) => unknown;
       let hasFailed = false;
       const put = (...args: unknown[]) => {
@@ -1120,7 +1121,7 @@ describe('a state directory that cannot be written', () => {
     expect(fleet.removed).toEqual(gone);
     expect((await fleet.poll())['one']).toBe('succeeded done');
     expect(fleet.removed).toEqual(['shop_data']);
-    expect(fleet.ctx.house.trust!.ledger!.receipt('one')?.outcome).toBe('succeeded');
+    expect(fleet.ctx.deps.trust!.ledger!.receipt('one')?.outcome).toBe('succeeded');
     fleet.recreateVolume('shop_data');
     await fleet.poll();
     expect(fleet.removed).toEqual(['shop_data']);
@@ -1140,7 +1141,7 @@ describe('a state directory that cannot be written', () => {
     fleet.commit({ [path]: text }, fleet.message('request', two), 'anna');
     const three = fleet.request('three', 'anna', '[shop_more]');
     for (const subject of [one, two, three]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const real = deps.store.deleteValue.bind(deps.store);
     const stuck = vi.spyOn(deps.store, 'deleteValue').mockImplementation((key) => {
       if (key === 'orphaned/shop_data') full();
@@ -1200,8 +1201,8 @@ describe('a clock that was a year ahead', () => {
 });
 
 describe('windlass doctor', () => {
-  const doctor = async (fleet: Fleet, trust: Partial<NonNullable<House['trust']>> = {}) => {
-    const deps = fleet.ctx.house;
+  const doctor = async (fleet: Fleet, trust: Partial<NonNullable<Dependencies['trust']>> = {}) => {
+    const deps = fleet.ctx.deps;
     const { out } = await runCommand({ ...deps, trust: { ...deps.trust!, ...trust } }, 'doctor', '-o', 'json');
     const checks: { check: string }[] = JSON.parse(out);
     return checks.find(({ check }) => check === 'trust');
@@ -1225,7 +1226,7 @@ describe('windlass doctor', () => {
       says: expect.stringMatching(/^trust\.revokedFile:2: .*nonsense/),
       help: expect.stringContaining('revocation list'),
     });
-    const { anchor } = fleet.ctx.house.trust!;
+    const { anchor } = fleet.ctx.deps.trust!;
     expect(await doctor(fleet, { anchor: { ...anchor!, ref: 'refs/heads/other' } })).toMatchObject({
       ok: false,
       says: expect.stringContaining('refs/heads/other'),
@@ -1249,7 +1250,7 @@ describe('windlass doctor', () => {
   });
 
   it('reports when signatures are not required', async () => {
-    const { house: deps } = (await open()).ctx;
+    const { deps } = (await open()).ctx;
     const { out } = await runCommand(
       { ...deps, trust: { deploy: 'none', files: async () => ({}) } as never },
       'doctor',
@@ -1294,7 +1295,7 @@ describe('invalid files in requests/', () => {
       twice: 'verifying request-invalid',
       two: 'verifying request-invalid',
     });
-    const { misnamed } = await lookAtTrust(fleet.ctx.house, (await fleet.ctx.house.source.tip())!);
+    const { misnamed } = await loadTrustSnapshot(fleet.ctx.deps, (await fleet.ctx.deps.source.tip())!);
     expect(misnamed).toHaveLength(5);
     expect(misnamed.map(({ path }) => path)).toContain('requests/two\nlines.yaml');
   });
@@ -1305,27 +1306,27 @@ describe('the accepted tip', () => {
     const fleet = await open();
     const good = fleet.commit({ 'a.txt': '1' });
     await fleet.poll();
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     deps.store.deleteValue('accepted/main');
     fleet.git('reset', '-q', '--hard', `${good}~1`);
     const evil = fleet.commit({ 'a.txt': '2' });
     await deps.source.fetch();
-    expect((await brokenLineage(deps, evil))?.code).toBe('HISTORY_REWRITTEN');
-    await expect(accept(deps, evil)).rejects.toMatchObject({ code: 'HISTORY_REWRITTEN' });
+    expect((await checkAncestry(deps, evil))?.code).toBe('HISTORY_REWRITTEN');
+    await expect(acceptRevision(deps, evil)).rejects.toMatchObject({ code: 'HISTORY_REWRITTEN' });
     expect(deps.trust!.ledger!.acceptedTip()).toBe(good);
-    await new Surface(deps).accept(evil);
+    await new App(deps).accept(evil);
     expect(deps.trust!.ledger!.acceptedTip()).toBe(evil);
   });
 
   it('is not moved by a process that loses the race', async () => {
     const fleet = await open();
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const ledger = deps.trust!.ledger!;
     const first = ledger.acceptedTip();
     const tip = fleet.commit({ 'a.txt': '1' });
     await deps.source.fetch();
     const late = { ...deps, trust: { ...deps.trust!, ledger: { ...ledger, acceptTip: () => false } } };
-    await expect(accept(late, tip)).rejects.toMatchObject({ code: 'PLAN_STALE' });
+    await expect(acceptRevision(late, tip)).rejects.toMatchObject({ code: 'PLAN_STALE' });
     expect([ledger.acceptedTip(), deps.store.value('accepted/main')]).toEqual([first, first]);
   });
 });
@@ -1341,9 +1342,9 @@ describe('a flood of files', () => {
       writeFileSync(join(fleet.clone, `requests/a${index}.yaml`), `# ${'x'.repeat(1_000_000)} ${index}\n`);
     fleet.git('add', 'requests');
     fleet.commit({}, 'flood', 'anna');
-    const { house: deps, reader } = fleet.ctx;
+    const { deps, reader } = fleet.ctx;
     const tip = await deps.source.fetch();
-    expect(await unverified(fleet.ctx, await reader.read(tip))).toBeNull();
+    expect(await checkRevisionSignatures(fleet.ctx, await reader.read(tip))).toBeNull();
     await fleet.sim.clock.advance(3 * HOUR);
     expect((await fleet.poll())['zebra']).toBe('succeeded done');
     const events = deps.store.events({}).filter(({ level, reason }) => level === 'warning' && reason === 'Request');
@@ -1367,8 +1368,8 @@ describe('a flood of statements', () => {
     fleet.git('merge', '-q', '--ff-only', 'flood');
     for (const subject of [one, two]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
     fleet.commit({}, 'vouch', 'anna');
-    const { house: deps, reader } = fleet.ctx;
-    expect(await unverified(fleet.ctx, await reader.read(await deps.source.fetch()))).toBeNull();
+    const { deps, reader } = fleet.ctx;
+    expect(await checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()))).toBeNull();
     expect(await fleet.poll()).toEqual({ one: 'verifying too-many-statements', two: 'succeeded done' });
   }, 60_000);
 
@@ -1393,9 +1394,9 @@ describe('a flood of statements', () => {
     execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     fleet.commit({}, 'vouch', 'anna');
-    const { house: deps, reader } = fleet.ctx;
-    const verdict = async () => unverified(fleet.ctx, await reader.read(await deps.source.fetch()));
-    const version = async () => (await lookAtTrust(deps, (await deps.source.tip())!)).chain.effective?.version;
+    const { deps, reader } = fleet.ctx;
+    const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
+    const version = async () => (await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version;
     expect([await verdict(), await version()]).toEqual([null, 1]);
     for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
     expect([await verdict(), await version()]).toEqual([null, 2]);
@@ -1422,8 +1423,8 @@ describe('a flood of statements', () => {
     execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     fleet.commit({}, 'vouch', 'anna');
-    const { house: deps } = fleet.ctx;
-    const version = async (tip: string) => (await lookAtTrust(deps, tip)).chain.effective?.version;
+    const { deps } = fleet.ctx;
+    const version = async (tip: string) => (await loadTrustSnapshot(deps, tip)).chain.effective?.version;
     const tip = await deps.source.fetch();
     expect(await version(tip)).toBe(1);
     const reads = vi.spyOn(deps.source, 'object');
@@ -1449,8 +1450,8 @@ describe('a flood of statements', () => {
         `tag windlass/a${index}\nfrom ${main}\ntagger M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}\n`,
     );
     execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: tags.join('') });
-    const { house: deps } = fleet.ctx;
-    const version = async () => (await lookAtTrust(deps, await deps.source.fetch())).chain.effective?.version;
+    const { deps } = fleet.ctx;
+    const version = async () => (await loadTrustSnapshot(deps, await deps.source.fetch())).chain.effective?.version;
     expect(await version()).toBe(1);
     const file = join(fleet.dir, 'tag');
     for (const key of ['anna', 'bert']) {
@@ -1481,10 +1482,10 @@ describe('a flood of statements', () => {
     execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: commits.join('') });
     fleet.git('merge', '-q', '--ff-only', 'flood');
     fleet.commit({}, 'vouch', 'anna');
-    const { house: deps, reader } = fleet.ctx;
+    const { deps, reader } = fleet.ctx;
     const snapshot = await reader.read(await deps.source.fetch());
     const reads = vi.spyOn(deps.source, 'object');
-    expect(await unverified(fleet.ctx, snapshot)).toBeNull();
+    expect(await checkRevisionSignatures(fleet.ctx, snapshot)).toBeNull();
     expect(reads.mock.calls.length).toBeLessThan(200);
   }, 60_000);
 
@@ -1493,26 +1494,26 @@ describe('a flood of statements', () => {
     fleet.request('one');
     fleet.commit({}, 'vouch', 'anna');
     await fleet.poll();
-    const { house: deps, reader } = fleet.ctx;
+    const { deps, reader } = fleet.ctx;
     const tags = async () => {
       throw new Fault('GIT_TOO_LARGE', 'too many tags');
     };
     const source = { spec: deps.source.spec, tags } as unknown as typeof deps.source;
     for (const name of ['tip', 'fetch', 'commit', 'descends', 'list', 'blob', 'object', 'commitsSince'] as const)
       Object.assign(source, { [name]: (deps.source[name] as (...args: unknown[]) => unknown).bind(deps.source) });
-    const ctx = new Workbench({ ...deps, source });
+    const ctx = new OperationContext({ ...deps, source });
     const tip = await deps.source.fetch();
-    expect(await unverified(ctx, await reader.read(tip))).toBeNull();
-    await expect(lookAtTrust({ ...deps, source }, tip)).rejects.toThrow('too many tags');
+    expect(await checkRevisionSignatures(ctx, await reader.read(tip))).toBeNull();
+    await expect(loadTrustSnapshot({ ...deps, source }, tip)).rejects.toThrow('too many tags');
   });
 });
 
 describe('the policy', () => {
   it('takes effect only when enough admins of the previous version signed it', async () => {
     const fleet = await open();
-    const { house: deps } = fleet.ctx;
+    const { deps } = fleet.ctx;
     const version = async () => {
-      const { chain } = await lookAtTrust(deps, await deps.source.fetch());
+      const { chain } = await loadTrustSnapshot(deps, await deps.source.fetch());
       return `${chain.effective?.version} ${chain.drift?.reason ?? ''}`;
     };
     fleet.commit(
@@ -1538,8 +1539,8 @@ describe('the policy', () => {
   describe('without a stored version', () => {
     const TWO = 'trust/policy/v0002.yaml';
     const readChain = async (fleet: Fleet) => {
-      const { house: deps } = fleet.ctx;
-      const { chain, requests } = await lookAtTrust(deps, await deps.source.fetch());
+      const { deps } = fleet.ctx;
+      const { chain, requests } = await loadTrustSnapshot(deps, await deps.source.fetch());
       const { effective, drift } = chain;
       const summary = `${effective?.version ?? 'none'} ${drift?.reason ?? '-'}`;
       return { summary, detail: drift?.detail ?? '', requests };
@@ -1570,7 +1571,10 @@ describe('the policy', () => {
       expect(detail).toContain(subject);
       for (const oid of oids) expect(detail).toContain(oid.slice(0, 12));
       expect(requests[0]?.evaluation).toMatchObject({ state: 'refused', reason: 'policy-absent' });
-      const denied = await unverified(fleet.ctx, await fleet.ctx.reader.read(await fleet.ctx.house.source.fetch()));
+      const denied = await checkRevisionSignatures(
+        fleet.ctx,
+        await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch()),
+      );
       expect(denied).toMatchObject({ code: 'NOT_VERIFIED', data: { reason: 'policy-missing' } });
       expect(denied?.message).toContain(`policy-missing ${TWO} with sha256:${subject}`);
       expect(denied?.message).toContain('git log --all -- trust/policy/');
@@ -1642,8 +1646,8 @@ describe('the policy', () => {
 
 /** Returns `ok`, or the reason code and message with which the tip is refused. */
 async function verifyTip(fleet: Fleet): Promise<string> {
-  const { house: deps, reader } = fleet.ctx;
-  const fault = await unverified(fleet.ctx, await reader.read(await deps.source.fetch()));
+  const { deps, reader } = fleet.ctx;
+  const fault = await checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
   return fault === null ? 'ok' : `${fault.data['reason']}: ${fault.message}`;
 }
 
@@ -1675,8 +1679,8 @@ describe('a deploy that needs signatures', () => {
     fleet.commit(compose, fleet.message('policy', subject, { policy }), 'bert');
     expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
     // The same applies once the new version is stored in the ledger.
-    const { house: deps } = fleet.ctx;
-    expect((await lookAtTrust(deps, (await deps.source.tip())!)).chain.effective?.version).toBe(2);
+    const { deps } = fleet.ctx;
+    expect((await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version).toBe(2);
     expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
     fleet.commit({ 'a.txt': '1' }, 'change', 'bert');
     expect(await verdict()).toBe('ok');
@@ -1764,7 +1768,11 @@ describe('a deploy that needs signatures', () => {
       const fleet = await begin('head');
       const commits = ['bert', 'mallory', undefined].map((key) => fleet.commit({}, 'change', key));
       await fleet.poll();
-      expect(await Promise.all(commits.map((oid) => signerNow(fleet.ctx.house, oid)))).toEqual(['bert', null, null]);
+      expect(await Promise.all(commits.map((oid) => identifyCommitSigner(fleet.ctx.deps, oid)))).toEqual([
+        'bert',
+        null,
+        null,
+      ]);
     });
 
     it('all: a permission does not apply before its last required signature', async () => {
@@ -1857,9 +1865,9 @@ describe('a deploy that needs signatures', () => {
     const good = fleet.commit(compose(1), 'change', 'anna');
     await fleet.poll();
     const evil = fleet.commit(compose(2));
-    const { house: deps } = fleet.ctx;
-    const app = new Surface(deps);
-    await expect(app.prunable()).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    const { deps } = fleet.ctx;
+    const app = new App(deps);
+    await expect(app.previewPrune()).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     await expect(app.rollback('shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     await expect(app.accept(evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     expect([...deps.store.values('refused/').keys()]).toEqual([]);
@@ -1876,7 +1884,7 @@ describe('a deploy that needs signatures', () => {
     fleet.approve(subject, 'cleo');
     fleet.commit({}, 'vouch', 'anna');
     const { sim } = fleet;
-    const controller = new Controller({ house: fleet.ctx.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: fleet.ctx.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     try {
       await sim.run(controller.start());
       expect(fleet.states()).toEqual({ one: 'scheduled delay-running' });
@@ -1886,7 +1894,7 @@ describe('a deploy that needs signatures', () => {
       await sim.run(controller.refresh('poll'));
       expect([fleet.removed, fleet.states()]).toEqual([[], { one: 'scheduled delay-running' }]);
       const ready = () =>
-        fleet.ctx.house.store
+        fleet.ctx.deps.store
           .conditions('@fleet')
           .map(({ status, reason, message }) => `${status} ${reason} ${message}`);
       const denied = fleet.git('rev-parse', '--short=12', 'HEAD');
@@ -1910,7 +1918,7 @@ describe('a deploy that needs signatures', () => {
     const subject = fleet.request('one');
     fleet.approve(subject, 'bert');
     fleet.approve(subject, 'cleo');
-    const controller = new Controller({ house: fleet.ctx.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const controller = new Controller({ deps: fleet.ctx.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
     try {
       await fleet.sim.run(controller.start());
       renameSync(fleet.bare, `${fleet.bare}.away`);
@@ -1938,7 +1946,7 @@ describe('a deploy that needs signatures', () => {
     const fleet = await open();
     fleet.open('head');
     const verdict = async () =>
-      unverified(fleet.ctx, await fleet.ctx.reader.read(await fleet.ctx.house.source.fetch()));
+      checkRevisionSignatures(fleet.ctx, await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch()));
     expect((await verdict())?.code).toBe('NOT_VERIFIED');
     fleet.open('all');
     expect((await verdict())?.code).toBe('NOT_VERIFIED');
@@ -1953,17 +1961,17 @@ describe('a deploy that needs signatures', () => {
     const fleet = await open({ deploy: 'head' });
     fleet.git('checkout', '-q', '--orphan', 'other');
     const tip = fleet.commit({ 'a.txt': '1' }, 'another history', 'anna');
-    const { house: deps, reader } = fleet.ctx;
+    const { deps, reader } = fleet.ctx;
     await deps.source.fetch();
-    expect((await unverified(fleet.ctx, await reader.read(tip)))?.data).toMatchObject({
+    expect((await checkRevisionSignatures(fleet.ctx, await reader.read(tip)))?.data).toMatchObject({
       reason: 'tip-not-from-genesis',
     });
-    await expect(new Surface(deps).accept(tip)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(new App(deps).accept(tip)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
   });
 
   it('all: the history before the anchor needs no signature, and everything after it does', async () => {
     const fleet = await open({ deploy: 'all' });
-    const { house: deps, reader } = fleet.ctx;
+    const { deps, reader } = fleet.ctx;
     const snapshot = await reader.read(await deps.source.fetch());
     await expect(verifyDeploy(deps, snapshot, null)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     fleet.git('reset', '-q', '--hard', fleet.genesis);
@@ -1974,14 +1982,14 @@ describe('a deploy that needs signatures', () => {
 
   it('all: refuses an oversized commit without a repository error', async () => {
     const fleet = await open({ deploy: 'all' });
-    const before = await fleet.ctx.reader.read(await fleet.ctx.house.source.fetch());
+    const before = await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch());
     fleet.commit({ 'a.txt': '1' }, `large\n\n${'x'.repeat(9 * 1024 * 1024)}`, 'anna');
     fleet.commit({ 'a.txt': '2' }, 'change', 'anna');
-    const { house: deps, reader } = fleet.ctx;
+    const { deps, reader } = fleet.ctx;
     const snapshot = await reader.read(await deps.source.fetch());
-    expect((await unverified(fleet.ctx, snapshot, before))?.data['reason']).toBe('object-too-large');
+    expect((await checkRevisionSignatures(fleet.ctx, snapshot, before))?.data['reason']).toBe('object-too-large');
     fleet.request('one');
-    await accept(deps, await deps.source.fetch());
+    await acceptRevision(deps, await deps.source.fetch());
     expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
   });
 
@@ -1989,20 +1997,20 @@ describe('a deploy that needs signatures', () => {
     const fleet = await open({ deploy: 'all' });
     const { sim } = fleet;
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
-    const controller = new Controller({ house: fleet.ctx.house, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
-    const ready = () => fleet.ctx.house.store.conditions('@fleet').map(({ status, reason }) => `${status} ${reason}`);
+    const controller = new Controller({ deps: fleet.ctx.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const ready = () => fleet.ctx.deps.store.conditions('@fleet').map(({ status, reason }) => `${status} ${reason}`);
     try {
       await sim.run(controller.start());
       fleet.commit({ 'a.txt': '2' });
       const tip = fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual(['False NotVerified']);
-      await accept(fleet.ctx.house, tip, { rewritten: true });
+      await acceptRevision(fleet.ctx.deps, tip, { rewritten: true });
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual(['True Succeeded']);
       const unsigned = fleet.commit({ 'a.txt': '4' });
       await sim.run(controller.refresh('poll'));
-      await accept(fleet.ctx.house, unsigned, { rewritten: true });
+      await acceptRevision(fleet.ctx.deps, unsigned, { rewritten: true });
       await sim.run(controller.refresh('poll'));
       expect(ready()).toEqual(['False NotVerified']);
     } finally {
@@ -2012,8 +2020,8 @@ describe('a deploy that needs signatures', () => {
 
   it('all: one unsigned commit in between refuses the rest', async () => {
     const fleet = await open({ deploy: 'all' });
-    const { house: deps, reader } = fleet.ctx;
-    const verdict = async () => unverified(fleet.ctx, await reader.read(await deps.source.fetch()));
+    const { deps, reader } = fleet.ctx;
+    const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
     expect(await verdict()).toBeNull();
     fleet.commit({ 'a.txt': '2' }, 'change');

@@ -1,18 +1,18 @@
 // Deploy windows under the controller, with a simulated clock.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
-import type { Window } from '../../src/core/status/window.ts';
-import { SimHouse } from '../sim/sim-house.ts';
+import type { DeployWindow } from '../../src/core/status/window.ts';
+import { SimEnvironment } from '../sim/sim-house.ts';
 
 const HOUR = 3_600_000;
 const web = (image: string) => `services:\n  web:\n    image: windlass-test/${image}\n`;
-const NIGHT: Window = { allow: '0 22 * * *', durationMs: 4 * HOUR, timezone: 'UTC' };
+const NIGHT: DeployWindow = { allow: '0 22 * * *', durationMs: 4 * HOUR, timezone: 'UTC' };
 
 describe('a deploy window', () => {
-  let sim: SimHouse;
+  let sim: SimEnvironment;
   let controller: Controller;
   beforeEach(async () => {
-    sim = new SimHouse();
+    sim = new SimEnvironment();
     // Advance to 21:58 UTC.
     const day = 24 * HOUR;
     const nowMs = sim.clock.nowMs();
@@ -23,7 +23,7 @@ describe('a deploy window', () => {
     sim.dispose();
   });
 
-  const condition = (type: string) => sim.house.store.conditions('shop').find((entry) => entry.type === type);
+  const condition = (type: string) => sim.deps.store.conditions('shop').find((entry) => entry.type === type);
   const until = async (isDone: () => boolean, step = 500): Promise<void> => {
     for (let tries = 0; tries < 600 && !isDone(); tries++) await sim.run(sim.clock.sleep(step));
     expect(isDone()).toBe(true);
@@ -31,16 +31,16 @@ describe('a deploy window', () => {
   const readImage = () => sim.world.containersOf('shop').map((container) => container.spec.image)[0];
 
   /** Installs the stack without windows, then pushes a change under the controller's `windows` or those in `files`. */
-  async function pushUnder(windows: readonly Window[], files: Record<string, string>): Promise<void> {
+  async function pushUnder(windows: readonly DeployWindow[], files: Record<string, string>): Promise<void> {
     sim.source.push({ 'stacks/shop/compose.yaml': web('busybox:1') });
     await sim.apply();
-    sim.house = { ...sim.house, settings: { ...sim.house.settings, windows } };
-    controller = new Controller({ house: sim.house, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
+    sim.deps = { ...sim.deps, settings: { ...sim.deps.settings, windows } };
+    controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
     await sim.run(controller.start());
     sim.source.push({ 'stacks/shop/compose.yaml': web('web:1'), ...files });
   }
 
-  const cases: readonly [string, readonly Window[], Record<string, string>][] = [
+  const cases: readonly [string, readonly DeployWindow[], Record<string, string>][] = [
     [
       'of a stack',
       [],

@@ -4,15 +4,15 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { exportArchive, importArchive } from '../../src/adapters/archive/bak.ts';
 import { DirStore } from '../../src/adapters/archive/dir-store.ts';
-import { checkSignature, openSigningKey } from '../../src/adapters/archive/signing.ts';
-import { readThrough, writeWhole } from '../../src/adapters/files/whole-file.ts';
+import { openSigningKey, verifyManifestSignature } from '../../src/adapters/archive/signing.ts';
+import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/whole-file.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { TRUSTED_KEYS } from '../../src/operations/archive/archives.ts';
-import type { House } from '../../src/operations/house.ts';
-import { Workbench } from '../../src/operations/workbench.ts';
-import type { ArchiveHouse } from '../../src/ports/archive-house.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
+import { OperationContext } from '../../src/operations/workbench.ts';
+import type { ArchiveBackend } from '../../src/ports/archive-house.ts';
 import type { PayloadSource, Payloads } from '../../src/ports/payloads.ts';
-import type { SimHouse } from './sim-house.ts';
+import type { SimEnvironment } from './sim-house.ts';
 
 const sha256 = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex');
 const nameOf = (source: PayloadSource): string => (source.kind === 'volume' ? source.name : source.path);
@@ -29,18 +29,18 @@ export class SimArchives {
   readonly excluded = new Map<string, readonly string[]>();
   /** The archive store's folder in the state directory. */
   readonly directory: string;
-  readonly #sim: SimHouse;
+  readonly #sim: SimEnvironment;
 
-  constructor(sim: SimHouse) {
+  constructor(sim: SimEnvironment) {
     this.#sim = sim;
     this.directory = join(sim.dir, 'archives');
     this.open();
   }
 
   /** Installs the archives and any overrides in the environment's dependencies. Call it again after each `crash()`. */
-  open(overrides: Partial<House> = {}): void {
-    this.#sim.house = { ...this.#sim.house, payloads: this.payloads(), archives: this.#archives(), ...overrides };
-    this.#sim.bench = new Workbench(this.#sim.house);
+  open(overrides: Partial<Dependencies> = {}): void {
+    this.#sim.deps = { ...this.#sim.deps, payloads: this.payloads(), archives: this.#archives(), ...overrides };
+    this.#sim.ctx = new OperationContext(this.#sim.deps);
   }
 
   /** Returns the content of every file in the store, by relative path. */
@@ -103,28 +103,28 @@ export class SimArchives {
           ? { name, driver: 'local', driverOpts: {}, labels: {}, mountpoint: `/volumes/${name}`, createdAt: '1' }
           : null,
       volumeSizeBytes: async () => null,
-      diskOf: async () => null,
-      sweepHelpers: async () => [],
+      findDisk: async () => null,
+      removeStaleHelpers: async () => [],
       close() {},
     };
   }
 
-  #archives(): ArchiveHouse {
+  #archives(): ArchiveBackend {
     const store = new DirStore({ directory: this.directory, nowMs: () => this.#sim.clock.nowMs() });
     const key = openSigningKey(this.#sim.dir);
     const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
-      checkSignature(bytes, signature, [
+      verifyManifestSignature(bytes, signature, [
         key.publicKey,
         ...extraKeys,
-        ...((this.#sim.house.store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? []),
+        ...((this.#sim.deps.store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? []),
       ]);
     return {
       store,
       sign: (bytes) => key.sign(bytes),
       check,
-      exportTo: (id, path, signal) => writeWhole(path, exportArchive(store, id, signal), signal),
+      exportTo: (id, path, signal) => writeStreamAtomically(path, exportArchive(store, id, signal), signal),
       importFrom: (path, signal, extraKeys) =>
-        importArchive(store, readThrough(path), {
+        importArchive(store, streamRegularFile(path), {
           signal,
           check: (bytes, signature) => void check(bytes, signature, extraKeys),
         }),

@@ -7,42 +7,42 @@ import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
 import { localPlaintextFiles } from '../../src/adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
 import { openStore } from '../../src/adapters/journal/store.ts';
-import { openSimOneShots } from '../../src/adapters/sim/one-shot.ts';
-import { openSimRuntime } from '../../src/adapters/sim/runtime.ts';
+import { openSimJobRunner } from '../../src/adapters/sim/one-shot.ts';
+import { openSimContainerEngine } from '../../src/adapters/sim/runtime.ts';
 import { SimWorld } from '../../src/adapters/sim/world.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operations/deploy.ts';
-import type { Judged, Surveyed } from '../../src/operations/evaluated-stack.ts';
-import type { House } from '../../src/operations/house.ts';
-import { needsWork, Workbench } from '../../src/operations/workbench.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../src/operations/evaluated-stack.ts';
+import type { Dependencies } from '../../src/operations/house.ts';
+import { needsWork, OperationContext } from '../../src/operations/workbench.ts';
 import { memoryFolder } from './memory-folder.ts';
 import { MemorySource } from './memory-source.ts';
 
-export class SimHouse {
+export class SimEnvironment {
   readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-sim-'));
   readonly clock: SimulatedClock;
   readonly world: SimWorld;
   readonly source = new MemorySource();
   readonly hidden: string[] = [];
   hostFiles = new LocalHostFiles();
-  house: House;
-  bench: Workbench;
+  deps: Dependencies;
+  ctx: OperationContext;
 
   constructor(seed = 1) {
     this.clock = new SimulatedClock({ seed });
     this.world = new SimWorld({ clock: this.clock, seed: String(seed) });
-    this.house = this.#open();
-    this.bench = new Workbench(this.house);
+    this.deps = this.#open();
+    this.ctx = new OperationContext(this.deps);
   }
 
-  #open(): House {
+  #open(): Dependencies {
     return {
       clock: this.clock,
       plaintextFiles: localPlaintextFiles,
       files: new ProjectFolders(this.dir),
       hostFiles: this.hostFiles,
-      runtime: openSimRuntime(this.world),
-      oneShots: openSimOneShots(this.world),
+      engine: openSimContainerEngine(this.world),
+      jobs: openSimJobRunner(this.world),
       net: { http: () => Promise.reject(new Fault('HOOK_FAILED', 'no network here')), lookup: async () => [] },
       store: openStore({ directory: this.dir }),
       vault: null,
@@ -76,28 +76,30 @@ export class SimHouse {
   }
 
   crash(): void {
-    this.house.store.close();
-    this.house = this.#open();
-    this.bench = new Workbench(this.house);
+    this.deps.store.close();
+    this.deps = this.#open();
+    this.ctx = new OperationContext(this.deps);
   }
 
-  async survey(): Promise<readonly Surveyed[]> {
-    const snapshot = await this.bench.reader.read(await this.source.fetch());
-    return this.bench.survey(
+  async evaluate(): Promise<readonly StackEvaluation[]> {
+    const snapshot = await this.ctx.reader.read(await this.source.fetch());
+    return this.ctx.evaluate(
       [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()],
       snapshot,
-      await this.bench.look.fresh('all'),
+      await this.ctx.observer.observe('all'),
     );
   }
 
   /** Deploys every deployable stack that needs work, while advancing the simulated clock. */
   async apply(options: Pick<DeployOptions, 'superseded' | 'progress'> = {}): Promise<DeployOutcome | null> {
-    const judged = (await this.survey())
-      .filter((evaluation): evaluation is Judged => evaluation.kind === 'judged')
+    const judged = (await this.evaluate())
+      .filter((evaluation): evaluation is EvaluatedStack => evaluation.kind === 'judged')
       .filter(needsWork);
     const [first] = judged;
     if (!first) return null;
-    return this.run(deploy({ ...options, bench: this.bench, judged, layers: first.at.fleet.layers, trigger: 'test' }));
+    return this.run(
+      deploy({ ...options, ctx: this.ctx, stacks: judged, layers: first.snapshot.fleet.layers, trigger: 'test' }),
+    );
   }
 
   /**
@@ -119,7 +121,7 @@ export class SimHouse {
   }
 
   dispose(): void {
-    this.house.store.close();
+    this.deps.store.close();
     rmSync(this.dir, { recursive: true, force: true });
   }
 }

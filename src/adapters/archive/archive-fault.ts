@@ -3,13 +3,13 @@ import { Fault } from '../../core/fault.ts';
 
 const NO_SPACE: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
 
-export const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoException | null)?.code;
+export const getErrnoCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException | null)?.code;
 
 /** Reports a full disk as ARCHIVE_NO_SPACE and other errors as ARCHIVE_FAILED. A Fault is returned unchanged. */
 export function asArchiveFault(error: unknown, summary: string): Fault {
   if (error instanceof Fault) return error;
   // 13 is SQLITE_FULL.
-  const code = (error as { errcode?: number } | null)?.errcode === 13 ? 'ENOSPC' : codeOf(error);
+  const code = (error as { errcode?: number } | null)?.errcode === 13 ? 'ENOSPC' : getErrnoCode(error);
   const message = error instanceof Error ? error.message : String(error);
   if (NO_SPACE.has(code)) return new Fault('ARCHIVE_NO_SPACE', `${summary}: no space left on device`, { cause: error });
   return new Fault('ARCHIVE_FAILED', `${summary}: ${message}`, { cause: error });
@@ -21,8 +21,8 @@ export function throwIfCancelled(signal: AbortSignal | undefined): void {
 }
 
 /** Whether the error means that the store is not writable. SQLite reports that as 8 (READONLY) or 14 (CANTOPEN). */
-export function isReadOnly(error: unknown): boolean {
-  const code = codeOf(error);
+export function isReadOnlyError(error: unknown): boolean {
+  const code = getErrnoCode(error);
   const sqliteCode = ((error as { errcode?: number } | null)?.errcode ?? 0) % 256;
   return code === 'EROFS' || code === 'EACCES' || code === 'EPERM' || sqliteCode === 8 || sqliteCode === 14;
 }

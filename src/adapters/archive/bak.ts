@@ -3,10 +3,10 @@
 // An imported archive is listed only after every digest has been verified.
 import {
   type BlobRef,
-  blobsOf,
+  listManifestBlobs,
   MAX_MANIFEST_BYTES,
-  type ReadArchive,
-  type ReadGroup,
+  type ParsedArchive,
+  type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
@@ -18,7 +18,7 @@ import { untilAborted } from './until-aborted.ts';
 /** Limits the total size of a group's manifests, which stay in memory until all blobs are stored. */
 const MAX_MANIFESTS_BYTES = 128 * 1024 * 1024;
 
-export interface ImportOptions {
+export interface ArchiveImportOptions {
   readonly signal?: AbortSignal;
   /** Called for each manifest before any blob is stored. It throws to reject the import. */
   readonly check?: (bytes: Uint8Array, signature: string) => void;
@@ -26,7 +26,7 @@ export interface ImportOptions {
   readonly expectedId?: string;
 }
 
-export interface Imported {
+export interface ArchiveImportResult {
   readonly kind: 'archive' | 'group';
   readonly id: string;
   /** The archive's own ID for a .bak, or the members' IDs for a .bkg. */
@@ -35,7 +35,7 @@ export interface Imported {
   readonly sizeBytes: number;
 }
 
-export const endingOf = (kind: 'archive' | 'group'): '.bak' | '.bkg' => (kind === 'group' ? '.bkg' : '.bak');
+export const getExportExtension = (kind: 'archive' | 'group'): '.bak' | '.bkg' => (kind === 'group' ? '.bkg' : '.bak');
 
 /**
  * Streams a .bak, or a .bkg if `id` is a group archive. The output is deterministic. Throws ARCHIVE_MISSING or
@@ -57,8 +57,8 @@ async function* listExportFiles(
   const stored = await store.manifest(id);
   const parsed = readManifest(stored.bytes);
   const blobs = new Map<string, BlobRef>();
-  const addBlobs = (manifest: ReadArchive | ReadGroup) => {
-    for (const blob of blobsOf(manifest)) blobs.set(blob.digest, blob);
+  const addBlobs = (manifest: ParsedArchive | ParsedGroup) => {
+    for (const blob of listManifestBlobs(manifest)) blobs.set(blob.digest, blob);
   };
   addBlobs(parsed);
   yield* manifestFiles(parsed.kind === 'group' ? 'group' : 'manifest', stored);
@@ -82,7 +82,7 @@ async function* streamChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 }
 
 interface SignedManifest {
-  readonly read: ReadArchive | ReadGroup;
+  readonly read: ParsedArchive | ParsedGroup;
   readonly bytes: Uint8Array;
   readonly signature: string;
 }
@@ -95,8 +95,8 @@ interface SignedManifest {
 export async function importArchive(
   store: ArchiveStore,
   source: AsyncIterable<Uint8Array>,
-  options: ImportOptions = {},
-): Promise<Imported> {
+  options: ArchiveImportOptions = {},
+): Promise<ArchiveImportResult> {
   const storedDigests: string[] = [];
   const files = readEnvelope(untilAborted(source, options.signal));
   try {
@@ -143,7 +143,7 @@ export async function importArchive(
 
 async function readManifests(
   files: AsyncIterator<EnvelopeFile>,
-  options: ImportOptions,
+  options: ArchiveImportOptions,
 ): Promise<{ readonly first: SignedManifest; readonly members: readonly SignedManifest[] }> {
   const file = await nextFile(files);
   if (file.name !== 'manifest.json' && file.name !== 'group.json')
@@ -184,7 +184,7 @@ async function readManifests(
 async function readSignedManifest(
   file: EnvelopeFile,
   files: AsyncIterator<EnvelopeFile>,
-  options: ImportOptions,
+  options: ArchiveImportOptions,
 ): Promise<SignedManifest> {
   const bytes = await readSmallFile(file, MAX_MANIFEST_BYTES);
   const read = readManifest(bytes);
@@ -212,8 +212,8 @@ async function readSmallFile(file: EnvelopeFile, maxBytes: number): Promise<Uint
   return Buffer.concat(parts);
 }
 
-function indexBlobs(blobs: Map<string, BlobRef>, parsed: ReadArchive | ReadGroup): void {
-  for (const blob of blobsOf(parsed)) {
+function indexBlobs(blobs: Map<string, BlobRef>, parsed: ParsedArchive | ParsedGroup): void {
+  for (const blob of listManifestBlobs(parsed)) {
     const known = blobs.get(blob.digest);
     if (known !== undefined && known.sizeBytes !== blob.sizeBytes)
       throw hostileArchiveFault(`declares two different sizes for blob ${blob.digest}`);

@@ -5,7 +5,7 @@ import { type FileHandle, mkdir, open, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { BlobRef } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
-import { asArchiveFault, codeOf, throwIfCancelled } from './archive-fault.ts';
+import { asArchiveFault, getErrnoCode, throwIfCancelled } from './archive-fault.ts';
 import { untilAborted } from './until-aborted.ts';
 
 const READ_BYTES = 512 * 1024;
@@ -18,7 +18,7 @@ export async function isFile(path: string, sizeBytes?: number): Promise<boolean>
     const stats = await stat(path);
     return stats.isFile() && (sizeBytes === undefined || stats.size === sizeBytes);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
+    if (getErrnoCode(error) === 'ENOENT') return false;
     throw error;
   }
 }
@@ -28,7 +28,7 @@ export async function exists(path: string): Promise<boolean> {
     await stat(path);
     return true;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
+    if (getErrnoCode(error) === 'ENOENT') return false;
     throw error;
   }
 }
@@ -103,7 +103,7 @@ export async function readBoundedFile(path: string, maxBytes: number): Promise<U
   try {
     file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return null;
+    if (getErrnoCode(error) === 'ENOENT') return null;
     throw error;
   }
   try {
@@ -125,7 +125,7 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
   try {
     file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT')
+    if (getErrnoCode(error) === 'ENOENT')
       throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
     throw asArchiveFault(error, `cannot read blob ${digest}`);
   }

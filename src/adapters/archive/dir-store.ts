@@ -4,18 +4,24 @@
 import { open, readdir, rm, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
-  archiveIdOf,
   type BlobRef,
-  blobsOf,
+  computeArchiveId,
+  listManifestBlobs,
   MAX_MANIFEST_BYTES,
-  type ReadArchive,
-  type ReadGroup,
+  type ParsedArchive,
+  type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
-import type { InRepository } from '../../core/archive/payload.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { ArchiveStore, Collected, Listed, StoredManifest, Verification } from '../../ports/archive.ts';
-import { asArchiveFault, codeOf, isReadOnly, throwIfCancelled } from './archive-fault.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  CollectedBlobs,
+  StoredManifest,
+} from '../../ports/archive.ts';
+import { asArchiveFault, getErrnoCode, isReadOnlyError, throwIfCancelled } from './archive-fault.ts';
 import {
   createFolderDurably,
   exists,
@@ -29,18 +35,18 @@ import {
 } from './dir-files.ts';
 import { withStoreLock } from './store-lock.ts';
 import {
-  checked,
-  checkWhole,
+  assertNotGroupMember,
+  assertReferencesExist,
+  classifyReadError,
+  loadStoredManifest,
   MAX_SIGNATURE_BYTES,
-  newestFirst,
-  readSigned,
-  refuseNamed,
-  storedManifest,
-  summaryOf,
+  parseSignedManifest,
+  requireDigest,
+  sortArchivesNewestFirst,
+  summarizeManifest,
   verifyArchive,
-  whatOf,
 } from './store-rules.ts';
-import { removed, WriterFolder } from './writer-folder.ts';
+import { removeIfExists, WriterFolder } from './writer-folder.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
 const LOCK_TIMEOUT_MS = 600_000;
@@ -50,7 +56,7 @@ export interface DirStoreOptions {
   readonly directory: string;
   readonly nowMs?: () => number;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
-  readonly holdsElsewhere?: (place: InRepository) => Promise<boolean>;
+  readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
 }
 
 export class DirStore implements ArchiveStore {
@@ -59,11 +65,11 @@ export class DirStore implements ArchiveStore {
   readonly #manifests: string;
   readonly #writer: WriterFolder;
   readonly #nowMs: () => number;
-  readonly #isInRepository: (place: InRepository) => Promise<boolean>;
+  readonly #isInRepository: (place: ResticLocation) => Promise<boolean>;
   /**
    * Caches manifest summaries by archive ID. An entry is valid while the file's inode, size and ctime are unchanged.
    */
-  readonly #summaries = new Map<string, { readonly version: string; readonly listed: Listed }>();
+  readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
   #layoutReady: Promise<void> | null = null;
 
   constructor(options: DirStoreOptions) {
@@ -81,7 +87,7 @@ export class DirStore implements ArchiveStore {
     throwIfCancelled(signal);
     const tempPath = await this.#mapErrors('cannot create a blob in the archive store', async () => {
       await this.#beginWriting();
-      return await this.#writer.fresh();
+      return await this.#writer.createTempPath();
     });
     try {
       const blob = await writeBlobFile(tempPath, source, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
@@ -91,7 +97,7 @@ export class DirStore implements ArchiveStore {
         });
       await this.#mapErrors('cannot move a blob into the archive store', () =>
         this.#withLock(async () => {
-          await this.#writer.keep(blob.digest);
+          await this.#writer.retain(blob.digest);
           // Overwrite an existing blob: it is either identical or damaged.
           await renameDurably(tempPath, this.#blobPath(blob.digest));
         }),
@@ -110,12 +116,12 @@ export class DirStore implements ArchiveStore {
         await this.#beginWriting();
         return await this.#withLock(async () => {
           if (!(await isFile(path, sizeBytes))) return false;
-          await this.#writer.keep(digest);
+          await this.#writer.retain(digest);
           return true;
         });
       } catch (error) {
         // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
-        if (isReadOnly(error)) return true;
+        if (isReadOnlyError(error)) return true;
         throw error;
       }
     });
@@ -126,17 +132,17 @@ export class DirStore implements ArchiveStore {
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    await this.#mapErrors('cannot release blobs', () => this.#writer.release(digests.map(checked)));
+    await this.#mapErrors('cannot release blobs', () => this.#writer.release(digests.map(requireDigest)));
   }
 
   // --- manifests
 
   async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
-    const parsed = readSigned(bytes, signature);
+    const parsed = parseSignedManifest(bytes, signature);
     await this.#mapErrors(`cannot store the manifest of archive ${parsed.id}`, async () => {
       await this.#beginWriting();
       await this.#withLock(async () => {
-        await checkWhole(parsed, {
+        await assertReferencesExist(parsed, {
           hasBlob: ({ digest, sizeBytes }) => isFile(this.#blobPath(digest), sizeBytes),
           holdsElsewhere: this.#isInRepository,
           member: (id) => this.#readManifest(id),
@@ -144,13 +150,13 @@ export class DirStore implements ArchiveStore {
         const path = this.#manifestPath(parsed.id);
         const existing = await readBoundedFile(path, MAX_MANIFEST_BYTES);
         const isSigned = await isFile(signaturePath(path));
-        if (existing === null || archiveIdOf(existing) !== parsed.id || !isSigned) {
+        if (existing === null || computeArchiveId(existing) !== parsed.id || !isSigned) {
           // Write the signature first, so that every listed manifest has one.
           await this.#write(signaturePath(path), Buffer.from(signature, 'utf8'));
           await this.#write(path, bytes);
         }
       });
-      await this.#writer.release(blobsOf(parsed).map((blob) => blob.digest));
+      await this.#writer.release(listManifestBlobs(parsed).map((blob) => blob.digest));
     });
     return parsed.id;
   }
@@ -158,21 +164,21 @@ export class DirStore implements ArchiveStore {
   async manifest(id: string): Promise<StoredManifest> {
     const path = this.#manifestPath(id);
     return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
-      return await storedManifest(id, {
+      return await loadStoredManifest(id, {
         manifest: () => readBoundedFile(path, MAX_MANIFEST_BYTES),
         signature: () => readBoundedFile(signaturePath(path), MAX_SIGNATURE_BYTES),
       });
     });
   }
 
-  async list(): Promise<readonly Listed[]> {
+  async list(): Promise<readonly ArchiveStoreEntry[]> {
     return await this.#mapErrors('cannot list archives', async () => {
-      const archives: Listed[] = [];
+      const archives: ArchiveStoreEntry[] = [];
       for (const id of await this.#listIds()) {
         const listed = await this.#readSummary(id);
         if (listed !== null) archives.push(listed);
       }
-      return newestFirst(archives);
+      return sortArchivesNewestFirst(archives);
     });
   }
 
@@ -181,12 +187,12 @@ export class DirStore implements ArchiveStore {
     return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
       if (!(await isFile(path))) return false;
       return await this.#withLock(async () => {
-        refuseNamed(id, await this.list());
-        const existed = await removed(unlink(path));
+        assertNotGroupMember(id, await this.list());
+        const existed = await removeIfExists(unlink(path));
         // Sync before removing the signature. A manifest that reappeared unsigned after a power cut would count as
         // damaged and block garbage collection.
         await syncFolder(this.#manifests);
-        await removed(unlink(signaturePath(path)));
+        await removeIfExists(unlink(signaturePath(path)));
         this.#summaries.delete(id);
         return existed;
       });
@@ -195,24 +201,29 @@ export class DirStore implements ArchiveStore {
 
   // --- maintenance
 
-  async collect(pins: Iterable<string> = []): Promise<Collected> {
+  async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
     return await this.#mapErrors('cannot garbage-collect the archive store', async () => {
       if (!(await exists(this.#blobs))) return { blobs: 0, sizeBytes: 0 };
       await this.#ensureLayout();
       return await this.#withLock(async () => {
-        await this.#writer.clean();
-        const needed = new Set([...pins, ...(await this.#writer.kept(this.#nowMs()))]);
+        await this.#writer.removeAbandoned();
+        const needed = new Set([...pins, ...(await this.#writer.listRetained(this.#nowMs()))]);
         const ids = await this.#listIds();
-        for (const id of ids) for (const blob of blobsOf(await this.#readManifest(id))) needed.add(blob.digest);
+        for (const id of ids)
+          for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
         await this.#removeOrphanedSignatures(new Set(ids));
         return await this.#removeUnreferencedBlobs(needed);
       });
     });
   }
 
-  verify(id: string, signal?: AbortSignal): Promise<Verification> {
+  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
     const readBlob = (digest: string) => this.readBlob(digest, signal);
-    return verifyArchive(id, { read: (archiveId) => this.#readManifest(archiveId), readBlob, classifyError: whatOf });
+    return verifyArchive(id, {
+      read: (archiveId) => this.#readManifest(archiveId),
+      readBlob,
+      classifyError: classifyReadError,
+    });
   }
 
   async freeBytes(): Promise<number | null> {
@@ -221,7 +232,7 @@ export class DirStore implements ArchiveStore {
         const { bavail, bsize } = await statfs(path);
         return bavail * bsize;
       } catch (error) {
-        if (codeOf(error) !== 'ENOENT' || path === dirname(path)) return null;
+        if (getErrnoCode(error) !== 'ENOENT' || path === dirname(path)) return null;
       }
   }
 
@@ -232,11 +243,11 @@ export class DirStore implements ArchiveStore {
   // --- internals
 
   #blobPath(digest: string): string {
-    return join(this.#blobs, checked(digest).slice(0, 2), digest);
+    return join(this.#blobs, requireDigest(digest).slice(0, 2), digest);
   }
 
   #manifestPath(id: string): string {
-    return join(this.#manifests, `${checked(id)}.json`);
+    return join(this.#manifests, `${requireDigest(id)}.json`);
   }
 
   async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
@@ -261,29 +272,29 @@ export class DirStore implements ArchiveStore {
 
   async #beginWriting(): Promise<void> {
     await this.#ensureLayout();
-    await this.#writer.ready();
+    await this.#writer.ensureCreated();
   }
 
   #withLock<T>(work: () => Promise<T>): Promise<T> {
     return withStoreLock(join(this.#directory, 'lock'), LOCK_TIMEOUT_MS, work);
   }
 
-  async #readManifest(id: string): Promise<ReadArchive | ReadGroup> {
+  async #readManifest(id: string): Promise<ParsedArchive | ParsedGroup> {
     return readManifest((await this.manifest(id)).bytes);
   }
 
   async #listIds(): Promise<readonly string[]> {
     const names = await readdir(this.#manifests).catch((error: unknown) => {
       // Only a missing directory means that the store is empty. Any other error leaves its content unknown.
-      if (codeOf(error) === 'ENOENT') return [];
+      if (getErrnoCode(error) === 'ENOENT') return [];
       throw error;
     });
     return names.flatMap((name) => (/^[0-9a-f]{64}\.json$/.test(name) ? [name.slice(0, 64)] : []));
   }
 
-  async #readSummary(id: string): Promise<Listed | null> {
+  async #readSummary(id: string): Promise<ArchiveStoreEntry | null> {
     const stats = await stat(this.#manifestPath(id), { bigint: true }).catch((error: unknown) => {
-      if (codeOf(error) === 'ENOENT') return null;
+      if (getErrnoCode(error) === 'ENOENT') return null;
       throw error;
     });
     // The archive was removed after the directory was listed.
@@ -291,9 +302,9 @@ export class DirStore implements ArchiveStore {
     const version = `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
     const cached = this.#summaries.get(id);
     if (cached?.version === version) return cached.listed;
-    let listed: Listed;
+    let listed: ArchiveStoreEntry;
     try {
-      listed = summaryOf(await this.#readManifest(id));
+      listed = summarizeManifest(await this.#readManifest(id));
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
       if (fault.code === 'ARCHIVE_MISSING') return null;
@@ -304,7 +315,7 @@ export class DirStore implements ArchiveStore {
   }
 
   async #write(path: string, bytes: Uint8Array): Promise<void> {
-    const tempPath = await this.#writer.fresh();
+    const tempPath = await this.#writer.createTempPath();
     try {
       const file = await open(tempPath, 'wx', FILE_MODE);
       try {
@@ -323,10 +334,10 @@ export class DirStore implements ArchiveStore {
   async #removeOrphanedSignatures(ids: ReadonlySet<string>): Promise<void> {
     for (const name of await readdir(this.#manifests))
       if (/^[0-9a-f]{64}\.sig$/.test(name) && !ids.has(name.slice(0, 64)))
-        await removed(unlink(join(this.#manifests, name)));
+        await removeIfExists(unlink(join(this.#manifests, name)));
   }
 
-  async #removeUnreferencedBlobs(needed: ReadonlySet<string>): Promise<Collected> {
+  async #removeUnreferencedBlobs(needed: ReadonlySet<string>): Promise<CollectedBlobs> {
     let blobs = 0;
     let sizeBytes = 0;
     for (const folder of await readdir(this.#blobs)) {
@@ -335,7 +346,7 @@ export class DirStore implements ArchiveStore {
         if (!DIGEST.test(digest) || needed.has(digest)) continue;
         const path = join(this.#blobs, folder, digest);
         const stats = await stat(path).catch(() => null);
-        if (!stats?.isFile() || !(await removed(unlink(path)))) continue;
+        if (!stats?.isFile() || !(await removeIfExists(unlink(path)))) continue;
         blobs += 1;
         sizeBytes += stats.size;
       }

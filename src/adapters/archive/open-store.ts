@@ -2,37 +2,40 @@
 // on first use, and credentials are re-read later. Secrets are registered with the redactor before they are used.
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
-import type { InRepository } from '../../core/archive/payload.ts';
-import type { S3Store, SftpStore } from '../../core/archive/store-place.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
+import type { S3StoreLocation, SftpStoreLocation } from '../../core/archive/store-place.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
-import { codeOf } from './archive-fault.ts';
+import { getErrnoCode } from './archive-fault.ts';
 import { RemoteStore } from './remote-store.ts';
 import type { S3Credentials } from './s3-client.ts';
 import { S3Objects } from './s3-objects.ts';
-import { type HostKeys, knownHostKeys, pinnedKey } from './sftp-host-key.ts';
+import { type HostKeys, parseKnownHosts, pinHostKey } from './sftp-host-key.ts';
 import type { SftpLogin } from './sftp-link.ts';
 import { SftpObjects } from './sftp-objects.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
-export interface StoreTools {
+export interface RemoteStoreDependencies {
   /** Resolves a `ref+...` secret reference. Throws a Fault if it has no value. */
   readonly secret: (ref: string) => Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly redactor: { add(value: string): void };
-  readonly holdsElsewhere?: (place: InRepository) => Promise<boolean>;
+  readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
 }
 
 /** Reads no file and opens no connection until the store is first used. */
-export function openRemoteStore(config: S3Store | SftpStore, deps: StoreTools): ArchiveStore {
+export function openRemoteStore(
+  config: S3StoreLocation | SftpStoreLocation,
+  deps: RemoteStoreDependencies,
+): ArchiveStore {
   const { holdsElsewhere } = deps;
   const repositoryOptions = holdsElsewhere ? { holdsElsewhere } : {};
   if (config.kind === 'sftp')
     return new RemoteStore({
       ...repositoryOptions,
       objects: new SftpObjects({
-        place: {
+        config: {
           host: config.host,
           port: config.port,
           username: config.username,
@@ -46,7 +49,7 @@ export function openRemoteStore(config: S3Store | SftpStore, deps: StoreTools): 
   return new RemoteStore({
     ...repositoryOptions,
     objects: new S3Objects({
-      place: {
+      config: {
         endpoint,
         bucket,
         region,
@@ -60,8 +63,8 @@ export function openRemoteStore(config: S3Store | SftpStore, deps: StoreTools): 
 }
 
 async function loadS3Credentials(
-  { credentials }: S3Store,
-  { secret, env, redactor }: StoreTools,
+  { credentials }: S3StoreLocation,
+  { secret, env, redactor }: RemoteStoreDependencies,
 ): Promise<S3Credentials> {
   if (credentials.kind === 'refs')
     return { accessKeyId: await secret(credentials.accessKey), secretAccessKey: await secret(credentials.secretKey) };
@@ -97,7 +100,10 @@ function parseAssignments(text: string): ReadonlyMap<string, string> {
   return variables;
 }
 
-async function loadSftpLogin(config: SftpStore, { secret, redactor }: StoreTools): Promise<SftpLogin> {
+async function loadSftpLogin(
+  config: SftpStoreLocation,
+  { secret, redactor }: RemoteStoreDependencies,
+): Promise<SftpLogin> {
   const { sshKeyFile, passphrase, password } = config;
   const privateKey = sshKeyFile === null ? null : await readConfigFile(sshKeyFile, 'the SSH key file', true);
   if (privateKey !== null) redactor.add(privateKey);
@@ -108,9 +114,9 @@ async function loadSftpLogin(config: SftpStore, { secret, redactor }: StoreTools
   };
 }
 
-async function loadHostKeys({ hostKey, host, port }: SftpStore): Promise<HostKeys> {
-  if (hostKey.kind === 'pinned') return pinnedKey(hostKey.fingerprint);
-  const keys = knownHostKeys(await readConfigFile(hostKey.path, 'the known hosts file'), host, port);
+async function loadHostKeys({ hostKey, host, port }: SftpStoreLocation): Promise<HostKeys> {
+  if (hostKey.kind === 'pinned') return pinHostKey(hostKey.fingerprint);
+  const keys = parseKnownHosts(await readConfigFile(hostKey.path, 'the known hosts file'), host, port);
   if (keys !== null) return keys;
   throw new Fault(
     'ARCHIVE_DENIED',
@@ -133,6 +139,6 @@ async function readConfigFile(path: string, description: string, isSecret = fals
     }
   } catch (error) {
     if (error instanceof Fault) throw error;
-    throw fileFault(`cannot be read: ${codeOf(error)}`);
+    throw fileFault(`cannot be read: ${getErrnoCode(error)}`);
   }
 }

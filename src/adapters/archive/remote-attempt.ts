@@ -4,11 +4,11 @@ import { Fault } from '../../core/fault.ts';
 import { throwIfCancelled } from './archive-fault.ts';
 
 /** A failure that may succeed on retry. The message gives only the cause; the caller adds the operation. */
-export class Passing extends Error {
+export class TransientError extends Error {
   override readonly name = 'TransientError';
 }
 
-export interface Patience {
+export interface RemoteRetryPolicy {
   readonly tries: number;
   /** The time limit for one attempt. */
   readonly deadlineMs: number;
@@ -18,13 +18,13 @@ export interface Patience {
   readonly lastTryMs?: number;
 }
 
-export const PATIENCE: Patience = { tries: 5, deadlineMs: 60_000, pauseMs: 300 };
+export const DEFAULT_REMOTE_RETRY: RemoteRetryPolicy = { tries: 5, deadlineMs: 60_000, pauseMs: 300 };
 const MAX_BACKOFF_MS = 10_000;
 
 /** Retries `work` while it throws TransientError. Throws ARCHIVE_UNREACHABLE after the last attempt. */
-export async function attempt<T>(
+export async function retryTransient<T>(
   summary: string,
-  policy: Patience,
+  policy: RemoteRetryPolicy,
   signal: AbortSignal | undefined,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
@@ -36,21 +36,25 @@ export async function attempt<T>(
       return await withDeadline(policy.deadlineMs, signal, work);
     } catch (error) {
       throwIfCancelled(signal);
-      if (!(error instanceof Passing)) throw error;
+      if (!(error instanceof TransientError)) throw error;
       // Limit the total time too, or a very slow server would use up the full deadline on every attempt.
       if (attempts >= policy.tries || performance.now() - startedMs >= lastTryMs)
-        throw unreachable(summary, error, attempts);
+        throw storeUnreachableFault(summary, error, attempts);
     }
-    await pause(policy, attempts, signal);
+    await waitForRetry(policy, attempts, signal);
   }
 }
 
-export const unreachable = (summary: string, cause: Error, tries: number): Fault =>
+export const storeUnreachableFault = (summary: string, cause: Error, tries: number): Fault =>
   new Fault('ARCHIVE_UNREACHABLE', `${summary}: ${cause.message}${tries > 1 ? ` (tried ${tries} times)` : ''}`, {
     cause,
   });
 
-export async function pause(policy: Patience, attempts: number, signal: AbortSignal | undefined): Promise<void> {
+export async function waitForRetry(
+  policy: RemoteRetryPolicy,
+  attempts: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   const pauseMs = Math.min(MAX_BACKOFF_MS, policy.pauseMs * 2 ** (attempts - 1)) * (0.75 + Math.random() / 2);
   await sleep(pauseMs, undefined, signal ? { signal } : {}).catch(() => throwIfCancelled(signal));
 }
@@ -67,7 +71,7 @@ export async function withDeadline<T>(
     interrupt = reject;
   });
   const timer = setTimeout(() => {
-    const error = new Passing(`no response within ${deadlineMs / 1000} s`);
+    const error = new TransientError(`no response within ${deadlineMs / 1000} s`);
     controller.abort(error);
     interrupt(error);
   }, deadlineMs);

@@ -4,15 +4,15 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
-import type { ObjectFacts, RemoteObjects } from './remote-objects.ts';
+import type { RemoteObjectInfo, RemoteObjects } from './remote-objects.ts';
 
 /**
  * Holds a marker for each writer with blobs that no manifest references yet. The marker lists the members of any group
  * archive being stored.
  */
-export const WRITERS = 'notes/writers/';
+export const WRITER_MARKERS = 'notes/writers/';
 /** Holds a marker for each running garbage collection or removal. */
-export const COLLECTORS = 'notes/collectors/';
+export const COLLECTOR_MARKERS = 'notes/collectors/';
 
 /** How often a writer renews its marker while it retains blobs. */
 const HEARTBEAT_MS = 5 * 60_000;
@@ -74,17 +74,18 @@ export class RemoteMarkers {
   /** Runs `work` under a collector marker. `mayDelete` turns false well before that marker expires. */
   async asCollector<T>(
     work: (collector: {
-      readonly otherWriters: readonly ObjectFacts[];
+      readonly otherWriters: readonly RemoteObjectInfo[];
       readonly mayDelete: () => boolean;
     }) => Promise<T>,
   ): Promise<T> {
-    const key = `${COLLECTORS}${randomBytes(12).toString('hex')}`;
+    const key = `${COLLECTOR_MARKERS}${randomBytes(12).toString('hex')}`;
     const startedMs = performance.now();
     const nowMs = await this.#objects.write(key, Buffer.from('{}'));
     try {
-      const markers = await this.#objects.list(WRITERS);
+      const markers = await this.#objects.list(WRITER_MARKERS);
       const otherWriters = markers.filter(
-        (marker) => !marker.key.startsWith(`${WRITERS}${this.writerId}`) && nowMs - marker.changedAtMs < WRITER_TTL_MS,
+        (marker) =>
+          !marker.key.startsWith(`${WRITER_MARKERS}${this.writerId}`) && nowMs - marker.modifiedAtMs < WRITER_TTL_MS,
       );
       return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
     } finally {
@@ -93,7 +94,7 @@ export class RemoteMarkers {
   }
 
   /** Whether this writer or another is storing a group archive that includes the archive `id`. */
-  async isPendingMember(id: string, otherWriters: readonly ObjectFacts[]): Promise<boolean> {
+  async isPendingMember(id: string, otherWriters: readonly RemoteObjectInfo[]): Promise<boolean> {
     if (this.pendingMembers.has(id)) return true;
     for (const writer of otherWriters) {
       const memberIds = await this.#objects.read(writer.key, MAX_MARKER_BYTES);
@@ -111,7 +112,7 @@ export class RemoteMarkers {
       if (performance.now() > endMs)
         throw new Fault(
           'LOCK_HELD',
-          `timed out waiting for garbage collection of the archive store ${this.#objects.place}`,
+          `timed out waiting for garbage collection of the archive store ${this.#objects.url}`,
         );
       await sleep(POLL_MS * (0.5 + Math.random()));
       const running = new Set(await this.#listCollectors(marker));
@@ -123,7 +124,7 @@ export class RemoteMarkers {
 
   /** Uses a new key each time, so that the previous marker stays in place until the new one exists. */
   async #writeMarker(): Promise<WriterMarker> {
-    const key = `${WRITERS}${this.writerId}-${this.#markerCount++}`;
+    const key = `${WRITER_MARKERS}${this.writerId}-${this.#markerCount++}`;
     this.#markerKeys.add(key);
     const writtenMs = performance.now();
     const serverMs = await this.#objects.write(key, Buffer.from(JSON.stringify([...this.pendingMembers])));
@@ -160,9 +161,9 @@ export class RemoteMarkers {
   /** Returns the marker keys of the running collectors. */
   async #listCollectors(marker: WriterMarker): Promise<readonly string[]> {
     const nowMs = marker.serverMs + (performance.now() - marker.writtenMs);
-    const markers = await this.#objects.list(COLLECTORS);
+    const markers = await this.#objects.list(COLLECTOR_MARKERS);
     return markers
-      .filter((collector) => nowMs - collector.changedAtMs < COLLECTOR_TTL_MS)
+      .filter((collector) => nowMs - collector.modifiedAtMs < COLLECTOR_TTL_MS)
       .map((collector) => collector.key);
   }
 }

@@ -3,27 +3,27 @@
 import type { BlobRef } from '../../core/archive/manifest.ts';
 
 /** Bounds the memory that a listing takes. No real archive store has more objects. */
-export const MOST_KEYS = 5_000_000;
+export const MAX_LISTED_KEYS = 5_000_000;
 
 /**
  * The folder for temporary files of small writes. Writing a marker is not itself protected by a marker, so garbage
  * collection removes these files only when they are old.
  */
-export const SMALL_PARTS = 'notes/parts/';
+export const SMALL_TEMP_FOLDER = 'notes/parts/';
 
-export interface ObjectFacts {
+export interface RemoteObjectInfo {
   readonly key: string;
   readonly sizeBytes: number;
   /** The modification time according to the server's clock. */
-  readonly changedAtMs: number;
+  readonly modifiedAtMs: number;
   /** A value that changes with the content, such as an ETag, or null if the server has none. */
-  readonly mark: string | null;
+  readonly version: string | null;
 }
 
 export interface Upload {
   write(chunk: Uint8Array): Promise<void>;
   /** Completes the upload and makes it visible under `key` atomically. */
-  putInPlace(key: string): Promise<void>;
+  commit(key: string): Promise<void>;
   /** Removes the uploaded data if the server is reachable. It has no effect after `commit`. */
   discard(): Promise<void>;
 }
@@ -34,13 +34,13 @@ export interface Upload {
  */
 export interface RemoteObjects {
   /** The store's URL without credentials, for messages. */
-  readonly place: string;
+  readonly url: string;
   /** Returns null if the object does not exist. Throws ARCHIVE_DAMAGED if it exceeds `maxBytes`. */
   read(key: string, maxBytes: number): Promise<Uint8Array | null>;
   /** Returns null if the object does not exist. It does not retry: an interrupted transfer throws TransientError. */
   stream(key: string, fromByte: number, signal: AbortSignal | undefined): Promise<AsyncIterable<Uint8Array> | null>;
   /** Returns null if the object does not exist. */
-  sizeOf(key: string): Promise<number | null>;
+  getSize(key: string): Promise<number | null>;
   /** Creates or replaces the object atomically. Returns the time of the write according to the server's clock. */
   write(key: string, bytes: Uint8Array): Promise<number>;
   /**
@@ -63,9 +63,9 @@ export interface RemoteObjects {
    * Lists all objects below a prefix that ends in `/`. Beyond `MAX_LISTED_KEYS` it throws ARCHIVE_FAILED instead of
    * returning a partial list.
    */
-  list(folder: string): Promise<readonly ObjectFacts[]>;
+  list(folder: string): Promise<readonly RemoteObjectInfo[]>;
   /** Aborts old incomplete uploads, which `list` does not show. */
-  sweep(olderThanMs: number): Promise<void>;
+  abortStaleUploads(olderThanMs: number): Promise<void>;
   freeBytes(): Promise<number | null>;
   close(): Promise<void>;
 }

@@ -1,33 +1,45 @@
 // Stores archives on an S3 or SFTP server, in the same layout as the directory store.
 import { createHash } from 'node:crypto';
 import {
-  archiveIdOf,
   type BlobRef,
-  blobsOf,
+  computeArchiveId,
+  listManifestBlobs,
   MAX_MANIFEST_BYTES,
-  type ReadArchive,
-  type ReadGroup,
+  type ParsedArchive,
+  type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
-import type { InRepository } from '../../core/archive/payload.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { ArchiveStore, Collected, Listed, StoredManifest, Verification } from '../../ports/archive.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  CollectedBlobs,
+  StoredManifest,
+} from '../../ports/archive.ts';
 import { asArchiveFault, throwIfCancelled } from './archive-fault.ts';
 import { forEachConcurrently } from './concurrency.ts';
-import { PATIENCE, Passing, type Patience, pause, unreachable } from './remote-attempt.ts';
-import { COLLECTORS, RemoteMarkers, WRITER_TTL_MS, WRITERS } from './remote-markers.ts';
-import { type ObjectFacts, type RemoteObjects, SMALL_PARTS } from './remote-objects.ts';
 import {
-  checked,
-  checkWhole,
+  DEFAULT_REMOTE_RETRY,
+  type RemoteRetryPolicy,
+  storeUnreachableFault,
+  TransientError,
+  waitForRetry,
+} from './remote-attempt.ts';
+import { COLLECTOR_MARKERS, RemoteMarkers, WRITER_MARKERS, WRITER_TTL_MS } from './remote-markers.ts';
+import { type RemoteObjectInfo, type RemoteObjects, SMALL_TEMP_FOLDER } from './remote-objects.ts';
+import {
+  assertNotGroupMember,
+  assertReferencesExist,
+  classifyReadError,
+  loadStoredManifest,
   MAX_SIGNATURE_BYTES,
-  newestFirst,
-  readSigned,
-  refuseNamed,
-  storedManifest,
-  summaryOf,
+  parseSignedManifest,
+  requireDigest,
+  sortArchivesNewestFirst,
+  summarizeManifest,
   verifyArchive,
-  whatOf,
 } from './store-rules.ts';
 import { untilAborted } from './until-aborted.ts';
 
@@ -41,24 +53,24 @@ const MIN_PROGRESS_BYTES = 16 * 1024;
 
 export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
-  readonly patience?: Patience;
+  readonly retry?: RemoteRetryPolicy;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
-  readonly holdsElsewhere?: (location: InRepository) => Promise<boolean>;
+  readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
 }
 
 export class RemoteStore implements ArchiveStore {
   readonly #objects: RemoteObjects;
-  readonly #retry: Patience;
-  readonly #isInRepository: (location: InRepository) => Promise<boolean>;
+  readonly #retry: RemoteRetryPolicy;
+  readonly #isInRepository: (location: ResticLocation) => Promise<boolean>;
   readonly #markers: RemoteMarkers;
   readonly #retainedBlobs = new Set<string>();
-  readonly #summaries = new Map<string, { readonly version: string; readonly listed: Listed }>();
+  readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
   #activeWrites = 0;
   #uploadCount = 0;
   /** This instance's running garbage collection. It ignores the instance's own marker, so local writes wait for it. */
   #collecting: Promise<void> | null = null;
 
-  constructor({ objects, patience: retry = PATIENCE, holdsElsewhere }: RemoteStoreOptions) {
+  constructor({ objects, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
     this.#objects = objects;
     this.#markers = new RemoteMarkers(objects);
     this.#retry = retry;
@@ -69,7 +81,7 @@ export class RemoteStore implements ArchiveStore {
 
   async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
     throwIfCancelled(signal);
-    if (expected !== undefined) checked(expected.digest);
+    if (expected !== undefined) requireDigest(expected.digest);
     return await this.#asWriter('cannot store a blob', async () => {
       const target = expected === undefined ? null : { key: blobKey(expected.digest), expected };
       const tempKey = `${INCOMING}${this.#markers.writerId}-${this.#uploadCount++}.part`;
@@ -90,7 +102,7 @@ export class RemoteStore implements ArchiveStore {
             data: { expected: expected.digest, found: digest },
           });
         throwIfCancelled(signal);
-        await upload.putInPlace(blobKey(digest));
+        await upload.commit(blobKey(digest));
         this.#retainedBlobs.add(digest);
         return { digest, sizeBytes };
       } catch (error) {
@@ -103,7 +115,7 @@ export class RemoteStore implements ArchiveStore {
   async hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
     const key = blobKey(digest);
     const exists = async (): Promise<boolean> => {
-      const storedBytes = await this.#objects.sizeOf(key);
+      const storedBytes = await this.#objects.getSize(key);
       return storedBytes !== null && (sizeBytes === undefined || storedBytes === sizeBytes);
     };
     if (!(await exists())) return false;
@@ -142,31 +154,31 @@ export class RemoteStore implements ArchiveStore {
         throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} does not match its digest`, { data: { digest } });
       } catch (error) {
         throwIfCancelled(signal);
-        if (!(error instanceof Passing)) throw asArchiveFault(error, summary);
+        if (!(error instanceof TransientError)) throw asArchiveFault(error, summary);
         // Progress resets the retry count, because a large download may be interrupted many times.
         if (offset - startOffset >= MIN_PROGRESS_BYTES) attempts = 1;
-        if (attempts >= this.#retry.tries) throw unreachable(summary, error, attempts);
+        if (attempts >= this.#retry.tries) throw storeUnreachableFault(summary, error, attempts);
       }
-      await pause(this.#retry, attempts, signal);
+      await waitForRetry(this.#retry, attempts, signal);
     }
     throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    for (const digest of digests) this.#retainedBlobs.delete(checked(digest));
+    for (const digest of digests) this.#retainedBlobs.delete(requireDigest(digest));
     await this.#unregisterIfIdle();
   }
 
   // --- manifests
 
   async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
-    const parsed = readSigned(bytes, signature);
+    const parsed = parseSignedManifest(bytes, signature);
     const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
     return await this.#asWriter(
       `cannot store the manifest of archive ${parsed.id}`,
       async () => {
-        await checkWhole(parsed, {
-          hasBlob: async ({ digest, sizeBytes }) => (await this.#objects.sizeOf(blobKey(digest))) === sizeBytes,
+        await assertReferencesExist(parsed, {
+          hasBlob: async ({ digest, sizeBytes }) => (await this.#objects.getSize(blobKey(digest))) === sizeBytes,
           holdsElsewhere: this.#isInRepository,
           member: (id) => this.#readManifest(id),
         });
@@ -181,11 +193,11 @@ export class RemoteStore implements ArchiveStore {
           await this.#objects.write(signatureKey(parsed.id), Buffer.from(signature, 'utf8'));
           if (!(await this.#objects.create(manifestKey(parsed.id), bytes))) {
             const existing = await this.#objects.read(manifestKey(parsed.id), MAX_MANIFEST_BYTES).catch(ignoreDamaged);
-            if (existing === null || archiveIdOf(existing) !== parsed.id)
+            if (existing === null || computeArchiveId(existing) !== parsed.id)
               await this.#objects.write(manifestKey(parsed.id), bytes);
           }
         }
-        for (const { digest } of blobsOf(parsed)) this.#retainedBlobs.delete(digest);
+        for (const { digest } of listManifestBlobs(parsed)) this.#retainedBlobs.delete(digest);
         return parsed.id;
       },
       members,
@@ -195,28 +207,28 @@ export class RemoteStore implements ArchiveStore {
   async manifest(id: string): Promise<StoredManifest> {
     const key = manifestKey(id);
     return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
-      return await storedManifest(id, {
+      return await loadStoredManifest(id, {
         manifest: () => this.#objects.read(key, MAX_MANIFEST_BYTES),
         signature: () => this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES),
       });
     });
   }
 
-  async list(): Promise<readonly Listed[]> {
+  async list(): Promise<readonly ArchiveStoreEntry[]> {
     return await this.#mapErrors('cannot list archives', async () => {
-      const archives: Listed[] = [];
+      const archives: ArchiveStoreEntry[] = [];
       await forEachConcurrently(await this.#listManifests(), CONCURRENCY, async ({ id, version }) => {
         const listed = await this.#readSummary(id, version);
         if (listed !== null) archives.push(listed);
       });
-      return newestFirst(archives);
+      return sortArchivesNewestFirst(archives);
     });
   }
 
   async remove(id: string): Promise<boolean> {
     const key = manifestKey(id);
     return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
-      if ((await this.#objects.sizeOf(key)) === null) return false;
+      if ((await this.#objects.getSize(key)) === null) return false;
       return await this.#markers.asCollector(async ({ otherWriters }) => {
         if (await this.#markers.isPendingMember(id, otherWriters))
           throw new Fault(
@@ -224,7 +236,7 @@ export class RemoteStore implements ArchiveStore {
             `cannot remove archive ${id}: a group archive that includes it is being stored`,
             { data: { archive: id } },
           );
-        refuseNamed(id, await this.list());
+        assertNotGroupMember(id, await this.list());
         const existed = await this.#objects.remove(key);
         await this.#objects.remove(signatureKey(id));
         this.#summaries.delete(id);
@@ -236,7 +248,7 @@ export class RemoteStore implements ArchiveStore {
   // --- maintenance
 
   /** Removes nothing while a writer is active, because its next manifest may reference any blob. */
-  async collect(pins: Iterable<string> = []): Promise<Collected> {
+  async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
     const pinned = new Set(pins);
     while (this.#collecting !== null) await this.#collecting;
     if (this.#activeWrites > 0) return { blobs: 0, sizeBytes: 0 };
@@ -252,7 +264,7 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  async #collect(pinned: ReadonlySet<string>): Promise<Collected> {
+  async #collect(pinned: ReadonlySet<string>): Promise<CollectedBlobs> {
     const total = { blobs: 0, sizeBytes: 0 };
     for (;;) {
       const { blobs, sizeBytes, isDone } = await this.#collectRound(pinned);
@@ -262,7 +274,7 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  async #collectRound(pinned: ReadonlySet<string>): Promise<Collected & { readonly isDone: boolean }> {
+  async #collectRound(pinned: ReadonlySet<string>): Promise<CollectedBlobs & { readonly isDone: boolean }> {
     // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
     // lists.
     return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
@@ -270,7 +282,7 @@ export class RemoteStore implements ArchiveStore {
       const needed = new Set([...pinned, ...this.#retainedBlobs]);
       // Read the manifests even if nothing will be removed, so that a damaged one is reported.
       await forEachConcurrently(manifests, CONCURRENCY, async ({ id }) => {
-        for (const blob of blobsOf(await this.#readManifest(id))) needed.add(blob.digest);
+        for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
       });
       if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
       let blobs = 0;
@@ -287,7 +299,7 @@ export class RemoteStore implements ArchiveStore {
     });
   }
 
-  verify(id: string, signal?: AbortSignal): Promise<Verification> {
+  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
     const readBlob = (digest: string) => this.readBlob(digest, signal);
     return verifyArchive(id, {
       read: (archiveId) => this.#readManifest(archiveId),
@@ -337,12 +349,12 @@ export class RemoteStore implements ArchiveStore {
     try {
       return await work();
     } catch (error) {
-      if (error instanceof Passing) throw unreachable(summary, error, 1);
+      if (error instanceof TransientError) throw storeUnreachableFault(summary, error, 1);
       throw error;
     }
   }
 
-  async #readManifest(id: string): Promise<ReadArchive | ReadGroup> {
+  async #readManifest(id: string): Promise<ParsedArchive | ParsedGroup> {
     return readManifest((await this.manifest(id)).bytes);
   }
 
@@ -358,18 +370,18 @@ export class RemoteStore implements ArchiveStore {
   }
 
   async #listManifests(): Promise<readonly { readonly id: string; readonly version: string | null }[]> {
-    return (await this.#objects.list(MANIFESTS)).flatMap(({ key, mark }) => {
+    return (await this.#objects.list(MANIFESTS)).flatMap(({ key, version: mark }) => {
       const id = /^manifests\/([0-9a-f]{64})\.json$/.exec(key)?.[1];
       return id === undefined ? [] : [{ id, version: mark }];
     });
   }
 
-  async #readSummary(id: string, version: string | null): Promise<Listed | null> {
+  async #readSummary(id: string, version: string | null): Promise<ArchiveStoreEntry | null> {
     const cached = this.#summaries.get(id);
     if (version !== null && cached?.version === version) return cached.listed;
-    let listed: Listed;
+    let listed: ArchiveStoreEntry;
     try {
-      listed = summaryOf(await this.#readManifest(id));
+      listed = summarizeManifest(await this.#readManifest(id));
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
       if (fault.code === 'ARCHIVE_MISSING') return null;
@@ -390,17 +402,18 @@ export class RemoteStore implements ArchiveStore {
       const id = /^manifests\/([0-9a-f]{64})\.sig$/.exec(key)?.[1];
       if (id !== undefined && !ids.has(id)) await remove(key);
     }
-    const markers: ObjectFacts[] = [];
-    for (const folder of [WRITERS, COLLECTORS, SMALL_PARTS]) markers.push(...(await this.#objects.list(folder)));
-    const newestMs = markers.reduce((newest, marker) => Math.max(newest, marker.changedAtMs), 0);
-    for (const marker of markers) if (newestMs - marker.changedAtMs > ABANDONED_AFTER_MS) await remove(marker.key);
-    await this.#objects.sweep(ABANDONED_AFTER_MS);
+    const markers: RemoteObjectInfo[] = [];
+    for (const folder of [WRITER_MARKERS, COLLECTOR_MARKERS, SMALL_TEMP_FOLDER])
+      markers.push(...(await this.#objects.list(folder)));
+    const newestMs = markers.reduce((newest, marker) => Math.max(newest, marker.modifiedAtMs), 0);
+    for (const marker of markers) if (newestMs - marker.modifiedAtMs > ABANDONED_AFTER_MS) await remove(marker.key);
+    await this.#objects.abortStaleUploads(ABANDONED_AFTER_MS);
   }
 }
 
 const uncheckedBlobKey = (digest: string): string => `${BLOBS}${digest.slice(0, 2)}/${digest}`;
-const blobKey = (digest: string): string => uncheckedBlobKey(checked(digest));
-const manifestKey = (id: string): string => `${MANIFESTS}${checked(id)}.json`;
+const blobKey = (digest: string): string => uncheckedBlobKey(requireDigest(digest));
+const manifestKey = (id: string): string => `${MANIFESTS}${requireDigest(id)}.json`;
 const signatureKey = (id: string): string => `${MANIFESTS}${id}.sig`;
 
 /** These faults mean that an object was read and its content is wrong, so a retry cannot help. */
@@ -425,7 +438,9 @@ async function* requireProgress(source: AsyncIterable<Uint8Array>, windowMs: num
     waitedMs += performance.now() - requestedMs;
     if (bytes >= MIN_PROGRESS_BYTES) [bytes, waitedMs] = [0, 0];
     else if (waitedMs > windowMs)
-      throw new Passing(`the server sent less than ${MIN_PROGRESS_BYTES / 1024} KiB within ${windowMs / 1000} s`);
+      throw new TransientError(
+        `the server sent less than ${MIN_PROGRESS_BYTES / 1024} KiB within ${windowMs / 1000} s`,
+      );
     yield chunk;
     requestedMs = performance.now();
   }
@@ -435,7 +450,7 @@ async function* requireProgress(source: AsyncIterable<Uint8Array>, windowMs: num
 function classifyRemoteReadError(error: unknown): 'missing' | 'damaged' {
   const fault = asFault(error, 'ARCHIVE_FAILED');
   if (fault.code !== 'ARCHIVE_MISSING' && !isContentFault(fault)) throw fault;
-  return whatOf(fault);
+  return classifyReadError(fault);
 }
 
 function ignoreDamaged(error: unknown): null {

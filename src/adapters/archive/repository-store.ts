@@ -1,14 +1,14 @@
 // Wraps an archive store so that payloads in a restic repository are read, exported and verified like its own blobs.
 // The store's own copy of a blob takes precedence.
 import { readManifest } from '../../core/archive/manifest.ts';
-import type { InRepository } from '../../core/archive/payload.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveStore, Verification } from '../../ports/archive.ts';
+import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
 
 interface RepositoryBlob {
   readonly sizeBytes: number;
-  readonly places: readonly InRepository[];
+  readonly places: readonly ResticLocation[];
 }
 
 /** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
@@ -83,12 +83,12 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
     if (await store.hasBlob(digest, sizeBytes)) return true;
     if (repository === null) return false;
     for (const location of (await indexRepositoryBlobs()).get(digest)?.places ?? [])
-      if (await repository.holds(location)) return true;
+      if (await repository.contains(location)) return true;
     return false;
   }
 
   /** Verifies in the repository the blobs that the store reports as missing. */
-  async function verify(id: string, signal?: AbortSignal): Promise<Verification> {
+  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
     const verification = await store.verify(id, signal);
     const repositoryBlobs = new Map<string, RepositoryBlob>();
     const parsed = await loadManifest(id);
@@ -98,7 +98,7 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
         const member = await loadManifest(archive).catch(() => null);
         if (member?.kind === 'archive') addRepositoryBlobs(repositoryBlobs, member);
       }
-    const problems: Verification['wrong'][number][] = [];
+    const problems: ArchiveIntegrity['wrong'][number][] = [];
     let sizeBytes = verification.sizeBytes;
     for (const problem of verification.wrong) {
       if (problem.kind !== 'blob' || problem.what !== 'missing' || !repositoryBlobs.has(problem.digest))
@@ -122,7 +122,7 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
     release: (digests) => store.release(digests),
     async putManifest(bytes, signature) {
       const id = await store.putManifest(bytes, signature);
-      await repository?.named(listSnapshots(readManifest(bytes)));
+      await repository?.markReferenced(listSnapshots(readManifest(bytes)));
       return id;
     },
     manifest: (id) => store.manifest(id),
@@ -131,7 +131,7 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
       // Record the snapshots before removing the manifest that lists them. Those of a damaged manifest stay in the
       // repository, which only wastes space.
       const places = repository === null ? [] : listSnapshots(await loadManifest(id).catch(ignoreUnreadable));
-      await repository?.unneeded(places);
+      await repository?.markUnreferenced(places);
       return await store.remove(id);
     },
     async collect(pins = []) {
@@ -159,7 +159,7 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
 
 type ParsedManifest = ReturnType<typeof readManifest>;
 
-const listSnapshots = (parsed: ParsedManifest | null): readonly InRepository[] =>
+const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
   parsed?.kind === 'archive' ? parsed.manifest.payloads.flatMap(({ restic }) => restic ?? []) : [];
 
 function addRepositoryBlobs(index: Map<string, RepositoryBlob>, parsed: ParsedManifest | null): void {

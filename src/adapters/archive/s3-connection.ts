@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { $Command, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-s3';
 import { Fault } from '../../core/fault.ts';
 import { asArchiveFault } from './archive-fault.ts';
-import { attempt, Passing, type Patience } from './remote-attempt.ts';
+import { type RemoteRetryPolicy, retryTransient, TransientError } from './remote-attempt.ts';
 import { formatS3Url, type LoadedS3Client, loadS3Client, type S3Config, type S3Sdk } from './s3-client.ts';
 import { mapS3NetworkError, mapS3ResponseError } from './s3-errors.ts';
 import { checkS3Response, type RawS3Response } from './s3-response.ts';
@@ -32,11 +32,11 @@ export class S3Connection {
   /** The prefix of every key of the store. It is empty or ends with a slash. */
   readonly root: string;
   readonly #config: S3Config;
-  readonly #retry: Patience;
+  readonly #retry: RemoteRetryPolicy;
   readonly #slowestBytesPerMs: number;
   #client: Promise<LoadedS3Client> | null = null;
 
-  constructor(config: S3Config, retry: Patience, slowestBytesPerMs: number) {
+  constructor(config: S3Config, retry: RemoteRetryPolicy, slowestBytesPerMs: number) {
     this.url = formatS3Url(config);
     this.bucket = config.bucket;
     this.root = config.prefix === '' ? '' : `${config.prefix}/`;
@@ -74,7 +74,7 @@ export class S3Connection {
     await this.load();
     const deadlineMs =
       this.#retry.deadlineMs * (isCopy ? COPY_DEADLINE_FACTOR : 1) + bodyBytes / this.#slowestBytesPerMs;
-    return await attempt(`${this.url}: ${summary}`, { ...this.#retry, deadlineMs }, signal, work);
+    return await retryTransient(`${this.url}: ${summary}`, { ...this.#retry, deadlineMs }, signal, work);
   }
 
   /** Sends a command with no deadline other than `signal`. Throws TransientError if a retry may succeed. */
@@ -105,7 +105,7 @@ export class S3Connection {
     } catch (error) {
       response?.body.destroy();
       signal.throwIfAborted();
-      if (error instanceof Fault || error instanceof Passing) throw error;
+      if (error instanceof Fault || error instanceof TransientError) throw error;
       throw response ? mapS3ResponseError(error, response, fullSummary) : asArchiveFault(error, fullSummary);
     }
   }

@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3';
 import { Fault } from '../../core/fault.ts';
-import { Passing } from './remote-attempt.ts';
+import { TransientError } from './remote-attempt.ts';
 import type { S3Connection } from './s3-connection.ts';
 import { hasS3Code, hasS3Status } from './s3-errors.ts';
 import { readS3Body, streamS3Body } from './s3-response.ts';
@@ -53,7 +53,7 @@ export async function streamS3Object(
   const idle = new AbortController();
   const signal = options.signal ? AbortSignal.any([options.signal, idle.signal]) : idle.signal;
   const startIdleTimer = (): NodeJS.Timeout =>
-    setTimeout(() => idle.abort(new Passing(`the server sent no data for ${idleMs / 1000} s`)), idleMs);
+    setTimeout(() => idle.abort(new TransientError(`the server sent no data for ${idleMs / 1000} s`)), idleMs);
 
   async function* readChunks(body: Readable): AsyncGenerator<Uint8Array> {
     let chunkTimer = startIdleTimer();

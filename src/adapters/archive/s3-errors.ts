@@ -1,6 +1,6 @@
 // Converts S3 error responses and network failures to Faults, or to transient errors that are retried.
 import { Fault } from '../../core/fault.ts';
-import { Passing } from './remote-attempt.ts';
+import { TransientError } from './remote-attempt.ts';
 
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
@@ -57,7 +57,7 @@ export function mapS3ResponseError(error: unknown, response: S3ResponseHead, sum
   if (code === 'NoSuchBucket') return new Fault('ARCHIVE_DENIED', `${summary}: no such bucket`);
   if (NO_SPACE_CODES.has(code) || status === 507) return new Fault('ARCHIVE_NO_SPACE', `${summary}: ${detail}`);
   // The SDK names its error InternalError when a copy or a multipart completion ends with an empty body.
-  if (TRANSIENT_CODES.has(code || name) || TRANSIENT_STATUSES.has(status)) return new Passing(detail);
+  if (TRANSIENT_CODES.has(code || name) || TRANSIENT_STATUSES.has(status)) return new TransientError(detail);
   if (status === 401 || status === 403) {
     const help = code === 'RequestTimeTooSkewed' ? "; check this host's clock" : '';
     return new Fault('ARCHIVE_DENIED', `${summary}: ${detail}${help}`);
@@ -76,7 +76,7 @@ export function mapS3NetworkError(error: unknown, signal: AbortSignal): unknown 
   const { code, message } = error as NodeJS.ErrnoException;
   if (/^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_|ERR_SSL)/.test(code ?? ''))
     return new Fault('ARCHIVE_DENIED', `the certificate of the S3 server is not trusted: ${message}`, { cause: error });
-  return new Passing(message || String(code), { cause: error });
+  return new TransientError(message || String(code), { cause: error });
 }
 
 const sanitize = (text: unknown, maxLength: number): string =>

@@ -1,6 +1,6 @@
 // Pages through the objects and the incomplete multipart uploads of an S3 archive store.
 import type { ListMultipartUploadsCommandInput, ListObjectsV2CommandInput } from '@aws-sdk/client-s3';
-import type { ObjectFacts } from './remote-objects.ts';
+import type { RemoteObjectInfo } from './remote-objects.ts';
 import type { S3Connection } from './s3-connection.ts';
 import { S3ResponseFault } from './s3-errors.ts';
 
@@ -11,10 +11,10 @@ export async function listS3Objects(
   s3: S3Connection,
   folder: string,
   maxKeys: number,
-): Promise<readonly ObjectFacts[]> {
+): Promise<readonly RemoteObjectInfo[]> {
   const summary = `cannot list ${folder}`;
   const prefix = `${s3.root}${folder}`;
-  const objects: ObjectFacts[] = [];
+  const objects: RemoteObjectInfo[] = [];
   const seenTokens = new Set<string>();
   let input: ListObjectsV2CommandInput = { Bucket: s3.bucket, Prefix: prefix };
   for (;;) {
@@ -23,7 +23,12 @@ export async function listS3Objects(
       const changedAtMs = Number(LastModified);
       if (!Key.startsWith(prefix) || !Number.isSafeInteger(Size) || Number.isNaN(changedAtMs))
         throw s3.createFault(`${summary}: the server returned an entry with an invalid key, size or date`);
-      objects.push({ key: Key.slice(s3.root.length), sizeBytes: Size, changedAtMs, mark: ETag || null });
+      objects.push({
+        key: Key.slice(s3.root.length),
+        sizeBytes: Size,
+        modifiedAtMs: changedAtMs,
+        version: ETag || null,
+      });
     }
     if (objects.length > maxKeys) throw s3.createFault(`${summary}: it contains more than ${maxKeys} objects`);
     if (!page.IsTruncated) return objects;

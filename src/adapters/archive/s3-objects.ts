@@ -1,8 +1,8 @@
 // Stores remote objects in an S3 bucket. Every request body is signed with its SHA-256, which the server verifies.
 import type { BlobRef } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
-import { PATIENCE, type Patience } from './remote-attempt.ts';
-import { MOST_KEYS, type ObjectFacts, type RemoteObjects, type Upload } from './remote-objects.ts';
+import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy } from './remote-attempt.ts';
+import { MAX_LISTED_KEYS, type RemoteObjectInfo, type RemoteObjects, type Upload } from './remote-objects.ts';
 import type { S3Config } from './s3-client.ts';
 import { S3Connection, withContentMd5 } from './s3-connection.ts';
 import { readS3Object, readS3ObjectSize, streamS3Object } from './s3-download.ts';
@@ -20,8 +20,8 @@ const IDLE_MS = 60_000;
 
 /** The optional fields let tests use smaller sizes and timeouts. */
 export interface S3ObjectsOptions {
-  readonly place: S3Config;
-  readonly patience?: Patience;
+  readonly config: S3Config;
+  readonly retry?: RemoteRetryPolicy;
   readonly partBytes?: number;
   readonly copyPartBytes?: number;
   readonly idleMs?: number;
@@ -30,7 +30,7 @@ export interface S3ObjectsOptions {
 }
 
 export class S3Objects implements RemoteObjects {
-  readonly place: string;
+  readonly url: string;
   readonly #options: S3ObjectsOptions;
   readonly #s3: S3Connection;
   /** Becomes false once the server has rejected If-None-Match as not implemented. */
@@ -39,11 +39,11 @@ export class S3Objects implements RemoteObjects {
   constructor(options: S3ObjectsOptions) {
     this.#options = options;
     this.#s3 = new S3Connection(
-      options.place,
-      options.patience ?? PATIENCE,
+      options.config,
+      options.retry ?? DEFAULT_REMOTE_RETRY,
       options.slowestBytesPerMs ?? SLOWEST_BYTES_PER_MS,
     );
-    this.place = this.#s3.url;
+    this.url = this.#s3.url;
   }
 
   read(key: string, maxBytes: number): Promise<Uint8Array | null> {
@@ -54,7 +54,7 @@ export class S3Objects implements RemoteObjects {
     return streamS3Object(this.#s3, key, { fromByte, idleMs: this.#options.idleMs ?? IDLE_MS, signal });
   }
 
-  sizeOf(key: string): Promise<number | null> {
+  getSize(key: string): Promise<number | null> {
     return readS3ObjectSize(this.#s3, key);
   }
 
@@ -95,16 +95,16 @@ export class S3Objects implements RemoteObjects {
 
   async remove(key: string): Promise<boolean> {
     // Check first, because S3 also reports success when it deletes a missing object.
-    if ((await this.sizeOf(key)) === null) return false;
+    if ((await this.getSize(key)) === null) return false;
     await this.#s3.send(`cannot remove ${key}`, (sdk) => new sdk.DeleteObjectCommand(this.#s3.locate(key)));
     return true;
   }
 
-  list(folder: string): Promise<readonly ObjectFacts[]> {
-    return listS3Objects(this.#s3, folder, this.#options.maxKeys ?? MOST_KEYS);
+  list(folder: string): Promise<readonly RemoteObjectInfo[]> {
+    return listS3Objects(this.#s3, folder, this.#options.maxKeys ?? MAX_LISTED_KEYS);
   }
 
-  async sweep(olderThanMs: number): Promise<void> {
+  async abortStaleUploads(olderThanMs: number): Promise<void> {
     for await (const { key, uploadId } of listStaleS3Uploads(this.#s3, olderThanMs))
       await new MultipartUpload(this.#s3, key, uploadId).abort();
   }

@@ -51,7 +51,7 @@ export class S3Upload implements Upload {
     }
   }
 
-  async putInPlace(key: string): Promise<void> {
+  async commit(key: string): Promise<void> {
     const { s3, tempKey, target, copyPartBytes, signal } = this.#options;
     if (this.#multipart === null) return await this.#options.putSmallBlob(key, this.#takeBuffer());
     await this.#sendPart();

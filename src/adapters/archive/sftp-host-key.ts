@@ -8,18 +8,18 @@ export interface HostKeys {
   isKnown(key: Uint8Array): boolean;
 }
 
-export const fingerprintOf = (key: Uint8Array): string =>
+export const fingerprintHostKey = (key: Uint8Array): string =>
   `SHA256:${createHash('sha256').update(key).digest('base64').replace(/=+$/, '')}`;
 
-export function pinnedKey(fingerprint: string): HostKeys {
+export function pinHostKey(fingerprint: string): HostKeys {
   const expected = fingerprint.replace(/=+$/, '');
-  return { types: null, isKnown: (key) => fingerprintOf(key) === expected };
+  return { types: null, isKnown: (key) => fingerprintHostKey(key) === expected };
 }
 
 /**
  * Reads a server's keys from a known_hosts file, or returns null if it has none. `@cert-authority` lines are ignored.
  */
-export function knownHostKeys(text: string, host: string, port: number): HostKeys | null {
+export function parseKnownHosts(text: string, host: string, port: number): HostKeys | null {
   const names = port === 22 ? [host.toLowerCase()] : [`[${host.toLowerCase()}]:${port}`];
   const known = new Map<string, string>();
   const revoked = new Set<string>();

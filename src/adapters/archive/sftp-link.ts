@@ -2,8 +2,8 @@
 // server with an unknown host key is rejected.
 import type { Client, ConnectConfig, SFTPWrapper } from 'ssh2';
 import { asFault, Fault } from '../../core/fault.ts';
-import { Passing, withDeadline } from './remote-attempt.ts';
-import { fingerprintOf, type HostKeys } from './sftp-host-key.ts';
+import { TransientError, withDeadline } from './remote-attempt.ts';
+import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
 
 const IDLE_CLOSE_MS = 30_000;
 const KEEPALIVE_MS = 15_000;
@@ -14,7 +14,7 @@ export interface SftpLogin {
   readonly password?: string;
 }
 
-export interface SftpPlace {
+export interface SftpConfig {
   readonly host: string;
   readonly port: number;
   readonly username: string;
@@ -26,7 +26,7 @@ export interface SftpPlace {
 }
 
 /** An error response from the server, with its SFTP version 3 status code. */
-export class SftpRefusal extends Error {
+export class SftpStatusError extends Error {
   override readonly name = 'SftpStatusError';
   readonly status: number;
   constructor(status: number, message: string) {
@@ -66,20 +66,20 @@ const HOST_KEY_ALGORITHMS: readonly string[] = [
 
 type SftpRequest<T> = (sftp: SFTPWrapper, done: (error: Error | null | undefined, value?: T) => void) => void;
 
-export class SftpLink {
-  readonly #config: SftpPlace;
+export class SftpConnection {
+  readonly #config: SftpConfig;
   readonly #deadlineMs: number;
   #session: Promise<Session> | null = null;
   #idleTimer: NodeJS.Timeout | null = null;
   #activeCalls = 0;
 
-  constructor(config: SftpPlace, deadlineMs: number) {
+  constructor(config: SftpConfig, deadlineMs: number) {
     this.#config = config;
     this.#deadlineMs = deadlineMs;
   }
 
   /** Throws TransientError for a network failure, SftpStatusError for an error response, and otherwise a Fault. */
-  async ask<T>(request: SftpRequest<T>, signal?: AbortSignal): Promise<T> {
+  async request<T>(request: SftpRequest<T>, signal?: AbortSignal): Promise<T> {
     return await this.#trackActivity(async () =>
       this.#sendWithDeadline(await this.#getSession(signal), request, signal),
     );
@@ -101,7 +101,7 @@ export class SftpLink {
   }
 
   /** Throws TransientError if the handle's connection has closed. */
-  async askOf<T>(
+  async requestOnHandle<T>(
     handle: SftpHandle,
     request: (sftp: SFTPWrapper, raw: Buffer, done: (error: Error | null | undefined, value?: T) => void) => void,
     signal?: AbortSignal,
@@ -116,7 +116,7 @@ export class SftpLink {
     return await withDeadline(this.#deadlineMs, signal, (requestSignal) => {
       requestSignal.addEventListener('abort', () => {
         // A timeout closes the whole connection. A cancellation leaves it open for the other requests.
-        if (requestSignal.reason instanceof Passing) this.#endSession(session, requestSignal.reason);
+        if (requestSignal.reason instanceof TransientError) this.#endSession(session, requestSignal.reason);
       });
       return sendRequest(session, request);
     });
@@ -140,7 +140,7 @@ export class SftpLink {
     this.#idleTimer = null;
     const session = await this.#session?.catch(() => null);
     this.#session = null;
-    if (session) this.#endSession(session, new Passing('the connection was closed'));
+    if (session) this.#endSession(session, new TransientError('the connection was closed'));
   }
 
   async #getSession(signal: AbortSignal | undefined): Promise<Session> {
@@ -179,7 +179,7 @@ export class SftpLink {
       // A server can accept the login and answer keepalives without ever starting SFTP. That would block all later
       // requests.
       const timer = setTimeout(
-        () => fail(new Passing(`the server did not start SFTP within ${seconds} s`)),
+        () => fail(new TransientError(`the server did not start SFTP within ${seconds} s`)),
         2 * this.#deadlineMs,
       );
       const fail = (error: Error): void => {
@@ -217,7 +217,7 @@ export class SftpLink {
         algorithms: { serverHostKey: types as never },
         hostVerifier: (key: Buffer) => {
           if (keys.isKnown(key)) return true;
-          unknownFingerprint = fingerprintOf(key);
+          unknownFingerprint = fingerprintHostKey(key);
           return false;
         },
       };
@@ -247,7 +247,7 @@ function sendRequest<T>(session: Session, request: SftpRequest<T>): Promise<T> {
       });
     } catch (error) {
       // ssh2 throws synchronously for an extension that the server did not advertise.
-      fail(new SftpRefusal(SFTP_STATUS.unsupported, (error as Error).message));
+      fail(new SftpStatusError(SFTP_STATUS.unsupported, (error as Error).message));
     }
   });
 }
@@ -256,15 +256,17 @@ function mapResponseError(error: Error): Error {
   const { code } = error as { code?: unknown };
   // The statuses 6 (no connection) and 7 (connection lost) are transient.
   if (typeof code === 'number' && code !== 6 && code !== 7)
-    return new SftpRefusal(code, error.message.replace(/[^\x20-\x7e]+/g, ' ').slice(0, 200));
+    return new SftpStatusError(code, error.message.replace(/[^\x20-\x7e]+/g, ' ').slice(0, 200));
   return asTransient(error);
 }
 
 const asTransient = (error: Error): Error =>
-  error instanceof Fault || error instanceof Passing ? error : new Passing(error.message, { cause: error });
+  error instanceof Fault || error instanceof TransientError
+    ? error
+    : new TransientError(error.message, { cause: error });
 
 function asConnectFault(error: Error, address: string, unknownFingerprint: string | null): Error {
-  if (error instanceof Fault || error instanceof Passing) return error;
+  if (error instanceof Fault || error instanceof TransientError) return error;
   if (unknownFingerprint !== null)
     return new Fault(
       'ARCHIVE_DENIED',
@@ -286,7 +288,7 @@ function asConnectFault(error: Error, address: string, unknownFingerprint: strin
         : 'cannot load the SSH key of the archive store: unsupported format or wrong passphrase',
     );
   return level === undefined || level.startsWith('client') || level === 'protocol' || level === 'handshake'
-    ? new Passing(error.message, { cause: error })
+    ? new TransientError(error.message, { cause: error })
     : asFault(error, 'ARCHIVE_FAILED');
 }
 
@@ -294,4 +296,4 @@ export const PACKET_BYTES = 32 * 1024;
 export const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 
 export const hasSftpStatus = (error: unknown, status: number): boolean =>
-  error instanceof SftpRefusal && error.status === status;
+  error instanceof SftpStatusError && error.status === status;

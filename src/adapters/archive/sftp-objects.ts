@@ -7,17 +7,23 @@ import type { FileEntryWithStats, Stats } from 'ssh2';
 import { Fault } from '../../core/fault.ts';
 import { throwIfCancelled } from './archive-fault.ts';
 import { forEachConcurrently } from './concurrency.ts';
-import { attempt, PATIENCE, Passing, type Patience } from './remote-attempt.ts';
-import { MOST_KEYS, type ObjectFacts, type RemoteObjects, SMALL_PARTS, type Upload } from './remote-objects.ts';
+import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy, retryTransient, TransientError } from './remote-attempt.ts';
+import {
+  MAX_LISTED_KEYS,
+  type RemoteObjectInfo,
+  type RemoteObjects,
+  SMALL_TEMP_FOLDER,
+  type Upload,
+} from './remote-objects.ts';
 import {
   hasSftpStatus,
   MAX_IN_FLIGHT_BYTES,
   PACKET_BYTES,
   SFTP_STATUS,
+  type SftpConfig,
+  SftpConnection,
   type SftpHandle,
-  SftpLink,
-  type SftpPlace,
-  SftpRefusal,
+  SftpStatusError,
 } from './sftp-link.ts';
 import { type SftpFileWriter, SftpUpload } from './sftp-upload.ts';
 
@@ -33,26 +39,26 @@ const MAX_EMPTY_PACKETS = 100;
 const NO_SPACE: ReadonlySet<number> = new Set([14, 15]);
 
 export interface SftpObjectsOptions {
-  readonly place: SftpPlace;
-  readonly patience?: Patience;
+  readonly config: SftpConfig;
+  readonly retry?: RemoteRetryPolicy;
   /** Lets tests lower the listing limit. */
   readonly maxKeys?: number;
 }
 
 export class SftpObjects implements RemoteObjects, SftpFileWriter {
-  readonly place: string;
+  readonly url: string;
   readonly #root: string;
-  readonly #connection: SftpLink;
-  readonly #retry: Patience;
+  readonly #connection: SftpConnection;
+  readonly #retry: RemoteRetryPolicy;
   readonly #maxKeys: number;
   readonly #folders = new Map<string, Promise<void>>();
 
-  constructor({ place: config, patience: retry = PATIENCE, maxKeys = MOST_KEYS }: SftpObjectsOptions) {
+  constructor({ config, retry = DEFAULT_REMOTE_RETRY, maxKeys = MAX_LISTED_KEYS }: SftpObjectsOptions) {
     this.#root = config.path;
     this.#maxKeys = maxKeys;
     this.#retry = retry;
-    this.#connection = new SftpLink(config, retry.deadlineMs);
-    this.place = `sftp://${config.host}:${config.port}/${config.path.replace(/^\//, '')}`;
+    this.#connection = new SftpConnection(config, retry.deadlineMs);
+    this.url = `sftp://${config.host}:${config.port}/${config.path.replace(/^\//, '')}`;
   }
 
   async read(key: string, maxBytes: number): Promise<Uint8Array | null> {
@@ -77,7 +83,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     }
   }
 
-  async sizeOf(key: string): Promise<number | null> {
+  async getSize(key: string): Promise<number | null> {
     return await this.#withRetry(`cannot look up ${key}`, async () => (await this.#stat(key))?.size ?? null);
   }
 
@@ -85,7 +91,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     return await this.#withRetry(`cannot write ${key}`, async () => {
       await this.#put(key, bytes);
       const stats = await this.#stat(key);
-      if (stats === null) throw new Passing('the file disappeared after it was written');
+      if (stats === null) throw new TransientError('the file disappeared after it was written');
       return stats.mtime * 1000;
     });
   }
@@ -106,12 +112,12 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     return await this.#withRetry(`cannot remove ${key}`, () => this.#unlink(key));
   }
 
-  async list(folder: string): Promise<readonly ObjectFacts[]> {
+  async list(folder: string): Promise<readonly RemoteObjectInfo[]> {
     return await this.#withRetry(`cannot list ${folder}`, () => this.#list(folder.replace(/\/$/, ''), 2, { seen: 0 }));
   }
 
   /** Does nothing: incomplete uploads are ordinary files here, which garbage collection finds by listing. */
-  async sweep(): Promise<void> {}
+  async abortStaleUploads(): Promise<void> {}
 
   async freeBytes(): Promise<number | null> {
     return await this.#withRetry('cannot query free space', async () => {
@@ -119,7 +125,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
         // The store may not exist yet, so use its nearest existing parent.
         for (let path = this.#root; ; path = posix.dirname(path))
           try {
-            const stats = await this.#connection.ask<{ f_frsize: number; f_bsize: number; f_bavail: number }>(
+            const stats = await this.#connection.request<{ f_frsize: number; f_bsize: number; f_bavail: number }>(
               (sftp, done) => sftp.ext_openssh_statvfs(path, done as never),
             );
             return Number(stats.f_bavail) * Number(stats.f_frsize || stats.f_bsize);
@@ -127,7 +133,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
             if (!hasSftpStatus(error, SFTP_STATUS.noSuchFile) || path === posix.dirname(path)) throw error;
           }
       } catch (error) {
-        if (error instanceof SftpRefusal) return null;
+        if (error instanceof SftpStatusError) return null;
         throw error;
       }
     });
@@ -146,7 +152,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   async writeAt(handle: SftpHandle, bytes: Buffer, offset: number, signal: AbortSignal | undefined): Promise<void> {
-    await this.#connection.askOf<void>(
+    await this.#connection.requestOnHandle<void>(
       handle,
       (sftp, raw, done) => sftp.write(raw, bytes, 0, bytes.length, offset, done),
       signal,
@@ -156,7 +162,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   /** Syncs the file to disk if the server supports fsync, and closes it. */
   async syncAndClose(handle: SftpHandle, signal: AbortSignal | undefined): Promise<void> {
     try {
-      await this.#connection.askOf<void>(
+      await this.#connection.requestOnHandle<void>(
         handle,
         (sftp, raw, done) => sftp.ext_openssh_fsync(raw, done as never),
         signal,
@@ -168,7 +174,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   async closeHandle(handle: SftpHandle, signal?: AbortSignal): Promise<void> {
-    await this.#connection.askOf<void>(handle, (sftp, raw, done) => sftp.close(raw, done), signal);
+    await this.#connection.requestOnHandle<void>(handle, (sftp, raw, done) => sftp.close(raw, done), signal);
   }
 
   /** Checks the size of a temporary file and renames it to `key`, replacing any existing file. */
@@ -183,26 +189,26 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     if (stats?.size !== sizeBytes)
       throw new Fault(
         'ARCHIVE_FAILED',
-        `${this.place}: cannot write ${key}: the server stored ${stats?.size ?? 0} of ${sizeBytes} bytes`,
+        `${this.url}: cannot write ${key}: the server stored ${stats?.size ?? 0} of ${sizeBytes} bytes`,
       );
     const [from, to] = [this.#resolvePath(tempKey), this.#resolvePath(key)];
     await this.#ensureFolder(posix.dirname(to));
     try {
-      await this.#connection.ask<void>((sftp, done) => sftp.ext_openssh_rename(from, to, done), signal);
+      await this.#connection.request<void>((sftp, done) => sftp.ext_openssh_rename(from, to, done), signal);
       return;
     } catch (error) {
       if (!hasSftpStatus(error, SFTP_STATUS.unsupported)) throw error;
     }
     try {
-      await this.#connection.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
+      await this.#connection.request<void>((sftp, done) => sftp.rename(from, to, done), signal);
       return;
     } catch (error) {
       // Without the OpenSSH extension, a rename fails if the target exists.
-      if (!(error instanceof SftpRefusal) || (await this.#stat(key)) === null) throw error;
+      if (!(error instanceof SftpStatusError) || (await this.#stat(key)) === null) throw error;
     }
     if ((await this.#hashFile(key)) === digest) return void (await this.#unlink(tempKey));
     await this.#unlink(key);
-    await this.#connection.ask<void>((sftp, done) => sftp.rename(from, to, done), signal);
+    await this.#connection.request<void>((sftp, done) => sftp.rename(from, to, done), signal);
   }
 
   async removeTempFile(key: string): Promise<void> {
@@ -215,8 +221,8 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   /** Converts an error response to a Fault. Other errors are returned unchanged. */
   #mapError(summary: string, error: unknown): unknown {
-    if (!(error instanceof SftpRefusal)) return error;
-    const message = `${this.place}: ${summary}: ${error.message || `status ${error.status}`}`;
+    if (!(error instanceof SftpStatusError)) return error;
+    const message = `${this.url}: ${summary}: ${error.message || `status ${error.status}`}`;
     if (error.status === SFTP_STATUS.denied) return new Fault('ARCHIVE_DENIED', message, { cause: error });
     if (NO_SPACE.has(error.status)) return new Fault('ARCHIVE_NO_SPACE', message, { cause: error });
     return new Fault('ARCHIVE_FAILED', message, { cause: error });
@@ -229,11 +235,11 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       if (free === null)
         return new Fault(
           'ARCHIVE_FAILED',
-          `${this.place}: ${summary}: the server gave no reason; check for a full disk or quota`,
+          `${this.url}: ${summary}: the server gave no reason; check for a full disk or quota`,
           { cause: error },
         );
       if (free < MIN_FREE_BYTES)
-        return new Fault('ARCHIVE_NO_SPACE', `${this.place}: ${summary}: no space left on device`, { cause: error });
+        return new Fault('ARCHIVE_NO_SPACE', `${this.url}: ${summary}: no space left on device`, { cause: error });
     }
     return this.#mapError(summary, error);
   }
@@ -245,7 +251,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       // Each request has its own deadline. This longer one limits the whole operation.
       const { deadlineMs } = this.#retry;
       const policy = { lastTryMs: 2 * deadlineMs, ...this.#retry, deadlineMs: deadlineMs * 10 };
-      return await attempt(`${this.place}: ${summary}`, policy, undefined, work);
+      return await retryTransient(`${this.url}: ${summary}`, policy, undefined, work);
     } catch (error) {
       throw this.#mapError(summary, error);
     }
@@ -253,10 +259,10 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   async #stat(key: string): Promise<Stats | null> {
     try {
-      const stats = await this.#connection.ask<Stats>((sftp, done) =>
+      const stats = await this.#connection.request<Stats>((sftp, done) =>
         sftp.lstat(this.#resolvePath(key), done as never),
       );
-      if (!stats.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} is not a regular file`);
+      if (!stats.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} is not a regular file`);
       return stats;
     } catch (error) {
       if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return null;
@@ -266,7 +272,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   async #unlink(key: string): Promise<boolean> {
     try {
-      await this.#connection.ask<void>((sftp, done) => sftp.unlink(this.#resolvePath(key), done));
+      await this.#connection.request<void>((sftp, done) => sftp.unlink(this.#resolvePath(key), done));
       return true;
     } catch (error) {
       if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return false;
@@ -275,11 +281,11 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   async #put(key: string, bytes: Uint8Array): Promise<void> {
-    const tempKey = `${SMALL_PARTS}${randomBytes(12).toString('hex')}.part`;
+    const tempKey = `${SMALL_TEMP_FOLDER}${randomBytes(12).toString('hex')}.part`;
     const upload = new SftpUpload({ writer: this, tempKey, signal: undefined });
     try {
       await upload.write(bytes);
-      await upload.putInPlace(key);
+      await upload.commit(key);
     } catch (error) {
       await upload.discard().catch(() => {});
       throw error;
@@ -287,23 +293,23 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   /** `count` is shared by the recursive calls, so that the limit applies to the whole listing. */
-  async #list(folder: string, depth: number, count: { seen: number }): Promise<readonly ObjectFacts[]> {
-    const objects: ObjectFacts[] = [];
+  async #list(folder: string, depth: number, count: { seen: number }): Promise<readonly RemoteObjectInfo[]> {
+    const objects: RemoteObjectInfo[] = [];
     const folders: string[] = [];
     for await (const { filename, attrs } of this.#readFolder(folder)) {
       if (++count.seen > this.#maxKeys)
         throw new Fault(
           'ARCHIVE_FAILED',
-          `${this.place}: cannot list ${folder}: it contains more than ${this.#maxKeys} files`,
+          `${this.url}: cannot list ${folder}: it contains more than ${this.#maxKeys} files`,
         );
       if (!/^[a-z0-9][a-z0-9._-]{0,254}$/.test(filename)) continue;
       const key = `${folder}/${filename}`;
       if (attrs.isDirectory()) folders.push(key);
       else if (attrs.isFile())
-        objects.push({ key, sizeBytes: attrs.size, changedAtMs: attrs.mtime * 1000, mark: null });
+        objects.push({ key, sizeBytes: attrs.size, modifiedAtMs: attrs.mtime * 1000, version: null });
     }
     if (depth <= 1) return objects;
-    const listings: ObjectFacts[][] = [objects];
+    const listings: RemoteObjectInfo[][] = [objects];
     await forEachConcurrently(
       folders,
       CONCURRENCY,
@@ -326,7 +332,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       for (let emptyPackets = 0; ; ) {
         let entries: readonly FileEntryWithStats[];
         try {
-          entries = await this.#connection.askOf<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
+          entries = await this.#connection.requestOnHandle<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
             sftp.readdir(raw as never, done as never),
           );
         } catch (error) {
@@ -336,7 +342,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
         if (entries.length === 0 && ++emptyPackets > MAX_EMPTY_PACKETS)
           throw new Fault(
             'ARCHIVE_FAILED',
-            `${this.place}: cannot list ${folder}: the server keeps sending empty responses`,
+            `${this.url}: cannot list ${folder}: the server keeps sending empty responses`,
           );
         yield* entries;
       }
@@ -359,7 +365,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   async #createFolder(path: string): Promise<void> {
     const isFolder = async (): Promise<boolean> => {
       try {
-        return (await this.#connection.ask<Stats>((sftp, done) => sftp.stat(path, done as never))).isDirectory();
+        return (await this.#connection.request<Stats>((sftp, done) => sftp.stat(path, done as never))).isDirectory();
       } catch (error) {
         if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return false;
         throw error;
@@ -368,10 +374,10 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     if (path === '.' || path === '/' || (await isFolder())) return;
     await this.#createFolder(posix.dirname(path));
     try {
-      await this.#connection.ask<void>((sftp, done) => sftp.mkdir(path, { mode: FOLDER_MODE }, done));
+      await this.#connection.request<void>((sftp, done) => sftp.mkdir(path, { mode: FOLDER_MODE }, done));
     } catch (error) {
       // Another writer may have created the directory first.
-      if (!(error instanceof SftpRefusal) || !(await isFolder())) throw error;
+      if (!(error instanceof SftpStatusError) || !(await isFolder())) throw error;
     }
   }
 
@@ -392,7 +398,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     const stats = await this.#stat(key);
     if (stats === null) return null;
     if (stats.size > maxBytes)
-      throw new Fault('ARCHIVE_DAMAGED', `${this.place}: ${key} has ${stats.size} bytes; the limit is ${maxBytes}`);
+      throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} has ${stats.size} bytes; the limit is ${maxBytes}`);
     let handle: SftpHandle;
     try {
       handle = await this.#connection.open(this.#resolvePath(key), 'r', FILE_MODE, signal);
@@ -440,11 +446,11 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       while (offset < end) {
         throwIfCancelled(signal);
         const target = Buffer.allocUnsafe(end - offset);
-        const count = await this.#connection.askOf<number>(handle, (sftp, raw, done) =>
+        const count = await this.#connection.requestOnHandle<number>(handle, (sftp, raw, done) =>
           sftp.read(raw, target, 0, target.length, from + offset, done as never),
         );
         if (!(count > 0))
-          throw new Fault('ARCHIVE_DAMAGED', `${this.place}: a file was truncated while it was being read`);
+          throw new Fault('ARCHIVE_DAMAGED', `${this.url}: a file was truncated while it was being read`);
         target.copy(buffer, offset, 0, count);
         offset += count;
       }

@@ -48,7 +48,7 @@ export class SftpUpload implements Upload {
     });
   }
 
-  async putInPlace(key: string): Promise<void> {
+  async commit(key: string): Promise<void> {
     const { writer, tempKey, signal } = this.#input;
     await this.#mapErrors(async () => {
       const handle = await this.#open();

@@ -11,7 +11,7 @@ import {
 } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { createPrivateFile, type Refuse, readPrivateFile } from '../files/private-file.ts';
+import { createPrivateFile, type PrivateFileFaultFactory, readPrivateFile } from '../files/private-file.ts';
 
 const SIGNATURE_FORMAT = 'windlass-signature-v1';
 const KEY_FILE = 'archive-signing.pem';
@@ -33,25 +33,29 @@ export interface SigningKey {
  */
 export function openSigningKey(directory: string): SigningKey {
   const path = join(directory, KEY_FILE);
-  const keyFault: Refuse = (problem, cause) =>
+  const keyFault: PrivateFileFaultFactory = (problem, cause) =>
     new Fault('SIGNING_KEY_WRONG', `the signing key ${path} ${problem}`, { data: { path }, cause });
   const key = parseKey(readPrivateFile(path, keyFault) ?? createKey(path, keyFault), keyFault);
   const publicKey = exportRawPublicKey(createPublicKey(key)).toString('base64');
   return {
     publicKey,
-    keyId: keyIdOf(publicKey),
+    keyId: computeSigningKeyId(publicKey),
     sign: (bytes) => `${SIGNATURE_FORMAT} ed25519 ${publicKey} ${sign(null, bytes, key).toString('base64')}\n`,
   };
 }
 
-export const keyIdOf = (publicKey: string): string =>
+export const computeSigningKeyId = (publicKey: string): string =>
   createHash('sha256').update(Buffer.from(publicKey, 'base64')).digest('hex').slice(0, 16);
 
 /**
  * Verifies `signature` over `bytes` and returns the signer's public key. Throws ARCHIVE_UNTRUSTED if the signature is
  * invalid or its key is not in `trusted`. If `trusted` is null, any key is accepted.
  */
-export function checkSignature(bytes: Uint8Array, signature: string, trusted: readonly string[] | null): string {
+export function verifyManifestSignature(
+  bytes: Uint8Array,
+  signature: string,
+  trusted: readonly string[] | null,
+): string {
   const signatureFault = (problem: string) => new Fault('ARCHIVE_UNTRUSTED', `the signature of the archive ${problem}`);
   const match = /^windlass-signature-v1 ed25519 ([A-Za-z0-9+/]{43}=) ([A-Za-z0-9+/]{86}==)\n$/.exec(signature);
   if (!match) throw signatureFault('is malformed');
@@ -68,7 +72,7 @@ export function checkSignature(bytes: Uint8Array, signature: string, trusted: re
   }
   if (!isValid) throw signatureFault('does not match its manifest');
   if (trusted !== null && !trusted.includes(publicKey))
-    throw signatureFault(`was made by an untrusted key (${keyIdOf(publicKey)})`);
+    throw signatureFault(`was made by an untrusted key (${computeSigningKeyId(publicKey)})`);
   return publicKey;
 }
 
@@ -76,7 +80,7 @@ const exportRawPublicKey = (key: KeyObject): Buffer =>
   key.export({ format: 'der', type: 'spki' }).subarray(SPKI_PREFIX.length);
 
 /** Reads the key back after creating it, so that two racing processes both use the one that was written first. */
-function createKey(path: string, keyFault: Refuse): string {
+function createKey(path: string, keyFault: PrivateFileFaultFactory): string {
   const text = generateKeyPairSync('ed25519').privateKey.export({ format: 'pem', type: 'pkcs8' }) as string;
   createPrivateFile(path, text, keyFault);
   const stored = readPrivateFile(path, keyFault);
@@ -84,7 +88,7 @@ function createKey(path: string, keyFault: Refuse): string {
   return stored;
 }
 
-function parseKey(text: string, keyFault: Refuse): KeyObject {
+function parseKey(text: string, keyFault: PrivateFileFaultFactory): KeyObject {
   let key: KeyObject;
   try {
     key = createPrivateKey(text);

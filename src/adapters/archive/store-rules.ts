@@ -1,16 +1,16 @@
 // The validation, listing and verification logic that all archive stores share. Each store passes in its own I/O.
 import {
-  archiveIdOf,
   type BlobRef,
-  blobsOf,
-  placeOf,
-  type ReadArchive,
-  type ReadGroup,
+  computeArchiveId,
+  findResticLocation,
+  listManifestBlobs,
+  type ParsedArchive,
+  type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
-import type { InRepository } from '../../core/archive/payload.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { Listed, StoredManifest, Verification } from '../../ports/archive.ts';
+import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive.ts';
 import { forEachConcurrently } from './concurrency.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
@@ -18,17 +18,17 @@ export const MAX_SIGNATURE_BYTES = 4 * 1024;
 /** How many blobs are looked up in parallel. */
 const CONCURRENCY = 8;
 
-type ParsedManifest = ReadArchive | ReadGroup;
-type VerificationProblem = Verification['wrong'][number];
+type ParsedManifest = ParsedArchive | ParsedGroup;
+type VerificationProblem = ArchiveIntegrity['wrong'][number];
 
-export function checked(digest: string): string {
+export function requireDigest(digest: string): string {
   if (!DIGEST.test(digest))
     throw new Fault('ARCHIVE_INVALID', 'invalid archive ID or blob digest: expected 64 lowercase hex digits');
   return digest;
 }
 
 /** Parses a manifest that is about to be stored and checks that it has a signature. Throws ARCHIVE_INVALID. */
-export function readSigned(bytes: Uint8Array, signature: string): ParsedManifest {
+export function parseSignedManifest(bytes: Uint8Array, signature: string): ParsedManifest {
   const parsed = readManifest(bytes);
   if (signature === '' || Buffer.byteLength(signature) > MAX_SIGNATURE_BYTES)
     throw new Fault('ARCHIVE_INVALID', `cannot store archive ${parsed.id}: its signature is missing or too large`, {
@@ -41,7 +41,7 @@ export function readSigned(bytes: Uint8Array, signature: string): ParsedManifest
  * Loads a manifest and checks it against its ID. The readers return null for a missing file. Throws ARCHIVE_MISSING or
  * ARCHIVE_DAMAGED.
  */
-export async function storedManifest(
+export async function loadStoredManifest(
   id: string,
   stored: {
     readonly manifest: () => Promise<Uint8Array | null>;
@@ -55,33 +55,33 @@ export async function storedManifest(
   // Removal deletes the manifest first. If that is now missing too, the archive was removed between the reads and is
   // not damaged.
   if (signature === null && (await stored.manifest()) === null) throw missingFault();
-  if (archiveIdOf(bytes) !== id || signature === null)
+  if (computeArchiveId(bytes) !== id || signature === null)
     throw new Fault('ARCHIVE_DAMAGED', `the manifest of archive ${id} does not match its ID or has no signature`, {
       data: { archive: id },
     });
   return { id, bytes, signature: Buffer.from(signature).toString('utf8') };
 }
 
-export function summaryOf(parsed: ParsedManifest): Listed {
+export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
   const { id } = parsed;
   if (parsed.kind === 'group') {
     const { group, madeAtMs, members } = parsed.manifest;
     return { kind: 'group', id, group, madeAtMs, members };
   }
   const { stack, group, purpose, madeAtMs } = parsed.manifest;
-  const blobs = blobsOf(parsed);
+  const blobs = listManifestBlobs(parsed);
   const sizeBytes = blobs.reduce((sum, blob) => sum + blob.sizeBytes, 0);
   return { kind: 'archive', id, stack, group, purpose, madeAtMs, sizeBytes, blobs: blobs.length };
 }
 
 /** Damaged archives have no timestamp and sort last. */
-export function newestFirst(listed: readonly Listed[]): readonly Listed[] {
-  const getTimestamp = (archive: Listed): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
+export function sortArchivesNewestFirst(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[] {
+  const getTimestamp = (archive: ArchiveStoreEntry): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
   return [...listed].sort((a, b) => getTimestamp(b) - getTimestamp(a) || (a.id < b.id ? -1 : 1));
 }
 
 /** Throws ARCHIVE_IN_USE if the archive is a member of a group archive. */
-export function refuseNamed(id: string, listed: readonly Listed[]): void {
+export function assertNotGroupMember(id: string, listed: readonly ArchiveStoreEntry[]): void {
   for (const other of listed)
     if (other.kind === 'group' && other.members.some((member) => member.archive === id))
       throw new Fault('ARCHIVE_IN_USE', `cannot remove archive ${id}: it is a member of group archive ${other.id}`, {
@@ -90,11 +90,11 @@ export function refuseNamed(id: string, listed: readonly Listed[]): void {
 }
 
 /** Checks that every blob and member that a manifest references exists. Throws ARCHIVE_MISSING or ARCHIVE_INVALID. */
-export async function checkWhole(
+export async function assertReferencesExist(
   parsed: ParsedManifest,
   store: {
     readonly hasBlob: (blob: BlobRef) => Promise<boolean>;
-    readonly holdsElsewhere: (location: InRepository) => Promise<boolean>;
+    readonly holdsElsewhere: (location: ResticLocation) => Promise<boolean>;
     readonly member: (id: string) => Promise<ParsedManifest>;
   },
 ): Promise<void> {
@@ -102,9 +102,9 @@ export async function checkWhole(
     new Fault('ARCHIVE_MISSING', `archive ${parsed.id} references ${kind} that is not in the store: ${digest}`, {
       data: { archive: parsed.id, digest },
     });
-  await forEachConcurrently(blobsOf(parsed), CONCURRENCY, async (blob) => {
+  await forEachConcurrently(listManifestBlobs(parsed), CONCURRENCY, async (blob) => {
     if (await store.hasBlob(blob)) return;
-    const location = placeOf(parsed, blob.digest);
+    const location = findResticLocation(parsed, blob.digest);
     if (location === null || !(await store.holdsElsewhere(location))) throw missingFault(blob.digest, 'a blob');
   });
   for (const { stack, archive } of parsed.kind === 'group' ? parsed.manifest.members : []) {
@@ -129,13 +129,13 @@ export async function verifyArchive(
     readonly readBlob: (digest: string) => AsyncIterable<Uint8Array>;
     readonly classifyError: (error: unknown) => VerificationProblem['what'];
   },
-): Promise<Verification> {
+): Promise<ArchiveIntegrity> {
   const parsed = await store.read(id);
   const problems: VerificationProblem[] = [];
-  const blobs = new Map(blobsOf(parsed).map((blob) => [blob.digest, blob]));
+  const blobs = new Map(listManifestBlobs(parsed).map((blob) => [blob.digest, blob]));
   for (const { archive } of parsed.kind === 'group' ? parsed.manifest.members : [])
     try {
-      for (const blob of blobsOf(await store.read(archive))) blobs.set(blob.digest, blob);
+      for (const blob of listManifestBlobs(await store.read(archive))) blobs.set(blob.digest, blob);
     } catch (error) {
       problems.push({ digest: archive, kind: 'manifest', what: store.classifyError(error) });
     }
@@ -152,7 +152,7 @@ export async function verifyArchive(
   return { id, blobs: blobs.size, sizeBytes, wrong: problems };
 }
 
-export const whatOf = (error: unknown): VerificationProblem['what'] => {
+export const classifyReadError = (error: unknown): VerificationProblem['what'] => {
   const fault = asFault(error, 'ARCHIVE_FAILED');
   if (fault.code === 'ARCHIVE_MISSING') return 'missing';
   // For a restore, an unreadable blob is as bad as a corrupted one. Only cancellation is not damage.

@@ -1,7 +1,7 @@
 // Wraps an archive store so that reads, as in a restore, fall back to its replicas. Writes, listings and removals use
 // only the primary store. An unreachable replica is reported as an error, never as missing data.
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveStore, Verification } from '../../ports/archive.ts';
+import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive.ts';
 import type { Replica } from '../../ports/archive-house.ts';
 
 export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]): ArchiveStore {
@@ -31,15 +31,15 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
   }
 
   /** Verifies on the replicas whatever the primary store reports as missing. */
-  async function verify(id: string, signal?: AbortSignal): Promise<Verification> {
-    let primary: Verification;
+  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+    let primary: ArchiveIntegrity;
     try {
       primary = await store.verify(id, signal);
     } catch (primaryError) {
       if (!isMissing(primaryError)) throw primaryError;
       return await tryReplicas(primaryError, (replica) => replica.verify(id, signal));
     }
-    const problems: Verification['wrong'][number][] = [];
+    const problems: ArchiveIntegrity['wrong'][number][] = [];
     let { blobs, sizeBytes } = primary;
     for (const problem of primary.wrong)
       if (problem.what !== 'missing') problems.push(problem);

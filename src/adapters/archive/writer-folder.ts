@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { codeOf } from './archive-fault.ts';
+import { getErrnoCode } from './archive-fault.ts';
 import { type HeldLock, tryLock } from './store-lock.ts';
 
 const FOLDER_NAME = /^w-[0-9a-f]{24}$/;
@@ -25,7 +25,7 @@ export class WriterFolder {
   }
 
   /** Creates the folder. Await this before writing, and before taking the store's lock, which it needs itself. */
-  async ready(): Promise<void> {
+  async ensureCreated(): Promise<void> {
     this.#created ??= this.#withLock(() => this.#create()).catch((error: unknown) => {
       this.#created = null;
       throw error;
@@ -34,11 +34,11 @@ export class WriterFolder {
   }
 
   /** Returns an unused path for a temporary file. */
-  async fresh(): Promise<string> {
+  async createTempPath(): Promise<string> {
     return join(await this.#folder(), `${randomBytes(12).toString('hex')}.part`);
   }
 
-  async keep(digest: string): Promise<void> {
+  async retain(digest: string): Promise<void> {
     const file = await open(join(await this.#folder(), digest), 'w', 0o600);
     await file.close();
   }
@@ -46,11 +46,11 @@ export class WriterFolder {
   async release(digests: readonly string[]): Promise<void> {
     if (this.#created === null) return;
     const folder = await this.#folder();
-    for (const digest of digests) await removed(unlink(join(folder, digest)));
+    for (const digest of digests) await removeIfExists(unlink(join(folder, digest)));
   }
 
   /** Returns the digests that running writers retain. Call it under the store's lock, after `removeAbandoned`. */
-  async kept(nowMs: number): Promise<ReadonlySet<string>> {
+  async listRetained(nowMs: number): Promise<ReadonlySet<string>> {
     const retained = new Set<string>();
     for (const name of await listFolder(this.#incoming)) {
       if (!FOLDER_NAME.test(name)) continue;
@@ -58,7 +58,7 @@ export class WriterFolder {
         if (!DIGEST.test(digest)) continue;
         const stats = await stat(join(this.#incoming, name, digest)).catch((error: unknown) => {
           // A missing marker was just released. After any other error the blob may still be needed.
-          if (codeOf(error) === 'ENOENT') return null;
+          if (getErrnoCode(error) === 'ENOENT') return null;
           throw error;
         });
         if (stats !== null && nowMs - stats.mtimeMs < MARKER_TTL_MS) retained.add(digest);
@@ -70,7 +70,7 @@ export class WriterFolder {
   /**
    * Removes the folders of writers that have exited, and leaves unknown entries alone. Call it under the store's lock.
    */
-  async clean(): Promise<void> {
+  async removeAbandoned(): Promise<void> {
     for (const name of await listFolder(this.#incoming)) {
       if (!FOLDER_NAME.test(name)) continue;
       const folder = join(this.#incoming, name);
@@ -97,7 +97,7 @@ export class WriterFolder {
   /** Runs under the store's lock, so that no other process sees the folder unlocked and removes it as abandoned. */
   async #create(): Promise<{ readonly folder: string; readonly lock: HeldLock }> {
     await mkdir(this.#incoming, { recursive: true, mode: 0o700 });
-    await this.clean();
+    await this.removeAbandoned();
     const folder = join(this.#incoming, `w-${randomBytes(12).toString('hex')}`);
     await mkdir(folder, { mode: 0o700 });
     const lock = tryLock(join(folder, LOCK_FILE));
@@ -110,18 +110,18 @@ async function listFolder(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return [];
+    if (getErrnoCode(error) === 'ENOENT') return [];
     throw error;
   }
 }
 
 /** Awaits a removal, and returns false if the file did not exist. */
-export async function removed(removal: Promise<void>): Promise<boolean> {
+export async function removeIfExists(removal: Promise<void>): Promise<boolean> {
   try {
     await removal;
     return true;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
+    if (getErrnoCode(error) === 'ENOENT') return false;
     throw error;
   }
 }

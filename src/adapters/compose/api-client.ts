@@ -4,8 +4,8 @@ import http from 'node:http';
 import https from 'node:https';
 import { join } from 'node:path';
 import { asFault, Fault } from '../../core/fault.ts';
-import { addressOf, type EngineHost } from './host.ts';
-import { refusal } from './refusal.ts';
+import { type EngineHost, parseEngineAddress } from './host.ts';
+import { classifyEngineError } from './refusal.ts';
 
 export interface ApiRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -24,7 +24,7 @@ export interface ApiRequest {
   readonly unversioned?: boolean;
 }
 
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly status: number;
   readonly headers: http.IncomingHttpHeaders;
   readonly body: Buffer;
@@ -61,7 +61,7 @@ export interface ApiClient {
   readonly host: EngineHost;
   /** Returns the engine version and the negotiated API version. The result is cached until the connection is lost. */
   version(): Promise<{ readonly api: string; readonly engine: string }>;
-  send(request: ApiRequest): Promise<ApiAnswer>;
+  send(request: ApiRequest): Promise<ApiResponse>;
   json<T>(request: ApiRequest): Promise<T>;
   /** Streams the response on its own connection, without a size limit. Destroy it or abort `signal` to stop. */
   stream(request: ApiRequest): Promise<http.IncomingMessage>;
@@ -74,7 +74,7 @@ export function openApiClient(
   limits: ApiClientLimits,
   redact: (text: string) => string = (text) => text,
 ): ApiClient {
-  const address = addressOf(host.url);
+  const address = parseEngineAddress(host.url);
   const module = host.certificates === null ? http : https;
   const target: https.RequestOptions =
     address.kind === 'socket' ? { socketPath: address.path } : { host: address.hostname, port: address.port };
@@ -84,7 +84,7 @@ export function openApiClient(
   let negotiated: Promise<{ readonly api: string; readonly engine: string }> | null = null;
 
   function toRequestFault(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
-    if (request.signal?.aborted) return aborted(request.signal);
+    if (request.signal?.aborted) return toAbortFault(request.signal);
     const endpoint = `${request.method} ${request.path}`;
     if (deadline.aborted) {
       return new Fault('ENGINE_TIMEOUT', `the Docker engine did not respond to ${endpoint} in time`, {
@@ -143,10 +143,10 @@ export function openApiClient(
     const status = response.statusCode ?? 0;
     if ((status >= 200 && status < 300) || request.accept?.includes(status)) return;
     const text = (await readAll(response, 256 * 1024, request.path)).toString('utf8');
-    throw refusal(redact(extractErrorMessage(text)) || `status ${status}`, 'ENGINE_REFUSED', { status });
+    throw classifyEngineError(redact(extractErrorMessage(text)) || `status ${status}`, 'ENGINE_REFUSED', { status });
   }
 
-  async function send(request: ApiRequest): Promise<ApiAnswer> {
+  async function send(request: ApiRequest): Promise<ApiResponse> {
     const deadline = AbortSignal.timeout(request.deadlineMs ?? limits.deadlineMs);
     const signal = request.signal ? AbortSignal.any([request.signal, deadline]) : deadline;
     try {
@@ -219,7 +219,7 @@ export function openApiClient(
 }
 
 /** Converts the reason of an aborted signal to a Fault. */
-export function aborted(signal: AbortSignal): Fault {
+export function toAbortFault(signal: AbortSignal): Fault {
   const reason: unknown = signal.reason;
   if (reason instanceof Fault) return reason;
   const code = reason instanceof Error && reason.name === 'TimeoutError' ? 'ENGINE_TIMEOUT' : 'CANCELLED';

@@ -1,7 +1,7 @@
 // Parses the progress and error output of Docker Compose.
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { RunOutput } from '../process/run.ts';
-import { refusal } from './refusal.ts';
+import { classifyEngineError } from './refusal.ts';
 
 export const MAX_ERROR_LINES = 12;
 /** Limits the message about an invalid file, because an include cycle can produce a very long one. */
@@ -46,7 +46,9 @@ export function toComposeFault(output: RunOutput, fallback: FaultCode, clean?: (
   const last = summary || `Docker Compose exited with code ${output.exitCode}`;
   const message = last.replace(/^Error response from daemon: /, '');
   // An invalid file stays COMPOSE_INVALID even if the message happens to match an engine error pattern.
-  return fallback === 'COMPOSE_INVALID' ? new Fault(fallback, message, { data }) : refusal(message, fallback, data);
+  return fallback === 'COMPOSE_INVALID'
+    ? new Fault(fallback, message, { data })
+    : classifyEngineError(message, fallback, data);
 }
 
 export function toBuildFault(output: RunOutput): Fault {
@@ -59,7 +61,7 @@ export function toBuildFault(output: RunOutput): Fault {
     lines.at(-1) ??
     'the build failed';
   const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
-  const classified = refusal(last, 'BUILD_FAILED', data);
+  const classified = classifyEngineError(last, 'BUILD_FAILED', data);
   return classified.code === 'ENGINE_UNREACHABLE' ? classified : new Fault('BUILD_FAILED', last, { data });
 }
 

@@ -2,8 +2,8 @@
 import { Fault } from '../../core/fault.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { ApiClient } from './api-client.ts';
-import { LineCutter } from './lines.ts';
-import type { Happening, Memory } from './memory.ts';
+import { BoundedLineSplitter } from './lines.ts';
+import type { CacheEvent, ContainerCache } from './memory.ts';
 import { composeLabel } from './reading.ts';
 
 interface ApiEvent {
@@ -54,7 +54,7 @@ const MAX_QUEUED_EVENTS = 10_000;
  */
 export async function* readEvents(
   client: ApiClient,
-  cache: Memory,
+  cache: ContainerCache,
   findProject: (kind: 'network' | 'volume', id: string) => string,
   nowMs: () => number,
   signal: AbortSignal,
@@ -75,7 +75,7 @@ export async function* readEvents(
   let notifyConsumer = () => {};
   let streamError: unknown = null;
   let ended = false;
-  const splitter = new LineCutter(MAX_EVENT_BYTES);
+  const splitter = new BoundedLineSplitter(MAX_EVENT_BYTES);
   const end = (error: unknown) => {
     if (ended) return;
     streamError = error;
@@ -136,7 +136,7 @@ function parseEvent(text: string): ApiEvent | null {
 
 function processEvent(
   apiEvent: ApiEvent,
-  cache: Memory,
+  cache: ContainerCache,
   findProject: (kind: 'network' | 'volume', id: string) => string,
   nowMs: () => number,
 ): EngineEvent | null {
@@ -148,10 +148,10 @@ function processEvent(
   const atMs = apiEvent.timeNano === undefined ? nowMs() : Math.floor(apiEvent.timeNano / 1e6);
   const containerId = kind === 'container' ? id : kind === 'network' ? (attributes['container'] ?? '') : '';
   let project = attributes[composeLabel.project] ?? '';
-  if (project === '' && containerId !== '') project = cache.projectOf(containerId);
+  if (project === '' && containerId !== '') project = cache.getProject(containerId);
   if (project === '' && (kind === 'network' || kind === 'volume')) project = findProject(kind, id);
-  const cacheEvent: Happening = { kind, action, containerId, signal: attributes['signal'] ?? '', atMs };
-  cache.happened(cacheEvent, project);
+  const cacheEvent: CacheEvent = { kind, action, containerId, signal: attributes['signal'] ?? '', atMs };
+  cache.recordEvent(cacheEvent, project);
   const exitCode = attributes['exitCode'];
   const names = kind === 'container' ? [attributes['name'], attributes['oldName']?.replace(/^\//, '')] : [];
   return {

@@ -37,7 +37,12 @@ interface ExecState {
 }
 
 /** Throws ENGINE_REFUSED if an aborted command cannot be killed and may still be running. */
-export async function execIn(client: ApiClient, clock: Clock, id: string, input: ExecInput): Promise<RunResult> {
+export async function execInContainer(
+  client: ApiClient,
+  clock: Clock,
+  id: string,
+  input: ExecInput,
+): Promise<RunResult> {
   if (input.signal.aborted) return { exitCode: -1, timedOut: true };
   const marker = `${MARKER_VARIABLE}=${clock.id()}`;
   const environment = Object.entries(input.environment ?? {}).map(([name, value]) => `${name}=${value}`);
@@ -140,12 +145,12 @@ async function waitForExit(client: ApiClient, clock: Clock, execId: string): Pro
 
 async function killExec(client: ApiClient, clock: Clock, id: string, execId: string, marker: string): Promise<void> {
   const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
-  await endMarkedIn(client, clock, id, marker);
+  await killMarkedInContainer(client, clock, id, marker);
   if ((await waitForExit(client, clock, execId)).Running && state.Pid !== 0) throw createKillFault(id);
 }
 
 /** Kills the marked processes, even if another Windlass process started them. Throws ENGINE_REFUSED if any survive. */
-export async function endMarkedIn(
+export async function killMarkedInContainer(
   client: ApiClient,
   clock: Clock,
   id: string,

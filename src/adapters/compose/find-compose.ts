@@ -2,7 +2,7 @@
 import { access, constants } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { dockerConfigFolder, type Environment } from './host.ts';
+import { type Environment, getDockerConfigDir } from './host.ts';
 
 export interface ComposeProgram {
   readonly program: string;
@@ -19,7 +19,7 @@ const PLUGIN_DIRECTORIES = [
 
 /** Prefers the plugin binary, because the Docker CLI would start it twice for each command. */
 export async function findComposeProgram(environment: Environment): Promise<ComposeProgram> {
-  const folders = [join(dockerConfigFolder(environment), 'cli-plugins'), ...PLUGIN_DIRECTORIES];
+  const folders = [join(getDockerConfigDir(environment), 'cli-plugins'), ...PLUGIN_DIRECTORIES];
   const find = async (name: string, directories: readonly string[]): Promise<string | null> => {
     for (const folder of directories) {
       const path = join(folder, name);

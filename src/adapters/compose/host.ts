@@ -14,7 +14,7 @@ export interface EngineHost {
   readonly certificates: string | null;
 }
 
-export type Address =
+export type EngineAddress =
   | { readonly kind: 'socket'; readonly path: string }
   | { readonly kind: 'tcp'; readonly hostname: string; readonly port: number };
 
@@ -22,7 +22,7 @@ const DEFAULT_HOST = 'unix:///var/run/docker.sock';
 const CONTEXT_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]*$/;
 const MAX_CONFIG_BYTES = 1024 * 1024;
 
-export function dockerConfigFolder(environment: Environment): string {
+export function getDockerConfigDir(environment: Environment): string {
   return environment['DOCKER_CONFIG'] || join(environment['HOME'] || homedir(), '.docker');
 }
 
@@ -31,12 +31,12 @@ export function readDockerConfig(folder: string): Readonly<Record<string, unknow
   return readJson(join(folder, 'config.json')) ?? {};
 }
 
-export function findHost(environment: Environment): EngineHost {
+export function resolveEngineHost(environment: Environment): EngineHost {
   const certificates = environment['DOCKER_TLS_VERIFY']
-    ? environment['DOCKER_CERT_PATH'] || dockerConfigFolder(environment)
+    ? environment['DOCKER_CERT_PATH'] || getDockerConfigDir(environment)
     : null;
   if (environment['DOCKER_HOST']) return { url: environment['DOCKER_HOST'], certificates };
-  const folder = dockerConfigFolder(environment);
+  const folder = getDockerConfigDir(environment);
   const configured = readDockerConfig(folder)['currentContext'];
   const context = environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
   if (context === '' || context === 'default') return { url: DEFAULT_HOST, certificates: null };
@@ -44,15 +44,18 @@ export function findHost(environment: Environment): EngineHost {
 }
 
 /** Builds the minimal environment that points the Docker CLI and its plugins at this engine. */
-export const clientEnvironment = (environment: Environment, host: EngineHost): Readonly<Record<string, string>> => ({
+export const buildDockerEnvironment = (
+  environment: Environment,
+  host: EngineHost,
+): Readonly<Record<string, string>> => ({
   PATH: environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
   HOME: environment['HOME'] ?? '/',
   DOCKER_HOST: host.url,
-  DOCKER_CONFIG: dockerConfigFolder(environment),
+  DOCKER_CONFIG: getDockerConfigDir(environment),
   ...(host.certificates === null ? {} : { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: host.certificates }),
 });
 
-export function addressOf(url: string): Address {
+export function parseEngineAddress(url: string): EngineAddress {
   if (url.startsWith('unix://')) return { kind: 'socket', path: url.slice('unix://'.length) };
   if (/^(tcp|https?):\/\//.test(url)) {
     // The URL parser knows no default port for the tcp scheme.

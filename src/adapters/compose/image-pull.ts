@@ -1,8 +1,8 @@
 // Pulls an image through the Engine API, which reports failures in the progress stream and not in the HTTP status.
 import { Fault } from '../../core/fault.ts';
-import { type ApiClient, aborted } from './api-client.ts';
-import { LineCutter } from './lines.ts';
-import { refusal } from './refusal.ts';
+import { type ApiClient, toAbortFault } from './api-client.ts';
+import { BoundedLineSplitter } from './lines.ts';
+import { classifyEngineError } from './refusal.ts';
 
 /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. */
 export async function pullImage(
@@ -13,7 +13,7 @@ export async function pullImage(
   platform?: string,
 ): Promise<void> {
   const { name, tag } = splitImage(image);
-  const splitter = new LineCutter();
+  const splitter = new BoundedLineSplitter();
   let failure: string | null = null;
   const handleLine = (text: string): void => {
     const line = parseLine(text);
@@ -34,7 +34,7 @@ export async function pullImage(
       for (const { text } of splitter.push(chunk)) handleLine(text);
     for (const { text } of splitter.flush()) handleLine(text);
   } catch (error) {
-    if (signal.aborted) throw aborted(signal);
+    if (signal.aborted) throw toAbortFault(signal);
     if (!(error instanceof Fault)) {
       throw new Fault('ENGINE_UNREACHABLE', `lost the connection to the Docker engine while pulling ${image}`, {
         data: { image },
@@ -49,7 +49,8 @@ export async function pullImage(
 }
 
 function createPullFault(image: string, message: string): Fault {
-  const code = refusal(message, 'IMAGE_PULL_FAILED').code === 'IMAGE_MISSING' ? 'IMAGE_MISSING' : 'IMAGE_PULL_FAILED';
+  const code =
+    classifyEngineError(message, 'IMAGE_PULL_FAILED').code === 'IMAGE_MISSING' ? 'IMAGE_MISSING' : 'IMAGE_PULL_FAILED';
   return new Fault(code, `cannot pull ${image}: ${message}`, { data: { image } });
 }
 

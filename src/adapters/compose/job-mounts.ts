@@ -1,7 +1,7 @@
 // Translates the mounts of a job, with all their Compose options, into the engine's HostConfig.
 import { Fault } from '../../core/fault.ts';
 import type { MountOptions } from '../../core/hook/mount.ts';
-import type { OneShotMount } from './one-shot-spec.ts';
+import type { JobContainerMount } from './one-shot-spec.ts';
 
 const RECURSIVE: Readonly<Record<string, object>> = {
   disabled: { NonRecursive: true },
@@ -10,7 +10,7 @@ const RECURSIVE: Readonly<Record<string, object>> = {
 };
 
 export function toEngineMounts(
-  mounts: readonly OneShotMount[],
+  mounts: readonly JobContainerMount[],
   apiVersion: string,
 ): { Binds: string[]; Mounts: object[] } {
   for (const mount of mounts) checkSupported(mount, apiVersion);
@@ -21,7 +21,7 @@ export function toEngineMounts(
 }
 
 /** An older engine drops an option that it does not know, and the job would see more than its service does. */
-function checkSupported({ kind, target, options }: OneShotMount, apiVersion: string): void {
+function checkSupported({ kind, target, options }: JobContainerMount, apiVersion: string): void {
   const minor = minimumApiMinor(kind, options);
   if (Number(apiVersion.split('.')[1]) < minor)
     throw new Fault(
@@ -30,24 +30,24 @@ function checkSupported({ kind, target, options }: OneShotMount, apiVersion: str
     );
 }
 
-function minimumApiMinor(kind: OneShotMount['kind'], { volume, bind }: MountOptions): number {
+function minimumApiMinor(kind: JobContainerMount['kind'], { volume, bind }: MountOptions): number {
   if (kind === 'image') return 48;
   if (volume?.subpath) return 45;
   return bind?.recursive === 'readonly' ? 44 : 0;
 }
 
 /** Only the string form can relabel for SELinux. It has no subpath or recursion, and always creates a missing source. */
-function needsBindString({ kind, source, createsHostPath, options: { bind, volume } }: OneShotMount): boolean {
+function needsBindString({ kind, source, createsHostPath, options: { bind, volume } }: JobContainerMount): boolean {
   if (!bind?.selinux || source === '') return false;
   return kind === 'bind' ? createsHostPath && !bind.recursive : !volume?.subpath;
 }
 
-function toBindString({ source, target, readOnly, options: { bind, volume } }: OneShotMount): string {
+function toBindString({ source, target, readOnly, options: { bind, volume } }: JobContainerMount): string {
   const flags = [readOnly ? 'ro' : 'rw', bind?.selinux, bind?.propagation, volume?.nocopy && 'nocopy'];
   return `${source}:${target}:${flags.filter(Boolean).join(',')}`;
 }
 
-function toMount({ kind, source, target, readOnly, createsHostPath, options }: OneShotMount): object {
+function toMount({ kind, source, target, readOnly, createsHostPath, options }: JobContainerMount): object {
   const { bind, volume, tmpfs, image, consistency } = options;
   const common = {
     Type: kind,

@@ -1,9 +1,9 @@
 // Builds the Engine API request bodies that create a job container and copy files into it.
 import { posix } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { ComposeJson, OneShotFile, OneShotSpec } from './one-shot-spec.ts';
+import type { ComposeJson, JobContainerFile, JobContainerSpec } from './one-shot-spec.ts';
 
-export function buildCreateRequest(spec: OneShotSpec, mounts: object, networkMode: string): ComposeJson {
+export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): ComposeJson {
   const { service } = spec;
   return {
     Image: spec.image,
@@ -46,7 +46,7 @@ export function buildCreateRequest(spec: OneShotSpec, mounts: object, networkMod
 }
 
 /** Packs small files into a ustar archive in memory. */
-export function packJobFiles(files: readonly OneShotFile[]): Buffer {
+export function packJobFiles(files: readonly JobContainerFile[]): Buffer {
   const blocks: Buffer[] = [];
   for (const { path, mode, uid, gid, content } of files) {
     const bytes = Buffer.from(content, 'utf8');

@@ -1,19 +1,19 @@
 // Finds or creates the networks and volumes that a job needs, possibly before its stack is deployed.
 import { Fault } from '../../core/fault.ts';
-import type { OneShotInput } from '../../ports/one-shots.ts';
+import type { JobInput } from '../../ports/one-shots.ts';
 import type { ApiClient } from './api-client.ts';
-import type { ComposeJson, OneShotMount, OneShotSpec } from './one-shot-spec.ts';
+import type { ComposeJson, JobContainerMount, JobContainerSpec } from './one-shot-spec.ts';
 import { type ApiContainer, composeLabel } from './reading.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
-export function getNetworkName(input: OneShotInput, spec: OneShotSpec, key: string): string {
+export function getNetworkName(input: JobInput, spec: JobContainerSpec, key: string): string {
   return spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
 }
 
 export async function resolveNetworkMode(
   client: ApiClient,
-  input: OneShotInput,
-  spec: OneShotSpec,
+  input: JobInput,
+  spec: JobContainerSpec,
   signal: AbortSignal,
 ): Promise<string> {
   const parent = /^service:(.+)$/.exec(spec.networkMode ?? '')?.[1];
@@ -33,8 +33,8 @@ export async function resolveNetworkMode(
 /** Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. */
 export async function ensureNetwork(
   client: ApiClient,
-  input: OneShotInput,
-  spec: OneShotSpec,
+  input: JobInput,
+  spec: JobContainerSpec,
   key: string,
   signal: AbortSignal,
 ): Promise<void> {
@@ -78,9 +78,9 @@ export async function ensureNetwork(
 
 export async function ensureVolume(
   client: ApiClient,
-  input: OneShotInput,
-  spec: OneShotSpec,
-  mount: OneShotMount,
+  input: JobInput,
+  spec: JobContainerSpec,
+  mount: JobContainerMount,
   signal: AbortSignal,
 ): Promise<void> {
   const key = mount.key ?? '';
@@ -105,12 +105,7 @@ export async function ensureVolume(
   if (owner) await chownVolumeRoot(client, mount.source, owner, spec.image, signal);
 }
 
-function buildComposeLabels(
-  { desired }: OneShotInput,
-  label: string,
-  key: string,
-  hash: string,
-): Record<string, string> {
+function buildComposeLabels({ desired }: JobInput, label: string, key: string, hash: string): Record<string, string> {
   return {
     [composeLabel.project]: desired.project,
     [label]: key,

@@ -1,16 +1,16 @@
 // Splits the engine's plain and multiplexed output streams into lines, using bounded memory.
 import type { LogLine } from '../../ports/runtime.ts';
 
-export const longestLineBytes = 64 * 1024;
+export const MAX_LOG_LINE_BYTES = 64 * 1024;
 
 /** Splits bytes at line feeds. A line that exceeds the limit is truncated. */
-export class LineCutter {
+export class BoundedLineSplitter {
   readonly #maxBytes: number;
   #parts: Buffer[] = [];
   #size = 0;
   #isTruncated = false;
 
-  constructor(maxBytes = longestLineBytes) {
+  constructor(maxBytes = MAX_LOG_LINE_BYTES) {
     this.#maxBytes = maxBytes;
   }
 
@@ -52,7 +52,7 @@ export class LineCutter {
 
 /** Demultiplexes stdout and stderr. A frame is a stream byte, three zero bytes, a four-byte length and the payload. */
 export class FrameReader {
-  readonly #splitters = { stdout: new LineCutter(), stderr: new LineCutter() };
+  readonly #splitters = { stdout: new BoundedLineSplitter(), stderr: new BoundedLineSplitter() };
   #header = Buffer.alloc(0);
   #stream: LogLine['stream'] = 'stdout';
   #remainingBytes = 0;
@@ -87,8 +87,8 @@ export class FrameReader {
 }
 
 /** Reads the output of a container with a TTY, which is a single stream without frames. */
-export class PlainReader {
-  readonly #splitter = new LineCutter();
+export class TtyReader {
+  readonly #splitter = new BoundedLineSplitter();
 
   push(chunk: Buffer): LogLine[] {
     return this.#splitter.push(chunk).map(({ text }) => ({ stream: 'stdout', text }));

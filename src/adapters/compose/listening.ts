@@ -10,7 +10,7 @@ const LISTEN = '0A';
  * Returns the published TCP ports that have no listener, by container ID. The result is empty when this cannot be
  * determined: the engine is in another network namespace, or no port has a listener, as without the userland proxy.
  */
-export async function deafPorts(
+export async function findPortsWithoutListener(
   containers: readonly ApiContainer[],
   networks: readonly ApiNetwork[],
   listAgain: () => Promise<readonly ApiContainer[]>,
@@ -63,7 +63,7 @@ async function readListeningPorts(wanted: readonly number[]): Promise<ReadonlySe
   try {
     for (const table of TABLES)
       if (!wanted.every((port) => listening.has(port)))
-        for (const port of portsIn(await readFile(table, 'latin1'))) listening.add(port);
+        for (const port of parseListeningPorts(await readFile(table, 'latin1'))) listening.add(port);
     return listening;
   } catch {
     return null;
@@ -71,7 +71,7 @@ async function readListeningPorts(wanted: readonly number[]): Promise<ReadonlySe
 }
 
 /** Parses /proc/net/tcp rows: `sl local_address rem_address st …`, with addresses as hexadecimal `IP:PORT`. */
-export function portsIn(table: string): number[] {
+export function parseListeningPorts(table: string): number[] {
   return table
     .split('\n')
     .slice(1)

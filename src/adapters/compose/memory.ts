@@ -1,7 +1,7 @@
 // Caches container details and tracks manual stops. It holds data only while an event stream can invalidate it.
 import type { ContainerDetail } from '../../core/state/observed.ts';
 
-export interface Happening {
+export interface CacheEvent {
   readonly kind: 'container' | 'network' | 'volume' | 'image';
   readonly action: string;
   /** For a network event, this is the container that was connected or disconnected. */
@@ -16,7 +16,7 @@ const SIGNAL_WINDOW_MS = 60_000;
 const DEFAULT_EVENT_LAG_MS = 500;
 const STOP_SIGNALS = new Set(['2', '3', '9', '15', 'SIGINT', 'SIGQUIT', 'SIGKILL', 'SIGTERM']);
 
-export class Memory {
+export class ContainerCache {
   readonly #nowMs: () => number;
   readonly #eventLagMs: number;
   readonly #details = new Map<string, ContainerDetail>();
@@ -49,30 +49,30 @@ export class Memory {
     this.#manuallyStopped.clear();
   }
 
-  detail(id: string): ContainerDetail | null {
+  getDetail(id: string): ContainerDetail | null {
     return this.#details.get(id) ?? null;
   }
 
   /** Call this before an inspect, and pass the version to `putDetail` with the result. */
-  ticket(id: string): string {
+  getVersion(id: string): string {
     return `${this.#epoch}.${this.#versions.get(id) ?? 0}`;
   }
 
-  remember(id: string, version: string, detail: ContainerDetail): void {
-    if (this.#streams > 0 && version === this.ticket(id)) this.#details.set(id, detail);
+  putDetail(id: string, version: string, detail: ContainerDetail): void {
+    if (this.#streams > 0 && version === this.getVersion(id)) this.#details.set(id, detail);
   }
 
-  forget(id: string): void {
+  invalidate(id: string): void {
     this.#details.delete(id);
     if (this.#streams > 0) this.#versions.set(id, (this.#versions.get(id) ?? 0) + 1);
   }
 
-  forgetProject(project: string): void {
-    for (const [id, owner] of this.#projects) if (owner === project) this.forget(id);
+  invalidateProject(project: string): void {
+    for (const [id, owner] of this.#projects) if (owner === project) this.invalidate(id);
   }
 
   /** Takes the project of each existing container, by ID, and evicts all other containers. */
-  saw(containers: ReadonlyMap<string, string>): void {
+  syncContainers(containers: ReadonlyMap<string, string>): void {
     this.#projects.clear();
     for (const [id, project] of containers) this.#projects.set(id, project);
     for (const collection of [this.#details, this.#versions, this.#signalledAtMs, this.#manuallyStopped]) {
@@ -80,16 +80,16 @@ export class Memory {
     }
   }
 
-  projectOf(id: string): string {
+  getProject(id: string): string {
     return this.#projects.get(id) ?? '';
   }
 
-  stoppedByHand(id: string): boolean {
+  wasStoppedManually(id: string): boolean {
     return this.#manuallyStopped.has(id);
   }
 
   /** Stops of this container or project do not count as manual while `work` runs, or shortly afterwards. */
-  async asOurs<T>(idOrProject: string, work: () => Promise<T>): Promise<T> {
+  async runOwnOperation<T>(idOrProject: string, work: () => Promise<T>): Promise<T> {
     const entry = this.#ownOperations.get(idOrProject) ?? { calls: 0, untilMs: 0 };
     entry.calls += 1;
     this.#ownOperations.set(idOrProject, entry);
@@ -104,10 +104,10 @@ export class Memory {
     }
   }
 
-  happened(event: Happening, project: string): void {
+  recordEvent(event: CacheEvent, project: string): void {
     const id = event.containerId;
     if (id === '') return;
-    this.forget(id);
+    this.invalidate(id);
     if (event.kind !== 'container') return;
     switch (event.action) {
       case 'kill':

@@ -2,10 +2,10 @@
 
 import { isAbsolute, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { createsHostPath, type MountOptions, mountOf, parseMountOptions } from '../../core/hook/mount.ts';
-import { readRaw, toJs } from '../../core/render/raw-json.ts';
+import { createsHostPath, type MountOptions, parseJobMount, parseMountOptions } from '../../core/hook/mount.ts';
+import { parseRawJson, toJs } from '../../core/render/raw-json.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
-import type { OneShotInput } from '../../ports/one-shots.ts';
+import type { JobInput } from '../../ports/one-shots.ts';
 import { composeLabel } from './reading.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: a resolved project, as JSON
@@ -17,11 +17,11 @@ export const jobLabels = { owner: 'dev.windlass.job', ttl: 'dev.windlass.job.ttl
  * Checks whether a container belongs to a project under `home`. It uses a label, which survives the loss of stored
  * state.
  */
-export function isBelow(home: string, labels: Readonly<Record<string, string>> | null | undefined): boolean {
+export function isProjectUnder(home: string, labels: Readonly<Record<string, string>> | null | undefined): boolean {
   return labels?.[composeLabel.workingDir]?.startsWith(`${home}/`) === true;
 }
 
-export interface OneShotMount {
+export interface JobContainerMount {
   readonly kind: 'bind' | 'volume' | 'tmpfs' | 'image';
   /** The source is empty for anonymous volumes and tmpfs. */
   readonly source: string;
@@ -40,7 +40,7 @@ export interface VolumesFrom {
   readonly readOnly: boolean;
 }
 
-export interface OneShotFile {
+export interface JobContainerFile {
   readonly path: string;
   readonly mode: number;
   readonly uid: number;
@@ -49,7 +49,7 @@ export interface OneShotFile {
 }
 
 /** A job never inherits its service's ports, labels, aliases, healthcheck, restart policy or resource limits. */
-export interface OneShotSpec {
+export interface JobContainerSpec {
   readonly name: string;
   readonly image: string;
   readonly entrypoint: readonly string[] | null;
@@ -61,10 +61,10 @@ export interface OneShotSpec {
   readonly networks: readonly string[];
   /** `host`, `none` or `service:NAME`. If it is null, the container joins `networks`. */
   readonly networkMode: string | null;
-  readonly mounts: readonly OneShotMount[];
+  readonly mounts: readonly JobContainerMount[];
   readonly volumesFrom: readonly VolumesFrom[];
   /** Configs and secrets that have no host file to mount and are copied into the container. */
-  readonly files: readonly OneShotFile[];
+  readonly files: readonly JobContainerFile[];
   readonly labels: Readonly<Record<string, string>>;
   /** The resolved service, which supplies further settings such as capabilities and DNS. */
   readonly service: ComposeJson;
@@ -73,10 +73,10 @@ export interface OneShotSpec {
 }
 
 /** Throws COMPOSE_INVALID if the job refers to something that the project does not define. */
-export function oneShotSpec(input: OneShotInput): OneShotSpec {
+export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
   const { desired } = input;
   // `docker compose config` escapes every dollar sign by doubling it.
-  const project: ComposeJson = toJs(readRaw(input.model.text.replace(/\$\$/g, () => '$')));
+  const project: ComposeJson = toJs(parseRawJson(input.model.text.replace(/\$\$/g, () => '$')));
   const fail = (reason: string): never => {
     throw new Fault('COMPOSE_INVALID', `cannot create job container ${input.name}: ${reason}`, {
       data: { stack: desired.stack },
@@ -147,16 +147,16 @@ function listVolumes(project: ComposeJson, service: ComposeJson): ComposeJson[] 
 }
 
 function collectMountsAndFiles(
-  input: OneShotInput,
+  input: JobInput,
   project: ComposeJson,
   service: ComposeJson,
   fail: (reason: string) => never,
-): { readonly mounts: readonly OneShotMount[]; readonly files: readonly OneShotFile[] } {
+): { readonly mounts: readonly JobContainerMount[]; readonly files: readonly JobContainerFile[] } {
   const declared: ComposeJson[] =
     input.volumes === null
       ? listVolumes(project, service)
       : input.volumes.map((text) => parseShortVolume(text, input, fail));
-  const mounts: OneShotMount[] = declared.map((volume) => {
+  const mounts: JobContainerMount[] = declared.map((volume) => {
     const common = { target: String(volume.target), readOnly: volume.read_only === true, options: volume };
     switch (volume.type) {
       case 'bind':
@@ -181,7 +181,7 @@ function collectMountsAndFiles(
         return fail(`jobs do not support mounts of type ${volume.type}`);
     }
   });
-  const files: OneShotFile[] = [];
+  const files: JobContainerFile[] = [];
   if (input.volumes === null)
     for (const kind of ['configs', 'secrets'] as const)
       for (const reference of (service[kind] ?? []) as ComposeJson[]) {
@@ -211,8 +211,8 @@ function collectMountsAndFiles(
   return { mounts, files };
 }
 
-function parseShortVolume(text: string, input: OneShotInput, fail: (reason: string) => never): ComposeJson {
-  const { kind, source, target, readOnly } = mountOf(text) ?? fail(`invalid mount: ${text}`);
+function parseShortVolume(text: string, input: JobInput, fail: (reason: string) => never): ComposeJson {
+  const { kind, source, target, readOnly } = parseJobMount(text) ?? fail(`invalid mount: ${text}`);
   if (kind === 'volume') return { type: 'volume', source, target, read_only: readOnly, ...parseMountOptions(text) };
   const path = locateBindSource(input.desired, source);
   return { type: 'bind', source: path, target, read_only: readOnly, ...parseMountOptions(text) };

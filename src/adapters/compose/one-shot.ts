@@ -3,18 +3,18 @@
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { JobState } from '../../ports/hooks.ts';
-import type { OneShotInput, OneShots } from '../../ports/one-shots.ts';
+import type { JobInput, JobRunner } from '../../ports/one-shots.ts';
 import type { LogLine } from '../../ports/runtime.ts';
 import { openApiClient } from './api-client.ts';
-import { type Environment, findHost } from './host.ts';
+import { type Environment, resolveEngineHost } from './host.ts';
 import { toEngineMounts } from './job-mounts.ts';
 import { buildCreateRequest, packJobFiles } from './job-request.ts';
 import { ensureNetwork, ensureVolume, getNetworkName, resolveNetworkMode } from './job-resources.ts';
 import { FrameReader } from './lines.ts';
-import { isBelow, jobLabels, type OneShotSpec, oneShotSpec } from './one-shot-spec.ts';
+import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels } from './one-shot-spec.ts';
 import { type ApiContainer, composeLabel } from './reading.ts';
 
-export interface OneShotsOptions {
+export interface JobRunnerOptions {
   /** The engine address. By default it is resolved as the Docker CLI does. */
   readonly host?: string;
   readonly clock: Clock;
@@ -34,14 +34,14 @@ interface ApiContainerState {
   readonly FinishedAt: string;
 }
 
-export function openOneShots(options: OneShotsOptions): OneShots {
+export function openJobRunner(options: JobRunnerOptions): JobRunner {
   const { clock } = options;
   const environment = options.environment ?? process.env;
   const callMs = options.callMs ?? DEFAULT_CALL_MS;
   const host =
     options.host === undefined
-      ? findHost(environment)
-      : { ...findHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
+      ? resolveEngineHost(environment)
+      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
   const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
   const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
 
@@ -82,7 +82,7 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     client.send({ method: 'POST', path: path(name, '/start'), accept: [304], signal });
 
   /** A service without a container has no anonymous volumes yet, and its other mounts are in `spec.mounts`. */
-  async function resolveVolumesFrom(input: OneShotInput, spec: OneShotSpec, signal: AbortSignal): Promise<string[]> {
+  async function resolveVolumesFrom(input: JobInput, spec: JobContainerSpec, signal: AbortSignal): Promise<string[]> {
     const labels = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.oneOff}=False`];
     const entries: string[] = [];
     for (const { kind, name, readOnly } of spec.volumesFrom) {
@@ -95,15 +95,15 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     return entries;
   }
 
-  async function start(input: OneShotInput, signal: AbortSignal): Promise<void> {
+  async function start(input: JobInput, signal: AbortSignal): Promise<void> {
     const existing = await inspectState(input.name, signal);
     if (existing !== null && existing.Status !== 'created') return;
     // A container that never started may lack its files, so it is recreated. Remove only containers of this project and
     // this controller: another controller on the same engine may use the same stack or project name.
     const ownerLabels = [`${jobLabels.owner}=${input.owner}`, `${composeLabel.project}=${input.desired.project}`];
     for (const { Id, Labels } of await listContainers(ownerLabels, signal))
-      if (isBelow(input.home, Labels)) await remove(Id, signal);
-    const spec = oneShotSpec(input);
+      if (isProjectUnder(input.home, Labels)) await remove(Id, signal);
+    const spec = buildJobContainerSpec(input);
     const mounts = {
       ...toEngineMounts(spec.mounts, (await client.version()).api),
       VolumesFrom: await resolveVolumesFrom(input, spec, signal),
@@ -207,7 +207,7 @@ export function openOneShots(options: OneShotsOptions): OneShots {
     async expired(home, nowMs, signal) {
       const names: string[] = [];
       for (const { Id, Labels } of await listContainers([jobLabels.ttl], signal)) {
-        if (!isBelow(home, Labels)) continue;
+        if (!isProjectUnder(home, Labels)) continue;
         const state = await inspectState(Id, signal);
         const ttlMs = Number(Labels?.[jobLabels.ttl]);
         // A container that is still being created has no finish time.

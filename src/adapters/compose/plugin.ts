@@ -7,7 +7,7 @@ import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { ResolveInput, UpInput } from '../../ports/runtime.ts';
 import { ProcessError } from '../process/process-error.ts';
 import type { Run, RunOutput } from '../process/run.ts';
-import { aborted } from './api-client.ts';
+import { toAbortFault } from './api-client.ts';
 import {
   extractErrorLines,
   MAX_ERROR_LINES,
@@ -17,7 +17,7 @@ import {
   toComposeFault,
 } from './compose-output.ts';
 import { type ComposeProgram, findComposeProgram } from './find-compose.ts';
-import { clientEnvironment, dockerConfigFolder, type EngineHost, type Environment } from './host.ts';
+import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from './host.ts';
 import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
 
 export interface ComposeLimits {
@@ -90,7 +90,7 @@ export function openCompose(options: {
     for (const [name, value] of Object.entries(variables)) if (!RESERVED_NAMES.test(name)) clean[name] = value;
     return {
       ...clean,
-      ...clientEnvironment(environment, options.host),
+      ...buildDockerEnvironment(environment, options.host),
       // Windlass handles orphans itself, so Compose's warning about them is noise.
       COMPOSE_IGNORE_ORPHANS: '1',
     };
@@ -116,7 +116,7 @@ export function openCompose(options: {
     // With this variable the plugin accepts the docker client's global flags, as it does when the client starts it.
     if (input.without) env['DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND'] = 'docker';
     const command = input.without
-      ? ['--config', dockerConfigFolder(environment), '--host', options.host.url, 'compose']
+      ? ['--config', getDockerConfigDir(environment), '--host', options.host.url, 'compose']
       : prefixArgs;
     try {
       return await run({
@@ -135,7 +135,7 @@ export function openCompose(options: {
       });
     } catch (error) {
       if (!(error instanceof ProcessError)) throw error;
-      if (input.signal?.aborted) throw aborted(input.signal);
+      if (input.signal?.aborted) throw toAbortFault(input.signal);
       switch (error.kind) {
         case 'missing':
         case 'refused':

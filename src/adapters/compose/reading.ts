@@ -85,7 +85,7 @@ export const composeLabel = {
 
 const CONTAINER_STATES = new Set<string>(['created', 'running', 'paused', 'restarting', 'removing', 'exited', 'dead']);
 
-export function containerOf(
+export function toObservedContainer(
   api: ApiContainer,
   stoppedByHand: boolean,
   detail: ContainerDetail | null,
@@ -131,7 +131,7 @@ export function containerOf(
   };
 }
 
-export function networkOf(api: ApiNetwork): ObservedNetwork {
+export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
   const labels = api.Labels ?? {};
   return {
     id: api.Id,
@@ -143,7 +143,7 @@ export function networkOf(api: ApiNetwork): ObservedNetwork {
   };
 }
 
-export function volumeOf(api: ApiVolume): ObservedVolume {
+export function toObservedVolume(api: ApiVolume): ObservedVolume {
   const labels = api.Labels ?? {};
   return {
     name: api.Name,
@@ -154,7 +154,7 @@ export function volumeOf(api: ApiVolume): ObservedVolume {
   };
 }
 
-export function imageOf(api: ApiImage): ObservedImage {
+export function toObservedImage(api: ApiImage): ObservedImage {
   return {
     id: api.Id,
     // The engine reports placeholders for a dangling image.
@@ -164,7 +164,7 @@ export function imageOf(api: ApiImage): ObservedImage {
   };
 }
 
-export function detailOf(api: ApiInspect): ContainerDetail {
+export function toContainerDetail(api: ApiInspect): ContainerDetail {
   const aliases: Record<string, readonly string[]> = {};
   for (const [name, network] of Object.entries(api.NetworkSettings?.Networks ?? {})) {
     aliases[name] = network?.Aliases ?? [];

@@ -65,7 +65,7 @@ const NUMERIC_GROUPS = new Set(['port', 'exitCode']);
 const stripEndpointIds = (message: string): string => message.replace(/(on endpoint \S+) \([0-9a-f]{64}\)/g, '$1');
 
 /** Uses the `fallback` code if no pattern matches. */
-export function refusal(engineMessage: string, fallback: FaultCode, data: FaultData = {}): Fault {
+export function classifyEngineError(engineMessage: string, fallback: FaultCode, data: FaultData = {}): Fault {
   const message = stripEndpointIds(engineMessage);
   for (const rule of ERROR_RULES) {
     const match = rule.pattern.exec(message);

@@ -1,6 +1,6 @@
 // Reads registry credentials from the Docker CLI's configuration. They are read for each pull and never stored.
 import type { Run } from '../process/run.ts';
-import { dockerConfigFolder, type Environment, readDockerConfig } from './host.ts';
+import { type Environment, getDockerConfigDir, readDockerConfig } from './host.ts';
 
 interface Credentials {
   readonly username?: string;
@@ -14,14 +14,14 @@ const HELPER_DEADLINE_MS = 15_000;
 const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
 
 /** Returns the X-Registry-Auth header for an image, or null for an anonymous pull. */
-export async function registryAuth(
+export async function readRegistryAuth(
   image: string,
   environment: Environment,
   run: Run,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const config = readDockerConfig(dockerConfigFolder(environment));
-  const registry = registryOf(image);
+  const config = readDockerConfig(getDockerConfigDir(environment));
+  const registry = getImageRegistry(image);
   const credentials =
     (await readFromHelper(config, registry, environment, run, signal)) ?? readFromConfig(config, registry);
   if (credentials === null) return null;
@@ -31,7 +31,7 @@ export async function registryAuth(
 }
 
 /** As in the Docker CLI, the first path component is a registry if it contains a dot or a colon, or is `localhost`. */
-export function registryOf(image: string): string {
+export function getImageRegistry(image: string): string {
   const slash = image.indexOf('/');
   const first = slash < 0 ? '' : image.slice(0, slash);
   const isRegistry = first.includes('.') || first.includes(':') || first === 'localhost';

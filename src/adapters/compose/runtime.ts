@@ -6,30 +6,37 @@ import type { Resources } from '../../core/state/desired.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type {
+  ContainerEngine,
   EngineInfo,
   LogLine,
   LogOptions,
   ResolveInput,
   RunResult,
-  Runtime,
   UpInput,
 } from '../../ports/runtime.ts';
 import { awaitAll } from '../concurrency.ts';
 import type { Run } from '../process/run.ts';
-import { type ApiRequest, aborted, openApiClient } from './api-client.ts';
+import { type ApiRequest, openApiClient, toAbortFault } from './api-client.ts';
 import { readEvents } from './events.ts';
-import { type ExecInput, endMarkedIn, execIn } from './exec.ts';
-import { type Environment, findHost } from './host.ts';
+import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
+import { type Environment, resolveEngineHost } from './host.ts';
 import { pullImage } from './image-pull.ts';
-import { FrameReader, PlainReader } from './lines.ts';
-import { Memory } from './memory.ts';
+import { FrameReader, TtyReader } from './lines.ts';
+import { ContainerCache } from './memory.ts';
 import { openCompose } from './plugin.ts';
-import { type ApiContainer, type ApiInspect, type ApiNetwork, composeLabel, detailOf, networkOf } from './reading.ts';
-import { registryAuth } from './registry-auth.ts';
+import {
+  type ApiContainer,
+  type ApiInspect,
+  type ApiNetwork,
+  composeLabel,
+  toContainerDetail,
+  toObservedNetwork,
+} from './reading.ts';
+import { readRegistryAuth } from './registry-auth.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
-export interface RuntimeLimits {
+export interface DockerEngineLimits {
   /** The deadline for an ordinary API call. */
   readonly callMs: number;
   /** The deadline for a call that waits for a container's stop grace period. */
@@ -38,13 +45,13 @@ export interface RuntimeLimits {
   readonly upMs: number;
   readonly buildMs: number;
   /** The maximum size of a list or inspect response. */
-  readonly answerBytes: number;
+  readonly responseBytes: number;
   /** The maximum size of a resolved project. */
   readonly modelBytes: number;
-  readonly inspectsAtOnce: number;
+  readonly inspectConcurrency: number;
 }
 
-export interface RuntimeOptions {
+export interface DockerEngineOptions {
   /** A `unix://` or `tcp://` address. By default it is resolved as the Docker CLI does. */
   readonly host?: string;
   readonly run: Run;
@@ -53,46 +60,51 @@ export interface RuntimeOptions {
   readonly environment?: Environment;
   /** Redacts log lines and engine errors. `run` already redacts the output of Compose. */
   readonly redact?: (text: string) => string;
-  readonly limits?: Partial<RuntimeLimits>;
+  readonly limits?: Partial<DockerEngineLimits>;
 }
 
-const DEFAULT_LIMITS: RuntimeLimits = {
+const DEFAULT_LIMITS: DockerEngineLimits = {
   callMs: 30_000,
   stopMs: 15 * 60_000,
   resolveMs: 60_000,
   upMs: 60 * 60_000,
   buildMs: 60 * 60_000,
-  answerBytes: 256 * 1024 * 1024,
+  responseBytes: 256 * 1024 * 1024,
   modelBytes: 16 * 1024 * 1024,
-  inspectsAtOnce: 8,
+  inspectConcurrency: 8,
 };
 
 /** Throws ENGINE_UNREACHABLE if the address cannot be resolved. It does not connect until the first call. */
-export function openRuntime(options: RuntimeOptions): Runtime {
+export function openDockerEngine(options: DockerEngineOptions): ContainerEngine {
   const { run, clock } = options;
   const environment = options.environment ?? process.env;
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   const redact = options.redact ?? ((text: string) => text);
   const host =
     options.host === undefined
-      ? findHost(environment)
-      : { ...findHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
+      ? resolveEngineHost(environment)
+      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
   const client = openApiClient(
     host,
-    { deadlineMs: limits.callMs, maxBytes: limits.answerBytes, maxSockets: limits.inspectsAtOnce + 8 },
+    { deadlineMs: limits.callMs, maxBytes: limits.responseBytes, maxSockets: limits.inspectConcurrency + 8 },
     redact,
   );
   const compose = openCompose({ run, environment, host, limits });
-  const cache = new Memory(() => clock.nowMs());
-  const { identify, inspect, observe, findProject } = createStateReader(client, cache, clock, limits.inspectsAtOnce);
+  const cache = new ContainerCache(() => clock.nowMs());
+  const { identify, inspect, observe, findProject } = createStateReader(
+    client,
+    cache,
+    clock,
+    limits.inspectConcurrency,
+  );
 
   /** Sends a request that changes a container, and invalidates its cached details before and after. */
   async function mutateContainer(id: string, request: ApiRequest): Promise<void> {
-    cache.forget(id);
+    cache.invalidate(id);
     try {
-      await cache.asOurs(id, () => client.send(request));
+      await cache.runOwnOperation(id, () => client.send(request));
     } finally {
-      cache.forget(id);
+      cache.invalidate(id);
     }
   }
 
@@ -100,11 +112,11 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     input: { readonly project: string; readonly signal: AbortSignal },
     work: () => Promise<void>,
   ): Promise<void> {
-    cache.forgetProject(input.project);
+    cache.invalidateProject(input.project);
     try {
-      await cache.asOurs(input.project, work);
+      await cache.runOwnOperation(input.project, work);
     } finally {
-      cache.forgetProject(input.project);
+      cache.invalidateProject(input.project);
     }
   }
 
@@ -168,7 +180,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
   async function up(input: UpInput): Promise<void> {
     const { project, signal } = input;
     const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
-    const model = joinSharedNetworks(input.model, project, networks.map(networkOf));
+    const model = joinSharedNetworks(input.model, project, networks.map(toObservedNetwork));
     await mutateProject(input, () => compose.up({ ...input, model }));
   }
 
@@ -178,7 +190,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
         () => null,
         (error: unknown) => error,
       );
-      if (signal.aborted) throw aborted(signal);
+      if (signal.aborted) throw toAbortFault(signal);
       if (failure instanceof Fault && failure.code === 'ENGINE_UNREACHABLE') throw failure;
       // Compose ignores containers without a config hash label, so remove whatever is left.
       const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
@@ -205,7 +217,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
 
   async function update(id: string, resources: Resources, signal: AbortSignal): Promise<void> {
     const before = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
-    const current = detailOf(before).resources;
+    const current = toContainerDetail(before).resources;
     // The update API treats zero as "unchanged", so it cannot remove a limit.
     const removedLimits = (
       ['memoryBytes', 'memoryReservationBytes', 'nanoCpus', 'cpuShares', 'cpuset'] as const
@@ -243,7 +255,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
   async function* logs(id: string, input: LogOptions): AsyncGenerator<LogLine> {
     const { signal } = input;
     const container = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
-    const reader = container.Config?.Tty ? new PlainReader() : new FrameReader();
+    const reader = container.Config?.Tty ? new TtyReader() : new FrameReader();
     const body = await client.stream({
       method: 'GET',
       path: containerPath(id, '/logs'),
@@ -284,7 +296,7 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     down,
     build: (input) => compose.build(input),
     async pull(image, signal, platform) {
-      await pullImage(client, image, await registryAuth(image, environment, run, signal), signal, platform);
+      await pullImage(client, image, await readRegistryAuth(image, environment, run, signal), signal, platform);
     },
     start: (id, signal) =>
       mutateContainer(id, {
@@ -338,8 +350,8 @@ export function openRuntime(options: RuntimeOptions): Runtime {
     },
     chownVolume: (volume, owner, image, signal) => chownVolumeRoot(client, volume, owner, image, signal),
     logs,
-    exec: (id, input: ExecInput): Promise<RunResult> => execIn(client, clock, id, input),
-    endMarked: (id, mark, signal) => endMarkedIn(client, clock, id, mark, signal),
+    exec: (id, input: ExecInput): Promise<RunResult> => execInContainer(client, clock, id, input),
+    endMarked: (id, mark, signal) => killMarkedInContainer(client, clock, id, mark, signal),
     async close() {
       client.close();
     },

@@ -6,7 +6,7 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { type ApiClient, openApiClient } from './api-client.ts';
-import { findHost } from './host.ts';
+import { resolveEngineHost } from './host.ts';
 
 export interface SharedDirectories {
   readonly state: string;
@@ -22,7 +22,7 @@ export function createSharedPathCheck(host: string | undefined, directories: Sha
   let isNeeded = isInContainer();
   return async () => {
     if (!isNeeded) return;
-    const client = openApiClient(findHost({ ...process.env, ...(host ? { DOCKER_HOST: host } : {}) }), LIMITS);
+    const client = openApiClient(resolveEngineHost({ ...process.env, ...(host ? { DOCKER_HOST: host } : {}) }), LIMITS);
     try {
       if (await isEngineLocal(client)) await assertSharedDirectories(client, directories);
       isNeeded = false;

@@ -6,8 +6,8 @@ import type { Clock } from '../../ports/clock.ts';
 import type { ObserveOptions } from '../../ports/runtime.ts';
 import { awaitAll, forEachConcurrently } from '../concurrency.ts';
 import type { ApiClient, ApiRequest } from './api-client.ts';
-import { deafPorts } from './listening.ts';
-import type { Memory } from './memory.ts';
+import { findPortsWithoutListener } from './listening.ts';
+import type { ContainerCache } from './memory.ts';
 import {
   type ApiContainer,
   type ApiImage,
@@ -15,11 +15,11 @@ import {
   type ApiNetwork,
   type ApiVolume,
   composeLabel,
-  containerOf,
-  detailOf,
-  imageOf,
-  networkOf,
-  volumeOf,
+  toContainerDetail,
+  toObservedContainer,
+  toObservedImage,
+  toObservedNetwork,
+  toObservedVolume,
 } from './reading.ts';
 
 interface EngineIdentity {
@@ -42,7 +42,7 @@ export const containerPath = (id: string, suffix = ''): string => `/containers/$
 
 export function createStateReader(
   client: ApiClient,
-  cache: Memory,
+  cache: ContainerCache,
   clock: Clock,
   inspectConcurrency: number,
 ): StateReader {
@@ -82,45 +82,47 @@ export function createStateReader(
       if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
       throw error;
     });
-    const observedNetworks = networks.map(networkOf);
-    const observedVolumes = (volumes.Volumes ?? []).map(volumeOf);
+    const observedNetworks = networks.map(toObservedNetwork);
+    const observedVolumes = (volumes.Volumes ?? []).map(toObservedVolume);
     owners = {
       network: new Map(observedNetworks.map((network) => [network.id, network.project])),
       volume: new Map(observedVolumes.map((volume) => [volume.name, volume.project])),
     };
-    cache.saw(new Map(containers.map((container) => [container.Id, container.Labels?.[composeLabel.project] ?? ''])));
+    cache.syncContainers(
+      new Map(containers.map((container) => [container.Id, container.Labels?.[composeLabel.project] ?? ''])),
+    );
 
     const wanted = typeof input.inspect === 'string' ? null : new Set(input.inspect);
     const missing = containers.filter(
       (container) =>
         input.inspect !== 'known' &&
-        cache.detail(container.Id) === null &&
+        cache.getDetail(container.Id) === null &&
         (wanted === null || wanted.has(container.Labels?.[composeLabel.project] ?? '')),
     );
     const fresh = new Map<string, ContainerDetail | null>();
     const loadDetail = async (container: ApiContainer): Promise<void> => {
-      const version = cache.ticket(container.Id);
+      const version = cache.getVersion(container.Id);
       const found = await inspect(container.Id, signal).catch((error: unknown) => {
         // The engine has just responded, so one hanging inspect only leaves that container's details unknown.
         if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return undefined;
         throw error;
       });
       if (found === undefined) return;
-      const detail = found === null ? null : detailOf(found);
+      const detail = found === null ? null : toContainerDetail(found);
       fresh.set(container.Id, detail);
-      if (detail !== null) cache.remember(container.Id, version, detail);
+      if (detail !== null) cache.putDetail(container.Id, version, detail);
     };
     await forEachConcurrently(missing, inspectConcurrency, loadDetail);
     const shared = new Set(
       containers
         .filter((container) => wanted?.has(container.Labels?.[composeLabel.project] ?? ''))
-        .flatMap(({ Id }) => (fresh.get(Id) ?? cache.detail(Id))?.shares.map(({ id }) => id) ?? []),
+        .flatMap(({ Id }) => (fresh.get(Id) ?? cache.getDetail(Id))?.shares.map(({ id }) => id) ?? []),
     );
-    const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.detail(Id) === null);
+    const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.getDetail(Id) === null);
     await forEachConcurrently(others, inspectConcurrency, loadDetail);
 
     const portsWithoutListener = isLocal
-      ? await deafPorts(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'))
+      ? await findPortsWithoutListener(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'))
       : new Map<string, readonly number[]>();
     const observed: ObservedContainer[] = [];
     for (const container of containers) {
@@ -128,10 +130,10 @@ export function createStateReader(
       // The container was removed between the list and the inspect.
       if (inspected === null) continue;
       observed.push(
-        containerOf(
+        toObservedContainer(
           container,
-          cache.stoppedByHand(container.Id),
-          inspected ?? cache.detail(container.Id),
+          cache.wasStoppedManually(container.Id),
+          inspected ?? cache.getDetail(container.Id),
           portsWithoutListener.get(container.Id),
         ),
       );
@@ -142,7 +144,7 @@ export function createStateReader(
       containers: observed,
       networks: observedNetworks,
       volumes: observedVolumes,
-      images: images.map(imageOf),
+      images: images.map(toObservedImage),
     };
   }
 

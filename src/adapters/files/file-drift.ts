@@ -3,7 +3,7 @@ import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseLine } from '../../core/state/file-record.ts';
 import type { Files } from '../../ports/files.ts';
-import { factsOf, hasContent, hasMode } from './file-facts.ts';
+import { getFileFingerprint, hasContent, hasMode } from './file-facts.ts';
 import { isAccessDenied } from './folder-entries.ts';
 
 const MAX_CACHE_ENTRIES = 100_000;
@@ -31,7 +31,7 @@ export class FileDrift {
     const path = join(directory, relativePath);
     try {
       const stats = statIfExists(path);
-      const fingerprint = stats && factsOf(stats);
+      const fingerprint = stats && getFileFingerprint(stats);
       if (fingerprint === known.facts) return false;
       const { keepsEdits, mountFolder } = ownership?.(relativePath) ?? {};
       if (keepsEdits) {

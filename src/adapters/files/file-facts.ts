@@ -5,12 +5,12 @@ import { open, readlink } from 'node:fs/promises';
 import type { KnownFile } from '../../core/state/file-record.ts';
 import type { FileToWrite } from '../../ports/files.ts';
 
-export function formatLine(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: BigIntStats): string {
-  return `${file.mode} ${file.oid} ${factsOf(stats)}`;
+export function formatFileRecord(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: BigIntStats): string {
+  return `${file.mode} ${file.oid} ${getFileFingerprint(stats)}`;
 }
 
 /** Includes ctime, which programs cannot set, to detect edits that preserve the size and mtime. */
-export function factsOf(stats: BigIntStats): string {
+export function getFileFingerprint(stats: BigIntStats): string {
   return [stats.size, stats.ino, stats.mtimeNs, stats.ctimeNs].join(':');
 }
 
@@ -39,13 +39,13 @@ export async function hasContent(
   known: KnownFile | null,
 ): Promise<boolean> {
   if (known?.oid === oid && SIZE.test(known.facts) && !known.facts.startsWith(`${stats.size}:`)) return false;
-  return (await oidOf(path, stats)) === oid;
+  return (await hashFileAsBlob(path, stats)) === oid;
 }
 
 const SIZE = /^\d+:/;
 
 /** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. */
-export async function oidOf(path: string, stats: BigIntStats): Promise<string | null> {
+export async function hashFileAsBlob(path: string, stats: BigIntStats): Promise<string | null> {
   if (stats.size > MAX_READ_BYTES) return null;
   if (stats.isSymbolicLink()) {
     const target = await readlink(path, 'buffer').catch(() => null);

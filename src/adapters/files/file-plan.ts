@@ -3,10 +3,10 @@
 import { type BigIntStats, existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatKeptLine, isOurs, type KnownFile, parseLine } from '../../core/state/file-record.ts';
+import { formatKeptLine, isWrittenByWindlass, type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite } from '../../ports/files.ts';
-import { factsOf, formatLine, hasKind, hasMode, oidOf } from './file-facts.ts';
-import { isAccessDenied, STAGED } from './folder-entries.ts';
+import { formatFileRecord, getFileFingerprint, hashFileAsBlob, hasKind, hasMode } from './file-facts.ts';
+import { isAccessDenied, STAGED_FILE_NAME } from './folder-entries.ts';
 import { findChangedFiles, inspectPaths, type PathState } from './inspect-paths.ts';
 import type { OpenFolder } from './open-folder.ts';
 import { keepsPermissions } from './permissions.ts';
@@ -68,12 +68,12 @@ async function planExisting(
   known: KnownFile,
   { stats, location }: Extract<PathState, { kind: 'present' }>,
 ): Promise<PlannedFile> {
-  const force = known.chosen === file.oid || (isOurs(known) && !file.keepsEdits);
+  const force = known.chosen === file.oid || (isWrittenByWindlass(known) && !file.keepsEdits);
   const replace: PlannedWrite = { action: 'write', file, existing: stats, force };
-  const oid = known.facts === factsOf(stats) ? known.oid : await oidOf(location, stats);
+  const oid = known.facts === getFileFingerprint(stats) ? known.oid : await hashFileAsBlob(location, stats);
   if (oid === file.oid && hasKind(stats, file.mode))
     return hasMode(stats, file.mode) || keepsPermissions(file, known.mode)
-      ? { action: 'keep', file, line: formatLine(file, stats) }
+      ? { action: 'keep', file, line: formatFileRecord(file, stats) }
       : { ...replace, modeOnly: true };
   if ((oid === known.oid && hasKind(stats, known.mode)) || known.pending.includes(oid ?? '')) return replace;
   if (force) return { ...replace, savesCopy: true };
@@ -110,7 +110,7 @@ function staysDeleted({ directory }: FilesInput, file: FileToWrite, known: Known
 /** Whether the path is an unmodified file of the previous revision. */
 async function isRemovable({ directory, before }: FilesInput, path: string): Promise<boolean> {
   const line = before[path];
-  if (line === undefined || !isOurs(parseLine(line))) return false;
+  if (line === undefined || !isWrittenByWindlass(parseLine(line))) return false;
   return (await findChangedFiles(directory, { [path]: line })).length === 0;
 }
 
@@ -121,7 +121,7 @@ async function holdsOnlyRemovable(input: FilesInput, path: string, location: str
       const removable = entry.isDirectory()
         ? Object.keys(input.before).some((tracked) => tracked.startsWith(`${child}/`)) &&
           (await holdsOnlyRemovable(input, child, `${location}/${entry.name}`))
-        : STAGED.test(entry.name) || (await isRemovable(input, child));
+        : STAGED_FILE_NAME.test(entry.name) || (await isRemovable(input, child));
       if (!removable) return false;
     }
     return true;

@@ -1,9 +1,9 @@
 // Turns file system errors into Faults that name the project folder and the path.
 import { Fault } from '../../core/fault.ts';
-import { InTheWay } from './open-folder.ts';
+import { PathBlockedError } from './open-folder.ts';
 
 /** An entry in git that is unsafe to write, such as a link that leaves the folder. */
-export class NotToWrite extends Error {
+export class UnsafeEntryError extends Error {
   readonly path: string;
 
   constructor(path: string, reason: string) {
@@ -15,11 +15,15 @@ export class NotToWrite extends Error {
 export function asFilesFault(directory: string, error: unknown, signal: AbortSignal | undefined): Fault {
   if (error instanceof Fault) return error;
   if (signal?.aborted) return new Fault('CANCELLED', `writing ${directory} was cancelled`, { cause: error });
-  if (error instanceof InTheWay || error instanceof NotToWrite) {
-    return new Fault(error instanceof InTheWay ? 'FILE_IN_THE_WAY' : 'FILES_FAILED', `${directory}: ${error.message}`, {
-      data: { directory, path: error.path },
-      cause: error,
-    });
+  if (error instanceof PathBlockedError || error instanceof UnsafeEntryError) {
+    return new Fault(
+      error instanceof PathBlockedError ? 'FILE_IN_THE_WAY' : 'FILES_FAILED',
+      `${directory}: ${error.message}`,
+      {
+        data: { directory, path: error.path },
+        cause: error,
+      },
+    );
   }
   const { code, path } = error as NodeJS.ErrnoException;
   const reason =

@@ -1,9 +1,9 @@
 // Operations on single entries of an open folder. None of them follows a link.
 import type { BigIntStats } from 'node:fs';
 import { link, lstat, type open, readdir, readlink, rename, rmdir, symlink, unlink } from 'node:fs/promises';
-import { InTheWay, type OpenFolder } from './open-folder.ts';
+import { type OpenFolder, PathBlockedError } from './open-folder.ts';
 
-export const STAGED = /^\.wl-new-[0-9a-f]{24}$/;
+export const STAGED_FILE_NAME = /^\.wl-new-[0-9a-f]{24}$/;
 /** Error codes of file systems that do not support hard links. */
 const WITHOUT_HARD_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP']);
 
@@ -11,8 +11,8 @@ export const isAccessDenied = (error: unknown): boolean =>
   ['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
 
 /** Moves a staged copy to `name`. Returns false and changes nothing if that name already exists. */
-export async function putNew(folder: OpenFolder, copy: string, name: string, mode: string): Promise<boolean> {
-  const [from, to] = [folder.at(copy), folder.at(name)];
+export async function placeIfAbsent(folder: OpenFolder, copy: string, name: string, mode: string): Promise<boolean> {
+  const [from, to] = [folder.entryPath(copy), folder.entryPath(name)];
   try {
     // Unlike rename, these calls never replace an entry. A symlink is recreated because link() follows it on some
     // systems.
@@ -37,9 +37,9 @@ export async function writeAll(handle: Awaited<ReturnType<typeof open>>, bytes: 
   await handle.sync();
 }
 
-export async function lookAt(folder: OpenFolder, name: string): Promise<BigIntStats | null> {
+export async function statEntry(folder: OpenFolder, name: string): Promise<BigIntStats | null> {
   try {
-    return await lstat(folder.at(name), { bigint: true });
+    return await lstat(folder.entryPath(name), { bigint: true });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw error;
@@ -47,19 +47,20 @@ export async function lookAt(folder: OpenFolder, name: string): Promise<BigIntSt
 }
 
 /** Removes the empty folder that Docker creates in place of a missing bind-mounted file. */
-export async function makeRoom(folder: OpenFolder, name: string): Promise<void> {
-  await rmdir(folder.at(name)).catch((error: NodeJS.ErrnoException) => {
+export async function removePlaceholderFolder(folder: OpenFolder, name: string): Promise<void> {
+  await rmdir(folder.entryPath(name)).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return;
-    throw new InTheWay(folder.show(name), 'is a non-empty folder, but git has a file at this path');
+    throw new PathBlockedError(folder.displayPath(name), 'is a non-empty folder, but git has a file at this path');
   });
 }
 
 /** Removes the staged copies that a crash left in the folder. */
 export async function removeStaged(folder: OpenFolder): Promise<void> {
-  for (const name of await readdir(folder.at('.'))) if (STAGED.test(name)) await unlinkIfThere(folder.at(name));
+  for (const name of await readdir(folder.entryPath('.')))
+    if (STAGED_FILE_NAME.test(name)) await unlinkIfExists(folder.entryPath(name));
 }
 
-export async function unlinkIfThere(path: string): Promise<void> {
+export async function unlinkIfExists(path: string): Promise<void> {
   await unlink(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
   });

@@ -4,7 +4,7 @@ import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
-import { oidOf } from './file-facts.ts';
+import { hashFileAsBlob } from './file-facts.ts';
 import { readUpTo } from './read-up-to.ts';
 
 export class LocalHostFiles implements HostFiles {
@@ -90,7 +90,7 @@ async function* walkBelow(root: string, path: string): AsyncIterable<HostEntry> 
       kind: stats.isDirectory() && directory === null ? 'other' : getFileKind(stats),
       uid: Number(stats.uid),
       mode: Number(stats.mode),
-      blobId: () => oidOf(absolute, stats),
+      blobId: () => hashFileAsBlob(absolute, stats),
     };
     for (let entry = await directory?.read(); entry; entry = await directory?.read())
       if (entry.name !== '.git') yield* walkBelow(root, join(path, entry.name));

@@ -2,10 +2,10 @@
 import type { BigIntStats } from 'node:fs';
 import { type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, Written } from '../../ports/files.ts';
-import { factsOf, hasContent, hasKind, oidOf } from './file-facts.ts';
-import { isAccessDenied, lookAt } from './folder-entries.ts';
+import { getFileFingerprint, hasContent, hashFileAsBlob, hasKind } from './file-facts.ts';
+import { isAccessDenied, statEntry } from './folder-entries.ts';
 import { OpenFolder } from './open-folder.ts';
-import { byFolder, folderOf, nameOf } from './tree-paths.ts';
+import { getBaseName, getParentPath, groupByFolder } from './tree-paths.ts';
 
 export type PathState =
   | { readonly kind: 'missing' }
@@ -22,7 +22,7 @@ export async function inspectPaths<Item extends { readonly path: string }, Resul
   onFolder?: (folder: OpenFolder) => Promise<void>,
 ): Promise<Result[]> {
   const results: Result[] = [];
-  for (const [path, group] of byFolder(items, (item) => item.path)) {
+  for (const [path, group] of groupByFolder(items, (item) => item.path)) {
     const folder = await openParent(directory, path).catch(errorToPathState);
     if (!(folder instanceof OpenFolder)) {
       for (const item of group) results.push(await visit(item, folder));
@@ -31,7 +31,7 @@ export async function inspectPaths<Item extends { readonly path: string }, Resul
     try {
       await onFolder?.(folder);
       for (const item of group)
-        results.push(await visit(item, await inspectEntry(folder, nameOf(item.path)).catch(errorToPathState)));
+        results.push(await visit(item, await inspectEntry(folder, getBaseName(item.path)).catch(errorToPathState)));
     } finally {
       await folder.close();
     }
@@ -40,17 +40,17 @@ export async function inspectPaths<Item extends { readonly path: string }, Resul
 }
 
 async function inspectEntry(folder: OpenFolder, name: string): Promise<PathState> {
-  const stats = await lookAt(folder, name);
-  return stats === null ? { kind: 'missing' } : { kind: 'present', stats, location: folder.at(name) };
+  const stats = await statEntry(folder, name);
+  return stats === null ? { kind: 'missing' } : { kind: 'present', stats, location: folder.entryPath(name) };
 }
 
 /** Returns the open folder, or the state that all paths in it share. */
 async function openParent(directory: string, path: string): Promise<OpenFolder | PathState> {
-  const folder = await OpenFolder.below(directory, path, false);
+  const folder = await OpenFolder.openBelow(directory, path, false);
   if (folder !== null) return folder;
-  const parent = await openParent(directory, folderOf(path));
+  const parent = await openParent(directory, getParentPath(path));
   if (!(parent instanceof OpenFolder)) return parent;
-  const stats = await lookAt(parent, nameOf(path)).finally(() => parent.close());
+  const stats = await statEntry(parent, getBaseName(path)).finally(() => parent.close());
   if (stats === null || stats.isDirectory()) return { kind: 'missing' };
   return { kind: 'blocked', obstacle: path, isLink: stats.isSymbolicLink() };
 }
@@ -75,6 +75,8 @@ async function classifyChange(known: KnownFile, state: PathState): Promise<Chang
   if (state.kind === 'unreadable') return 'unreadable';
   if (state.kind === 'blocked' || !hasKind(state.stats, known.mode)) return 'replaced';
   const { location, stats } = state;
-  if (known.facts === factsOf(stats) || (await hasContent(location, stats, known.oid, known))) return null;
-  return known.pending.length > 0 && known.pending.includes((await oidOf(location, stats)) ?? '') ? null : 'modified';
+  if (known.facts === getFileFingerprint(stats) || (await hasContent(location, stats, known.oid, known))) return null;
+  return known.pending.length > 0 && known.pending.includes((await hashFileAsBlob(location, stats)) ?? '')
+    ? null
+    : 'modified';
 }

@@ -5,18 +5,26 @@ import { type BigIntStats, constants } from 'node:fs';
 import { type FileHandle, mkdir, open, rename, rmdir, symlink, unlink } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
-import { isOurs, lineOfOthers, parseLine } from '../../core/state/file-record.ts';
+import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { Files, FileToWrite, Written } from '../../ports/files.ts';
 import { forEachConcurrently } from '../concurrency.ts';
-import { factsOf, formatLine, hasContent, hasKind } from './file-facts.ts';
+import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from './file-facts.ts';
 import { type PlannedWrite, planFiles } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
-import { isAccessDenied, lookAt, makeRoom, putNew, removeStaged, unlinkIfThere, writeAll } from './folder-entries.ts';
-import { InTheWay, OpenFolder } from './open-folder.ts';
+import {
+  isAccessDenied,
+  placeIfAbsent,
+  removePlaceholderFolder,
+  removeStaged,
+  statEntry,
+  unlinkIfExists,
+  writeAll,
+} from './folder-entries.ts';
+import { OpenFolder, PathBlockedError } from './open-folder.ts';
 import { grantWriteAccess, permissionsFor, tryChown } from './permissions.ts';
 import { readUpTo } from './read-up-to.ts';
 import { copyToSaved, moveToSaved } from './saved-copies.ts';
-import { byFolder, folderOf, isObstacle, linkTarget, nameOf } from './tree-paths.ts';
+import { getBaseName, getParentPath, groupByFolder, isObstacle, parseLinkTarget } from './tree-paths.ts';
 
 const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
 const WRITE_CONCURRENCY = 8;
@@ -58,7 +66,7 @@ export class Materialization {
     await this.#createRoot();
     const wanted = new Set(files.map((file) => file.path));
     const obsolete = Object.keys(before).filter((path) => !wanted.has(path));
-    const folders = byFolder(writes, ({ file }) => file.path);
+    const folders = groupByFolder(writes, ({ file }) => file.path);
     const staged = new Map<string, StagedWrite[]>();
     try {
       // When a path changes from file to folder or back, the old files must be removed first.
@@ -82,7 +90,7 @@ export class Materialization {
       for (const { path, createsFolder } of writable) if (createsFolder) await this.#createMountFolder(path);
     } catch (error) {
       for (const [path, list] of staged) await this.#unstage(path, list);
-      if (this.#changed.size > 0) this.#input.cut?.(this.#getPartialRecords());
+      if (this.#changed.size > 0) this.#input.onPartialWrite?.(this.#getPartialRecords());
       throw error;
     }
     return this.#written;
@@ -131,12 +139,12 @@ export class Materialization {
     try {
       await (await this.#openOrCreate(path)).close();
     } catch (error) {
-      if (!(error instanceof InTheWay) && !isAccessDenied(error)) throw error;
+      if (!(error instanceof PathBlockedError) && !isAccessDenied(error)) throw error;
     }
   }
 
   async #openOrCreate(path: string): Promise<OpenFolder> {
-    return (await OpenFolder.below(this.#input.directory, path, true, (handle, created) =>
+    return (await OpenFolder.openBelow(this.#input.directory, path, true, (handle, created) =>
       this.#grantAccess(handle, created),
     ))!;
   }
@@ -166,7 +174,7 @@ export class Materialization {
    * Returns false if the files are blocked and the caller allows skipping them. They then keep their previous records.
    */
   async #skipIfBlocked(files: readonly FileToWrite[], work: () => Promise<void>): Promise<boolean> {
-    const { directory, before, left, signal } = this.#input;
+    const { directory, before, onConflict: left, signal } = this.#input;
     try {
       await work();
       return true;
@@ -198,7 +206,7 @@ export class Materialization {
   async #stage(folder: OpenFolder, write: PlannedWrite, staged: StagedWrite[]): Promise<void> {
     this.#input.signal?.throwIfAborted();
     const { file, existing } = write;
-    const name = nameOf(file.path);
+    const name = getBaseName(file.path);
     const permissions = permissionsFor(file, existing, parseLine(this.#input.before[file.path] ?? '').mode);
     if (write.modeOnly && (await this.#setMode(folder, name, file, permissions))) return;
     const entry: StagedWrite = {
@@ -207,12 +215,13 @@ export class Materialization {
       permissions,
       copy: `.wl-new-${randomBytes(12).toString('hex')}`,
       inPlace: file.inPlace === true && file.mode !== '120000',
-      mayReplace: (current) => write.force === true || (existing !== null && factsOf(current) === factsOf(existing)),
+      mayReplace: (current) =>
+        write.force === true || (existing !== null && getFileFingerprint(current) === getFileFingerprint(existing)),
     };
     const bytes = await this.#input.read(file.oid);
     staged.push(entry);
-    if (file.mode === '120000') await symlink(linkTarget(file.path, bytes), folder.at(entry.copy));
-    else await this.#writeCopy(folder.at(entry.copy), entry, bytes);
+    if (file.mode === '120000') await symlink(parseLinkTarget(file.path, bytes), folder.entryPath(entry.copy));
+    else await this.#writeCopy(folder.entryPath(entry.copy), entry, bytes);
   }
 
   #createConflictFault(path: string, reason: string): Fault {
@@ -224,13 +233,13 @@ export class Materialization {
   async #setMode(folder: OpenFolder, name: string, file: FileToWrite, permissions: number): Promise<boolean> {
     // Use a handle, because the path may have become a link, which `chmod` would follow.
     const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-    const handle = await open(folder.at(name), flags).catch(() => null);
+    const handle = await open(folder.entryPath(name), flags).catch(() => null);
     if (handle === null) return false;
     try {
       await handle.chmod(permissions);
       const stats = await handle.stat({ bigint: true });
-      if (!(await hasContent(folder.at(name), stats, file.oid, null))) return false;
-      this.#written[file.path] = formatLine(file, stats);
+      if (!(await hasContent(folder.entryPath(name), stats, file.oid, null))) return false;
+      this.#written[file.path] = formatFileRecord(file, stats);
       return true;
     } catch {
       return false;
@@ -266,7 +275,7 @@ export class Materialization {
     try {
       for (const entry of staged)
         if (!(await this.#skipIfBlocked([entry.file], () => this.#place(folder, entry))))
-          await unlinkIfThere(folder.at(entry.copy));
+          await unlinkIfExists(folder.entryPath(entry.copy));
       if (this.#isDurable) await folder.sync();
     } finally {
       await folder.close();
@@ -278,37 +287,38 @@ export class Materialization {
     const { directory, saveTo } = this.#input;
     if (entry.savesCopy && saveTo !== undefined && (await copyToSaved(directory, file.path, saveTo)) === null)
       await moveToSaved(directory, file.path, saveTo);
-    const current = await lookAt(folder, name);
-    if (current?.isDirectory()) await makeRoom(folder, name);
+    const current = await statEntry(folder, name);
+    if (current?.isDirectory()) await removePlaceholderFolder(folder, name);
     // The destination may have changed during staging. If it is absent, `placeIfAbsent` also closes the remaining race.
     if (current !== null && !current.isDirectory() && !mayReplace(current))
       throw this.#createConflictFault(file.path, CHANGED_CONCURRENTLY);
     if (entry.inPlace && current?.isFile() && current.nlink === 1n) await this.#overwrite(folder, entry);
     else if (this.#isDurable && (current === null || current.isDirectory())) {
-      if (!(await putNew(folder, copy, name, file.mode)))
+      if (!(await placeIfAbsent(folder, copy, name, file.mode)))
         throw this.#createConflictFault(file.path, CHANGED_CONCURRENTLY);
-    } else await rename(folder.at(copy), folder.at(name));
-    const stats = await lookAt(folder, name);
+    } else await rename(folder.entryPath(copy), folder.entryPath(name));
+    const stats = await statEntry(folder, name);
     if (stats === null) return;
     // A service may have written to the file already. Its metadata must not be recorded as that of git's content.
-    const isIntact = !file.keepsEdits || (await hasContent(folder.at(name), stats, file.oid, null));
-    const line = isIntact ? formatLine(file, stats) : lineOfOthers(file);
+    const isIntact = !file.keepsEdits || (await hasContent(folder.entryPath(name), stats, file.oid, null));
+    const line = isIntact ? formatFileRecord(file, stats) : formatUnownedLine(file);
     this.#written[file.path] = line;
     this.#changed.set(file.path, line);
   }
 
   /** Writes in place, because a single-file bind mount is tied to the inode. Restores the old content on failure. */
   async #overwrite(folder: OpenFolder, { file, name, copy, mayReplace, permissions }: StagedWrite): Promise<void> {
-    const handle = await open(folder.at(name), constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+    const handle = await open(folder.entryPath(name), constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
       const bytes = await this.#input.read(file.oid);
       const current = await handle.stat();
-      if (!current.isFile()) throw new InTheWay(file.path, 'is no longer a regular file');
+      if (!current.isFile()) throw new PathBlockedError(file.path, 'is no longer a regular file');
       const mebibytes = Math.ceil(current.size / 2 ** 20);
       if (mebibytes > MAX_OVERWRITE_MIB)
-        throw new InTheWay(file.path, `has grown to ${mebibytes} MiB, which is too large to overwrite safely`);
+        throw new PathBlockedError(file.path, `has grown to ${mebibytes} MiB, which is too large to overwrite safely`);
       const old = await readUpTo(handle, MAX_OVERWRITE_MIB * 2 ** 20);
-      if (old === null) throw new InTheWay(file.path, `grew beyond ${MAX_OVERWRITE_MIB} MiB while it was being read`);
+      if (old === null)
+        throw new PathBlockedError(file.path, `grew beyond ${MAX_OVERWRITE_MIB} MiB while it was being read`);
       if (!mayReplace(await handle.stat({ bigint: true })))
         throw this.#createConflictFault(file.path, CHANGED_CONCURRENTLY);
       try {
@@ -321,15 +331,15 @@ export class Materialization {
     } finally {
       await handle.close();
     }
-    await unlink(folder.at(copy));
+    await unlink(folder.entryPath(copy));
   }
 
   // --- removing
 
   async #remove(paths: readonly string[]): Promise<void> {
-    for (const [path, names] of byFolder(paths, (filePath) => filePath)) {
+    for (const [path, names] of groupByFolder(paths, (filePath) => filePath)) {
       // A folder that was replaced by a link is skipped too, because Windlass did not write the link's target.
-      const folder = await OpenFolder.below(this.#input.directory, path, false).catch(ignoreAccessDenied);
+      const folder = await OpenFolder.openBelow(this.#input.directory, path, false).catch(ignoreAccessDenied);
       if (folder === null) continue;
       try {
         for (const filePath of names) await this.#removeFile(folder, filePath).catch(ignoreAccessDenied);
@@ -342,26 +352,27 @@ export class Materialization {
   }
 
   async #removeFile(folder: OpenFolder, path: string): Promise<void> {
-    const name = nameOf(path);
+    const name = getBaseName(path);
     const known = parseLine(this.#input.before[path]!);
-    if (!isOurs(known)) return;
-    const stats = await lookAt(folder, name);
+    if (!isWrittenByWindlass(known)) return;
+    const stats = await statEntry(folder, name);
     if (stats === null || !hasKind(stats, known.mode)) return;
-    const isSame = known.facts === factsOf(stats) || (await hasContent(folder.at(name), stats, known.oid, known));
+    const isSame =
+      known.facts === getFileFingerprint(stats) || (await hasContent(folder.entryPath(name), stats, known.oid, known));
     if (!isSame) return;
-    await unlinkIfThere(folder.at(name));
+    await unlinkIfExists(folder.entryPath(name));
     this.#changed.set(path, null);
   }
 
   /** Removes the folder and then its parents, as long as they are empty. */
   async #removeEmpty(path: string): Promise<void> {
-    for (let current = path; current !== ''; current = folderOf(current)) {
+    for (let current = path; current !== ''; current = getParentPath(current)) {
       // A container may still use the mounted folder, and its owner and mode are the service's.
       if (this.#input.writable?.some((mount) => mount.path === current)) return;
-      const parent = await OpenFolder.below(this.#input.directory, folderOf(current), false).catch(() => null);
+      const parent = await OpenFolder.openBelow(this.#input.directory, getParentPath(current), false).catch(() => null);
       if (parent === null) return;
       try {
-        await rmdir(parent.at(nameOf(current)));
+        await rmdir(parent.entryPath(getBaseName(current)));
       } catch {
         return;
       } finally {
@@ -372,9 +383,9 @@ export class Materialization {
 
   async #unstage(path: string, staged: readonly StagedWrite[]): Promise<void> {
     if (staged.length === 0) return;
-    const folder = await OpenFolder.below(this.#input.directory, path, false).catch(() => null);
+    const folder = await OpenFolder.openBelow(this.#input.directory, path, false).catch(() => null);
     if (folder === null) return;
-    for (const { copy } of staged) await unlinkIfThere(folder.at(copy)).catch(() => {});
+    for (const { copy } of staged) await unlinkIfExists(folder.entryPath(copy)).catch(() => {});
     await folder.close();
   }
 }

@@ -8,7 +8,7 @@ const FOLDER_MODE = 0o755;
 const HAS_PROC_FD = existsSync('/proc/self/fd');
 
 /** An existing entry blocks a write. `path` is relative to the project folder. */
-export class InTheWay extends Error {
+export class PathBlockedError extends Error {
   readonly path: string;
 
   constructor(path: string, reason: string) {
@@ -32,20 +32,20 @@ export class OpenFolder {
   }
 
   /** Opens the project folder. Links in its own path are followed, because the operator controls them. */
-  static async root(directory: string): Promise<OpenFolder> {
+  static async openRoot(directory: string): Promise<OpenFolder> {
     return new OpenFolder('', await open(directory, FOLDER_FLAGS), directory);
   }
 
   /**
    * Opens `path` one component at a time, without following links. Returns null if it is missing and `create` is false.
    */
-  static async below(
+  static async openBelow(
     directory: string,
     path: string,
     create: boolean,
     onCreate?: OnCreate,
   ): Promise<OpenFolder | null> {
-    let folder = await OpenFolder.root(directory);
+    let folder = await OpenFolder.openRoot(directory);
     if (path === '') return folder;
     for (const name of path.split('/')) {
       const parent = folder;
@@ -61,12 +61,12 @@ export class OpenFolder {
   }
 
   /** Returns a path to `name` for system calls. The entry may be a link, so use O_NOFOLLOW or an equivalent. */
-  at(name: string): string {
+  entryPath(name: string): string {
     return `${this.#base}/${name}`;
   }
 
   /** Returns the path of `name` relative to the project folder, for messages. */
-  show(name: string): string {
+  displayPath(name: string): string {
     return this.path === '' ? name : `${this.path}/${name}`;
   }
 
@@ -80,33 +80,33 @@ export class OpenFolder {
   }
 
   async #describeObstacle(name: string): Promise<string> {
-    const stats = await lstat(this.at(name)).catch(() => null);
+    const stats = await lstat(this.entryPath(name)).catch(() => null);
     if (stats?.isSymbolicLink()) return 'is a symbolic link where git has a folder, and Windlass does not follow links';
     return 'is not a folder, but git has files below this path';
   }
 
   async #openChild(name: string, create: boolean, onCreate?: OnCreate): Promise<OpenFolder | null> {
-    const path = this.show(name);
+    const path = this.displayPath(name);
     for (let tries = 0; ; tries += 1) {
       try {
-        const handle = await open(this.at(name), FOLDER_FLAGS | constants.O_NOFOLLOW);
+        const handle = await open(this.entryPath(name), FOLDER_FLAGS | constants.O_NOFOLLOW);
         // The umask must not keep the users of containers out.
         if (tries > 0) {
           await handle.chmod(FOLDER_MODE);
           await onCreate?.(handle, path);
         }
-        return new OpenFolder(path, handle, this.at(name));
+        return new OpenFolder(path, handle, this.entryPath(name));
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code === 'ENOTDIR' || code === 'ELOOP') {
           if (!create) return null;
-          throw new InTheWay(path, await this.#describeObstacle(name));
+          throw new PathBlockedError(path, await this.#describeObstacle(name));
         }
         if (code !== 'ENOENT') throw error;
         if (!create) return null;
         if (tries > 3) throw error;
       }
-      await mkdir(this.at(name), FOLDER_MODE).catch((error: NodeJS.ErrnoException) => {
+      await mkdir(this.entryPath(name), FOLDER_MODE).catch((error: NodeJS.ErrnoException) => {
         if (error.code !== 'EEXIST') throw error;
       });
     }

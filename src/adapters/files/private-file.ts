@@ -19,10 +19,10 @@ import { fsyncDirectory } from './fsync-directory.ts';
 const MAX_BYTES = 64 * 1024;
 
 /** Builds the caller's Fault. `reason` is worded to follow the file name, as in "could not be read: …". */
-export type Refuse = (reason: string, cause?: unknown) => Fault;
+export type PrivateFileFaultFactory = (reason: string, cause?: unknown) => Fault;
 
 /** Returns null if the file does not exist. Throws if it is unreadable or other users have access to it. */
-export function readPrivateFile(path: string, createFault: Refuse): string | null {
+export function readPrivateFile(path: string, createFault: PrivateFileFaultFactory): string | null {
   let file: number;
   try {
     file = openSync(path, constants.O_RDONLY);
@@ -46,7 +46,7 @@ export function readPrivateFile(path: string, createFault: Refuse): string | nul
 }
 
 /** Returns false if another process created the file first. That file is kept. */
-export function createPrivateFile(path: string, text: string, createFault: Refuse): boolean {
+export function createPrivateFile(path: string, text: string, createFault: PrivateFileFaultFactory): boolean {
   const directory = dirname(path);
   const partial = `${path}.${randomBytes(6).toString('hex')}.partial`;
   try {

@@ -6,16 +6,16 @@ import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../.
 import { FileDrift } from './file-drift.ts';
 import { planFiles } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
-import { STAGED } from './folder-entries.ts';
+import { STAGED_FILE_NAME } from './folder-entries.ts';
 import { findChangedFiles } from './inspect-paths.ts';
 import { Materialization } from './materialization.ts';
 import { copyToSaved, moveWithin } from './saved-copies.ts';
 import { ScratchFolders } from './scratch-folders.ts';
-import { checkPath, nameOf } from './tree-paths.ts';
+import { checkPath, getBaseName } from './tree-paths.ts';
 
 type MaterializeInput = Parameters<Files['materialize']>[0];
 type EditedInput = Parameters<Files['edited']>[0];
-type OthersInput = Parameters<Files['others']>[0];
+type OthersInput = Parameters<Files['listUntracked']>[0];
 
 export class ProjectFolders implements Files {
   readonly #stateDir: string;
@@ -44,7 +44,7 @@ export class ProjectFolders implements Files {
 
   async scratch(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     try {
-      return await this.#scratch.make();
+      return await this.#scratch.create();
     } catch (error) {
       throw asFilesFault(this.#scratchDir, error, undefined);
     }
@@ -83,7 +83,7 @@ export class ProjectFolders implements Files {
     return withFault(directory, moveWithin(directory, from, to));
   }
 
-  async others({ directory, written, folder, except, most }: OthersInput): Promise<readonly string[]> {
+  async listUntracked({ directory, written, folder, except, limit: most }: OthersInput): Promise<readonly string[]> {
     const found: string[] = [];
     const pending = [folder];
     try {
@@ -92,14 +92,14 @@ export class ProjectFolders implements Files {
         const entries = await opendir(current).catch((error: NodeJS.ErrnoException) => {
           if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
           if (error.code === 'ENOTDIR' && written[relative(directory, current)] === undefined)
-            found.push(nameOf(current));
+            found.push(getBaseName(current));
           return null;
         });
         if (entries === null) continue;
         for await (const entry of entries) {
           const path = join(current, entry.name);
           if (entry.isDirectory()) pending.push(path);
-          else if (!STAGED.test(entry.name) && written[relative(directory, path)] === undefined)
+          else if (!STAGED_FILE_NAME.test(entry.name) && written[relative(directory, path)] === undefined)
             found.push(relative(folder, path));
           if (found.length >= most) break;
         }

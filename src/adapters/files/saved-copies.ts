@@ -3,10 +3,10 @@ import { createHash, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { cp, type FileHandle, mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isAccessDenied, lookAt } from './folder-entries.ts';
+import { isAccessDenied, statEntry } from './folder-entries.ts';
 import { inspectPaths } from './inspect-paths.ts';
-import { InTheWay, OpenFolder } from './open-folder.ts';
-import { checkPath, folderOf, nameOf } from './tree-paths.ts';
+import { OpenFolder, PathBlockedError } from './open-folder.ts';
+import { checkPath, getBaseName, getParentPath } from './tree-paths.ts';
 
 /** Copies to `saveTo/HASH/path`, so equal content is kept once. Returns null for anything but a readable regular file. */
 export async function copyToSaved(directory: string, path: string, saveTo: string): Promise<string | null> {
@@ -59,7 +59,7 @@ async function moveDurably(from: string, to: string): Promise<void> {
     await cp(from, to, { recursive: true, verbatimSymlinks: true, preserveTimestamps: true });
     await rm(from, { recursive: true });
   }
-  const folder = await OpenFolder.root(dirname(to));
+  const folder = await OpenFolder.openRoot(dirname(to));
   await folder.sync().finally(() => folder.close());
 }
 
@@ -67,11 +67,11 @@ export async function moveWithin(directory: string, from: string, to: string): P
   checkPath(from);
   checkPath(to);
   await inspectPaths(directory, [{ path: from }], async (_item, state) => {
-    if (state.kind !== 'present') throw new InTheWay(from, `cannot be moved: it is ${state.kind}`);
-    const folder = (await OpenFolder.below(directory, folderOf(to), true))!;
+    if (state.kind !== 'present') throw new PathBlockedError(from, `cannot be moved: it is ${state.kind}`);
+    const folder = (await OpenFolder.openBelow(directory, getParentPath(to), true))!;
     try {
-      if ((await lookAt(folder, nameOf(to))) !== null) throw new InTheWay(to, 'already exists');
-      await rename(state.location, folder.at(nameOf(to)));
+      if ((await statEntry(folder, getBaseName(to))) !== null) throw new PathBlockedError(to, 'already exists');
+      await rename(state.location, folder.entryPath(getBaseName(to)));
       await folder.sync();
     } finally {
       await folder.close();

@@ -41,7 +41,7 @@ export class ScratchFolders {
     this.#directory = directory;
   }
 
-  async make(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
+  async create(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
     await this.clean();
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const directory = join(this.#directory, `wl-scratch-${randomBytes(16).toString('hex')}`);

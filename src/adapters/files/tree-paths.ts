@@ -1,5 +1,5 @@
 // Validates and groups paths that are relative to a project folder.
-import { NotToWrite } from './files-fault.ts';
+import { UnsafeEntryError } from './files-fault.ts';
 
 const MAX_LINK_BYTES = 4_096;
 
@@ -11,7 +11,8 @@ export function isObstacle(
 ): boolean {
   if (folders.has(obsolete)) return true;
   for (const folder of folders.keys()) if (folder.startsWith(`${obsolete}/`)) return true;
-  for (let parent = folderOf(obsolete); parent !== ''; parent = folderOf(parent)) if (wanted.has(parent)) return true;
+  for (let parent = getParentPath(obsolete); parent !== ''; parent = getParentPath(parent))
+    if (wanted.has(parent)) return true;
   return false;
 }
 
@@ -19,9 +20,9 @@ export function isObstacle(
  * Returns the target of a symlink, or throws if it could leave the project folder. `..` is allowed only at the start,
  * because after a name it could escape through another link.
  */
-export function linkTarget(path: string, bytes: Uint8Array): string {
+export function parseLinkTarget(path: string, bytes: Uint8Array): string {
   if (bytes.length === 0 || bytes.length > MAX_LINK_BYTES)
-    throw new NotToWrite(path, 'is a link with an empty or overlong target');
+    throw new UnsafeEntryError(path, 'is a link with an empty or overlong target');
   const target = Buffer.from(bytes).toString('utf8');
   const parts = target.split('/').filter((part) => part !== '' && part !== '.');
   const firstName = parts.findIndex((part) => part !== '..');
@@ -29,7 +30,10 @@ export function linkTarget(path: string, bytes: Uint8Array): string {
   const depth = path.split('/').length - 1;
   const isInside = (firstName < 0 ? parts.length : firstName) <= depth && !descent.includes('..');
   if (target.startsWith('/') || !isInside || target.includes('\0') || !Buffer.from(target).equals(bytes)) {
-    throw new NotToWrite(path, `is a link to ${JSON.stringify(target)}, which may point outside the project folder`);
+    throw new UnsafeEntryError(
+      path,
+      `is a link to ${JSON.stringify(target)}, which may point outside the project folder`,
+    );
   }
   return target;
 }
@@ -40,15 +44,18 @@ export function checkPath(path: string): void {
     path === '' ||
     path.includes('\0') ||
     path.split('/').some((part) => part === '' || part === '.' || part === '..' || part.toLowerCase() === '.git');
-  if (isUnsafe) throw new NotToWrite(JSON.stringify(path), 'is not a safe relative path');
-  if (!path.isWellFormed()) throw new NotToWrite(JSON.stringify(path), 'has a name that is not UTF-8');
+  if (isUnsafe) throw new UnsafeEntryError(JSON.stringify(path), 'is not a safe relative path');
+  if (!path.isWellFormed()) throw new UnsafeEntryError(JSON.stringify(path), 'has a name that is not UTF-8');
 }
 
 /** Groups items by parent folder, in order of first appearance. */
-export function byFolder<Item>(items: readonly Item[], getPath: (item: Item) => string): ReadonlyMap<string, Item[]> {
+export function groupByFolder<Item>(
+  items: readonly Item[],
+  getPath: (item: Item) => string,
+): ReadonlyMap<string, Item[]> {
   const folders = new Map<string, Item[]>();
   for (const item of items) {
-    const folder = folderOf(getPath(item));
+    const folder = getParentPath(getPath(item));
     const group = folders.get(folder);
     if (group === undefined) folders.set(folder, [item]);
     else group.push(item);
@@ -56,10 +63,10 @@ export function byFolder<Item>(items: readonly Item[], getPath: (item: Item) => 
   return folders;
 }
 
-export function folderOf(path: string): string {
+export function getParentPath(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')));
 }
 
-export function nameOf(path: string): string {
+export function getBaseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }

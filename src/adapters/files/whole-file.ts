@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 
 /** Throws USAGE if `path` exists and FILES_FAILED on a disk error. Errors from `source` are rethrown. */
-export async function writeWhole(
+export async function writeStreamAtomically(
   path: string,
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
@@ -40,7 +40,7 @@ export async function writeWhole(
 }
 
 /** Throws FILES_FAILED if the path is unreadable or not a regular file. */
-export async function* readThrough(path: string): AsyncGenerator<Uint8Array> {
+export async function* streamRegularFile(path: string): AsyncGenerator<Uint8Array> {
   try {
     // Without O_NONBLOCK, opening a named pipe would wait for a writer and could not be cancelled.
     const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);

@@ -15,7 +15,7 @@ export const PASSWORD_VARIABLE = 'WINDLASS_SOURCE_PASSWORD';
 const MAX_BYTES = 16 * 1024;
 
 /** Returns a function that rereads the file on every call. Its GIT_AUTH errors never include the content. */
-export function credentialsFrom(access: SourceAccess, env: NodeJS.ProcessEnv): () => Promise<Credentials> {
+export function createCredentialReader(access: SourceAccess, env: NodeJS.ProcessEnv): () => Promise<Credentials> {
   const { passwordFile, caFile: _ca, ...otherCredentials } = access;
   return async () => {
     const password = passwordFile === undefined ? env[PASSWORD_VARIABLE] : await readPasswordFile(passwordFile);

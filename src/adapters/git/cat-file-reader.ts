@@ -4,16 +4,16 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { ProgramInput, Programs, StreamedChild } from '../process/run.ts';
-import { gitEnvironment, mirrorArguments } from './git-command.ts';
+import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
 import {
-  checkedObject,
-  damagedObject,
+  createDamagedObjectFault,
+  createMissingObjectFault,
+  createOversizedObjectFault,
   type GitObject,
   isOid,
-  missingObject,
   type ObjectReader,
   requireOid,
-  tooLargeObject,
+  verifyObjectHash,
 } from './object-reader.ts';
 
 const IDLE_MS = 30_000;
@@ -126,11 +126,11 @@ export class CatFileReader implements ObjectReader {
   #buildCommand(args: readonly string[]): ProgramInput {
     return {
       program: 'git',
-      args: [...mirrorArguments(this.#gitDir), ...args],
+      args: [...buildMirrorArguments(this.#gitDir), ...args],
       cwd: this.#gitDir,
       // `trust verify` reads untrusted repositories, which must not supply global settings or trigger a fetch.
       env: {
-        ...gitEnvironment(this.#gitDir),
+        ...buildGitEnvironment(this.#gitDir),
         HOME: '/dev/null',
         GIT_CONFIG_GLOBAL: '/dev/null',
         GIT_ALLOW_PROTOCOL: '',
@@ -152,9 +152,12 @@ export class CatFileReader implements ObjectReader {
     if (request === undefined) return void this.#stop();
     try {
       if (response.kind === 'missing')
-        throw this.#isLoose(request.oid) ? damagedObject(request.oid) : missingObject(request.oid);
-      if (response.kind === 'too-large') throw tooLargeObject(request.oid, response.sizeBytes, request.maxBytes);
-      request.resolve(checkedObject(request.oid, response.type, response.bytes));
+        throw this.#isLoose(request.oid)
+          ? createDamagedObjectFault(request.oid)
+          : createMissingObjectFault(request.oid);
+      if (response.kind === 'too-large')
+        throw createOversizedObjectFault(request.oid, response.sizeBytes, request.maxBytes);
+      request.resolve(verifyObjectHash(request.oid, response.type, response.bytes));
     } catch (error) {
       request.reject(error);
     }

@@ -12,7 +12,7 @@ const isAbsent = (error: unknown): boolean =>
 export async function openCheckout(folder: string): Promise<Checkout> {
   const git = openCloneGit({ folder: resolve(folder), run, env: process.env });
   const listFiles = async (...args: string[]): Promise<string[]> => {
-    const { stdout } = await git.bytes(['ls-files', '-z', ...args]);
+    const { stdout } = await git.readBytes(['ls-files', '-z', ...args]);
     return Buffer.from(stdout).toString().split('\0').slice(0, -1);
   };
   const [staged, untracked, prefix, originUrl] = await Promise.all([

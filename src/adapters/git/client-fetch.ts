@@ -4,8 +4,14 @@ import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Run } from '../process/run.ts';
-import { fetchArguments, gitEnvironment, mirrorArguments } from './git-command.ts';
-import { faultOfFetch, faultOfProcess, isLockTrouble, isNothingTaken, oddHeader } from './git-fault.ts';
+import { buildFetchArguments, buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
+import {
+  findMalformedHeaderOid,
+  isLockContention,
+  isShallowRejection,
+  toFetchFault,
+  toGitProcessFault,
+} from './git-fault.ts';
 import { FETCHED_REF, type Mirror, TAG_REFS } from './mirror.ts';
 import { isOid } from './object-reader.ts';
 import { type PackWatch, watchPacks } from './pack-watch.ts';
@@ -65,14 +71,14 @@ export class ClientFetcher {
       return fetched;
     } catch (error) {
       // The cleanup would also delete the temporary files of a concurrent `git gc`.
-      if (mayCleanUp) await this.#mirror.clearFetch();
+      if (mayCleanUp) await this.#mirror.cleanUpFailedFetch();
       if (tooLarge.signal.aborted) {
         // Git may have finished the pack and updated the ref before it was stopped.
         await this.#undoFetch(previous);
         if (mayCleanUp) await watch.discard();
         if (!signal.aborted) throw this.#createTooLargeFault();
       }
-      throw faultOfProcess(this.#options.name, error);
+      throw toGitProcessFault(this.#options.name, error);
     } finally {
       watch.stop();
     }
@@ -94,21 +100,21 @@ export class ClientFetcher {
         allowShallow: this.#options.allowShallow,
       };
       const { exitCode, stderr } = await this.#options.remote.run(
-        (address) => fetchArguments(dir, address, ref, FETCHED_REF, extras),
+        (address) => buildFetchArguments(dir, address, ref, FETCHED_REF, extras),
         {
           deadlineMs: Math.max(1, until - performance.now()),
           signal,
-          onStart: (pid) => void this.#mirror.noteChild(pid).catch(() => {}),
+          onStart: (pid) => void this.#mirror.recordChild(pid).catch(() => {}),
         },
       );
       // Git exits with 0 when it refuses to update the ref from a shallow repository.
-      if (exitCode === 0 && !isNothingTaken(stderr)) return;
-      if (isLockTrouble(stderr) && tries < LOCK_TRIES) {
+      if (exitCode === 0 && !isShallowRejection(stderr)) return;
+      if (isLockContention(stderr) && tries < LOCK_TRIES) {
         await this.#options.clock.sleep(tries * 50, signal);
         continue;
       }
-      if (await this.#skipInFsck(oddHeader(stderr))) continue;
-      throw faultOfFetch(name, stderr);
+      if (await this.#skipInFsck(findMalformedHeaderOid(stderr))) continue;
+      throw toFetchFault(name, stderr);
     }
   }
 
@@ -148,9 +154,9 @@ export class ClientFetcher {
     this.#gc = this.#options
       .run({
         program: 'git',
-        args: [...mirrorArguments(dir), 'gc', '--quiet', '--prune=2.weeks.ago'],
+        args: [...buildMirrorArguments(dir), 'gc', '--quiet', '--prune=2.weeks.ago'],
         cwd: dir,
-        env: gitEnvironment(dir),
+        env: buildGitEnvironment(dir),
         deadlineMs: GC_DEADLINE_MS,
         signal: this.#options.closing,
       })

@@ -48,19 +48,19 @@ const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 export interface CloneGit {
   /** Returns the result for any exit code. */
-  try(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
+  tryRun(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
   /** Throws CLONE_REFUSED with git's error output if the exit code is not 0. */
-  must(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
+  run(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
   /** Returns the output, or null for exit code 1, which means "not found". Throws on other failures. */
   find(args: readonly string[]): Promise<string | null>;
-  bytes(args: readonly string[], input?: string, maxBytes?: number): Promise<RunOutput<Uint8Array>>;
+  readBytes(args: readonly string[], input?: string, maxBytes?: number): Promise<RunOutput<Uint8Array>>;
   /** Creates a commit or tag. A failure is SIGNING_FAILED if `isSigned` is set, and CLONE_REFUSED otherwise. */
   sign(args: readonly string[], message: string, isSigned: boolean): Promise<RunOutput>;
   /** Returns a runner that uses a separate index file and leaves the operator's index alone. */
   withIndex(file: string): CloneGit;
 }
 
-export function personEnvironment(env: Readonly<Record<string, string | undefined>>): Record<string, string> {
+export function buildOperatorEnvironment(env: Readonly<Record<string, string | undefined>>): Record<string, string> {
   const inherited: Record<string, string> = {};
   for (const name of INHERITED_VARIABLES) {
     const value = env[name];
@@ -107,25 +107,25 @@ export function openCloneGit(options: {
       ...args,
     ],
     cwd: folder,
-    env: { ...personEnvironment(options.env), ...(index === undefined ? {} : { GIT_INDEX_FILE: index }) },
+    env: { ...buildOperatorEnvironment(options.env), ...(index === undefined ? {} : { GIT_INDEX_FILE: index }) },
     deadlineMs: READ_MS,
     maxOutputBytes: MAX_OUTPUT_BYTES,
     ...overrides,
   });
   const asFault = (error: unknown): never => {
     if (error instanceof ProcessError)
-      throw new Fault('CLONE_REFUSED', error.message, { cause: error, data: { log: lastLines(error.stderr) } });
+      throw new Fault('CLONE_REFUSED', error.message, { cause: error, data: { log: tailGitOutput(error.stderr) } });
     throw error;
   };
   const toCommandFault = (args: readonly string[], { stderr }: { readonly stderr: string }): Fault =>
     new Fault('CLONE_REFUSED', `git ${args.find((arg) => !arg.startsWith('-') && !arg.includes('=')) ?? ''} failed`, {
-      data: { log: lastLines(stderr) },
+      data: { log: tailGitOutput(stderr) },
     });
   const attempt = async (args: readonly string[], input?: string | Uint8Array): Promise<RunOutput> =>
     run(buildInput(args, input === undefined ? {} : { input })).catch(asFault);
   return {
-    try: attempt,
-    async must(args, input) {
+    tryRun: attempt,
+    async run(args, input) {
       const result = await attempt(args, input);
       if (result.exitCode !== 0) throw toCommandFault(args, result);
       return result;
@@ -136,7 +136,7 @@ export function openCloneGit(options: {
       if (result.exitCode !== 0) throw toCommandFault(args, result);
       return result.stdout.replace(/\n$/, '');
     },
-    async bytes(args, input, maxBytes = MAX_OUTPUT_BYTES) {
+    async readBytes(args, input, maxBytes = MAX_OUTPUT_BYTES) {
       const result = await run({
         ...buildInput(args, { maxOutputBytes: maxBytes, ...(input === undefined ? {} : { input }) }),
         encoding: 'buffer',
@@ -153,7 +153,7 @@ export function openCloneGit(options: {
   };
 }
 
-export const lastLines = (text: string): readonly string[] => text.trimEnd().split('\n').slice(-12);
+export const tailGitOutput = (text: string): readonly string[] => text.trimEnd().split('\n').slice(-12);
 
 /** Advice for common commit and signing errors. The first matching pattern wins. */
 const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
@@ -180,6 +180,6 @@ function toCommitFault(stderr: string, isSigned: boolean): Fault {
   const advice = ERROR_ADVICE.find(([pattern]) => pattern.test(stderr))?.[1];
   const code = isSigned ? 'SIGNING_FAILED' : 'CLONE_REFUSED';
   return new Fault(code, advice ?? (isSigned ? 'git could not sign' : 'git could not commit'), {
-    data: { log: lastLines(stderr) },
+    data: { log: tailGitOutput(stderr) },
   });
 }

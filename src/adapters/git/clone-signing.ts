@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { parseKeyLine } from '../../core/state/trust/allowed-signers.ts';
-import type { SigningSetUp } from '../../ports/clone.ts';
+import type { SigningConfig } from '../../ports/clone.ts';
 import type { Run } from '../process/run.ts';
-import { type CloneGit, personEnvironment } from './clone-git.ts';
+import { buildOperatorEnvironment, type CloneGit } from './clone-git.ts';
 
 const GPG_MS = 20_000;
 const MAX_KEY_BYTES = 64 * 1024;
@@ -16,8 +16,8 @@ export interface SigningSystem {
   readonly folder: string;
 }
 
-export async function signingOf(git: CloneGit, system: SigningSystem): Promise<SigningSetUp> {
-  const { stdout } = await git.try(['config', '-z', '--get-regexp', '^(gpg|user|commit)\\.']);
+export async function readSigningSetup(git: CloneGit, system: SigningSystem): Promise<SigningConfig> {
+  const { stdout } = await git.tryRun(['config', '-z', '--get-regexp', '^(gpg|user|commit)\\.']);
   const settings = new Map<string, string>();
   // In git config, the last value wins and a key without a value means true.
   for (const line of stdout.split('\0')) {
@@ -78,7 +78,7 @@ async function readOpenPgpFingerprint(
     program,
     args: ['--batch', '--no-tty', '--with-colons', '--list-secret-keys', '--', key.replace(/!$/, '')],
     cwd: folder,
-    env: personEnvironment(env),
+    env: buildOperatorEnvironment(env),
     deadlineMs: GPG_MS,
   }).catch(() => null);
   if (listing === null || listing.exitCode !== 0) return null;

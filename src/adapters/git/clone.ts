@@ -14,8 +14,8 @@ import type {
   NewTag,
 } from '../../ports/clone.ts';
 import { type Run, run } from '../process/run.ts';
-import { type CloneGit, lastLines, openCloneGit } from './clone-git.ts';
-import { signingOf } from './clone-signing.ts';
+import { type CloneGit, openCloneGit, tailGitOutput } from './clone-git.ts';
+import { readSigningSetup } from './clone-signing.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_STATEMENTS = 20_000;
@@ -38,7 +38,7 @@ export interface CloneOptions {
 /** Throws CLONE_REFUSED if the folder is not in a git working tree. */
 export async function openClone({ folder, run, env }: CloneOptions): Promise<Clone> {
   const git = openCloneGit({ folder, run, env });
-  const found = await git.try([
+  const found = await git.tryRun([
     'rev-parse',
     '--show-toplevel',
     '--absolute-git-dir',
@@ -49,7 +49,7 @@ export async function openClone({ folder, run, env }: CloneOptions): Promise<Clo
     // Git can also reject an existing clone, for example one that another user owns.
     if (await isInsideClone(folder))
       throw new Fault('CLONE_REFUSED', `git cannot open the clone that contains ${folder}`, {
-        data: { log: lastLines(found.stderr) },
+        data: { log: tailGitOutput(found.stderr) },
       });
     throw new Fault('CLONE_REFUSED', `${folder} is not in a git working tree; run this in your clone of the fleet`);
   }
@@ -73,7 +73,7 @@ async function isInsideClone(folder: string): Promise<boolean> {
 }
 
 /** Opens the clone that contains the current directory, with this process's environment. */
-export const cloneHere = (): Promise<Clone> => openClone({ folder: process.cwd(), run, env: process.env });
+export const openCurrentClone = (): Promise<Clone> => openClone({ folder: process.cwd(), run, env: process.env });
 
 const trimNewline = (text: string): string => text.replace(/\n$/, '');
 
@@ -106,8 +106,8 @@ class GitClone implements Clone {
 
   async head(): Promise<CloneHead> {
     const [commit, branch, ...busy] = await Promise.all([
-      this.#git.try(['rev-parse', '--verify', '--quiet', 'HEAD^{commit}']),
-      this.#git.try(['symbolic-ref', '--quiet', 'HEAD']),
+      this.#git.tryRun(['rev-parse', '--verify', '--quiet', 'HEAD^{commit}']),
+      this.#git.tryRun(['symbolic-ref', '--quiet', 'HEAD']),
       ...IN_PROGRESS_MARKERS.map((name) => lstat(join(this.#gitDir, name)).catch(() => null)),
     ]);
     return {
@@ -125,7 +125,7 @@ class GitClone implements Clone {
     return this.#readFiles(commit, `${folder}/`);
   }
 
-  async draft(path: string): Promise<Uint8Array | null> {
+  async readWorktreeFile(path: string): Promise<Uint8Array | null> {
     await this.#refuseLinks(path);
     const absolutePath = join(this.folder, path);
     const stats = await lstat(absolutePath).catch(() => null);
@@ -135,8 +135,8 @@ class GitClone implements Clone {
     return new Uint8Array(await readFile(absolutePath));
   }
 
-  async changed(paths: readonly string[]): Promise<readonly string[]> {
-    const { stdout } = await this.#git.must([
+  async listDirtyPaths(paths: readonly string[]): Promise<readonly string[]> {
+    const { stdout } = await this.#git.run([
       'status',
       '--porcelain=v1',
       '-z',
@@ -152,13 +152,13 @@ class GitClone implements Clone {
       .map((line) => line.slice(3));
   }
 
-  async changes(path: string): Promise<readonly string[]> {
-    const { stdout } = await this.#git.must(['rev-list', '-10', 'HEAD', '--', toLiteralPathspec(path)]);
+  async listFileCommits(path: string): Promise<readonly string[]> {
+    const { stdout } = await this.#git.run(['rev-list', '-10', 'HEAD', '--', toLiteralPathspec(path)]);
     return stdout.split('\n').filter((line) => line !== '');
   }
 
   async history(commit: string, folder: string): Promise<readonly FileChange[]> {
-    const { stdout } = await this.#git.must([
+    const { stdout } = await this.#git.run([
       'log',
       '--format=%H',
       `--max-count=${MAX_STATEMENTS}`,
@@ -184,7 +184,7 @@ class GitClone implements Clone {
   }
 
   async bases(branches: readonly string[]): Promise<readonly CloneBase[]> {
-    const { stdout } = await this.#git.must([
+    const { stdout } = await this.#git.run([
       'for-each-ref',
       '--format=%(objecttype) %(objectname) %(refname)',
       'refs/remotes/',
@@ -213,19 +213,19 @@ class GitClone implements Clone {
     const parent = await this.#git.find(['rev-parse', '--verify', '--quiet', `${commit}^1^{commit}`]);
     // rev-parse gives the same result for a root commit and for an unreadable commit or parent. rev-list fails on the
     // latter.
-    if (parent === null) await this.#git.must(['rev-list', '--max-count=1', '--parents', '--end-of-options', commit]);
+    if (parent === null) await this.#git.run(['rev-list', '--max-count=1', '--parents', '--end-of-options', commit]);
     return parent;
   }
 
   async descends(commit: string, ancestor: string): Promise<boolean> {
-    const { exitCode } = await this.#git.try(['merge-base', '--is-ancestor', '--end-of-options', ancestor, commit]);
+    const { exitCode } = await this.#git.tryRun(['merge-base', '--is-ancestor', '--end-of-options', ancestor, commit]);
     return exitCode === 0;
   }
 
   async statements(commit: string): Promise<readonly CloneObject[]> {
     const [commits, tags] = await Promise.all([
-      this.#git.must(['rev-list', `--max-count=${MAX_STATEMENTS}`, `--grep=${TRAILER}`, '--end-of-options', commit]),
-      this.#git.must([
+      this.#git.run(['rev-list', `--max-count=${MAX_STATEMENTS}`, `--grep=${TRAILER}`, '--end-of-options', commit]),
+      this.#git.run([
         'for-each-ref',
         '--format=%(objecttype) %(objectname)',
         `--count=${MAX_STATEMENTS}`,
@@ -243,7 +243,7 @@ class GitClone implements Clone {
   /** Drops oversized objects, so that one of them cannot make the whole batch fail. */
   async #dropOversized(oids: readonly string[]): Promise<readonly string[]> {
     if (oids.length === 0) return [];
-    const { stdout } = await this.#git.must(['cat-file', '--batch-check'], Buffer.from(`${oids.join('\n')}\n`));
+    const { stdout } = await this.#git.run(['cat-file', '--batch-check'], Buffer.from(`${oids.join('\n')}\n`));
     return stdout.split('\n').flatMap((line) => {
       const [, oid = '', size = ''] = /^([0-9a-f]{40}) [a-z]+ (\d+)$/.exec(line) ?? [];
       return oid !== '' && Number(size) <= MAX_STATEMENT_BYTES ? [oid] : [];
@@ -255,13 +255,13 @@ class GitClone implements Clone {
   }
 
   signing() {
-    return signingOf(this.#git, { ...this.#system, folder: this.folder });
+    return readSigningSetup(this.#git, { ...this.#system, folder: this.folder });
   }
 
   async canBranch(name: string): Promise<boolean> {
-    const formatCheck = await this.#git.try(['check-ref-format', '--branch', name]);
+    const formatCheck = await this.#git.tryRun(['check-ref-format', '--branch', name]);
     if (formatCheck.exitCode !== 0 || name.startsWith('-') || trimNewline(formatCheck.stdout) !== name) return false;
-    const { exitCode } = await this.#git.try(['show-ref', '--verify', '--quiet', `refs/heads/${name}`]);
+    const { exitCode } = await this.#git.tryRun(['show-ref', '--verify', '--quiet', `refs/heads/${name}`]);
     return exitCode !== 0;
   }
 
@@ -296,17 +296,17 @@ class GitClone implements Clone {
     const commit = trimNewline(result.stdout);
     const title = message.split('\n')[0] ?? '';
     const before = branch === undefined ? head.commit : '0'.repeat(40);
-    await this.#git.must(['update-ref', '-m', `windlass: ${title}`, ref, commit, before]);
-    if (branch !== undefined) await this.#git.must(['symbolic-ref', '-m', `windlass: to ${branch}`, 'HEAD', ref]);
+    await this.#git.run(['update-ref', '-m', `windlass: ${title}`, ref, commit, before]);
+    if (branch !== undefined) await this.#git.run(['symbolic-ref', '-m', `windlass: to ${branch}`, 'HEAD', ref]);
     for (const { path, bytes, oid } of written) {
-      await this.#git.must(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
+      await this.#git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
       await this.#replaceFile(path, bytes);
     }
     return commit;
   }
 
   async tag({ name, message, commit }: NewTag): Promise<string> {
-    if ((await this.#git.try(['check-ref-format', `refs/tags/${name}`])).exitCode !== 0)
+    if ((await this.#git.tryRun(['check-ref-format', `refs/tags/${name}`])).exitCode !== 0)
       throw new Fault('CLONE_REFUSED', `${name} is not a valid tag name`);
     await this.#git.sign(
       [
@@ -324,7 +324,7 @@ class GitClone implements Clone {
       message,
       true,
     );
-    const { stdout } = await this.#git.must(['rev-parse', '--verify', `refs/tags/${name}`]);
+    const { stdout } = await this.#git.run(['rev-parse', '--verify', `refs/tags/${name}`]);
     return trimNewline(stdout);
   }
 
@@ -333,7 +333,7 @@ class GitClone implements Clone {
    * deleted.
    */
   async #readFiles(commit: string, path: string): Promise<readonly CloneFile[]> {
-    const { stdout } = await this.#git.must(['ls-tree', '-lz', '--full-tree', commit, '--', path]);
+    const { stdout } = await this.#git.run(['ls-tree', '-lz', '--full-tree', commit, '--', path]);
     const entries = stdout.split('\0').flatMap((line) => {
       const [, mode = '', oid = '', size = '', name = ''] =
         /^(\d{6}) blob ([0-9a-f]{40}) +(\S+)\t(.+)$/s.exec(line) ?? [];
@@ -350,7 +350,7 @@ class GitClone implements Clone {
 
   async #readObjects(oids: readonly string[]): Promise<readonly BatchObject[]> {
     if (oids.length === 0) return [];
-    const { stdout } = await this.#git.bytes(['cat-file', '--batch'], `${oids.join('\n')}\n`, MAX_OBJECTS_BYTES);
+    const { stdout } = await this.#git.readBytes(['cat-file', '--batch'], `${oids.join('\n')}\n`, MAX_OBJECTS_BYTES);
     return [...parseBatchOutput(Buffer.from(stdout))];
   }
 
@@ -358,7 +358,7 @@ class GitClone implements Clone {
     const written: (CloneFile & { readonly oid: string })[] = [];
     for (const file of files) {
       await this.#refuseLinks(file.path);
-      const { stdout } = await this.#git.must(['hash-object', '-w', '--stdin'], file.bytes);
+      const { stdout } = await this.#git.run(['hash-object', '-w', '--stdin'], file.bytes);
       written.push({ ...file, oid: trimNewline(stdout) });
     }
     return written;
@@ -367,14 +367,14 @@ class GitClone implements Clone {
   /** Writes the tree of `commit` plus these files, using a temporary index. */
   async #writeTree(commit: string, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
     if (files.length === 0)
-      return trimNewline((await this.#git.must(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
+      return trimNewline((await this.#git.run(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
     const scratch = await mkdtemp(join(tmpdir(), 'windlass-index-'));
     try {
       const git = this.#git.withIndex(join(scratch, 'index'));
-      await git.must(['read-tree', commit]);
+      await git.run(['read-tree', commit]);
       for (const { path, oid } of files)
-        await git.must(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
-      return trimNewline((await git.must(['write-tree'])).stdout);
+        await git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
+      return trimNewline((await git.run(['write-tree'])).stdout);
     } finally {
       await rm(scratch, { recursive: true, force: true });
     }

@@ -55,7 +55,7 @@ function readParents(id: string, lines: readonly string[]): readonly string[] {
 /**
  * Returns the parents that directly follow the tree header, so that history matches git's even for a malformed commit.
  */
-export function walkedParents(bytes: Uint8Array): readonly string[] {
+export function parseParentsLeniently(bytes: Uint8Array): readonly string[] {
   const header = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
   const lines = /^tree [0-9a-fA-F]{40}\n((?:parent [0-9a-fA-F]{40}\n)*)/.exec(header)?.[1] ?? '';
   return lines.toLowerCase().match(/\b[0-9a-f]{40}\b/g) ?? [];

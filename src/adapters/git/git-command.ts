@@ -67,7 +67,7 @@ const NETWORK_VARIABLES = [
   'GIT_SSL_CAINFO',
 ];
 
-export function networkEnvironment(from: NodeJS.ProcessEnv = process.env): Record<string, string> {
+export function readNetworkEnvironment(from: NodeJS.ProcessEnv = process.env): Record<string, string> {
   const found: Record<string, string> = {};
   for (const name of NETWORK_VARIABLES) {
     const value = from[name];
@@ -80,7 +80,7 @@ export function networkEnvironment(from: NodeJS.ProcessEnv = process.env): Recor
 }
 
 /** Builds the base environment of every git command. Git's helper programs inherit it. */
-export function gitEnvironment(mirrorDir: string): Record<string, string> {
+export function buildGitEnvironment(mirrorDir: string): Record<string, string> {
   return {
     PATH: process.env['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
     // The user's home is avoided because it may contain .netrc and .gitconfig.
@@ -100,20 +100,20 @@ export function gitEnvironment(mirrorDir: string): Record<string, string> {
 }
 
 /** Adds transport settings and credentials to the base environment. */
-export function fetchEnvironment(
+export function buildFetchEnvironment(
   mirrorDir: string,
   address: SourceAddress,
   credentials: Credentials,
   network: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const environment = gitEnvironment(mirrorDir);
+  const environment = buildGitEnvironment(mirrorDir);
   if (address.kind === 'http') return { ...environment, ...network, ...buildHeaderVariables(address.url, credentials) };
   if (address.kind === 'ssh') return { ...environment, ...buildSshVariables(mirrorDir, credentials) };
   return environment;
 }
 
 function buildHeaderVariables(url: string, credentials: Credentials): Record<string, string> {
-  const header = authorization(credentials);
+  const header = buildAuthorizationHeader(credentials);
   if (header === null) return {};
   return {
     GIT_CONFIG_COUNT: '2',
@@ -126,7 +126,7 @@ function buildHeaderVariables(url: string, credentials: Credentials): Record<str
 }
 
 /** Returns the Authorization header, or null without credentials, and registers it with the redactor. */
-export function authorization(credentials: Credentials): string | null {
+export function buildAuthorizationHeader(credentials: Credentials): string | null {
   const { password } = credentials;
   if (password === undefined || (password === '' && !credentials.username)) return null;
   if (/[\r\n\0]/.test(password)) throw new Fault('USAGE', "the source's token contains a line break");
@@ -177,7 +177,7 @@ function quoteForShell(argument: string): string {
 }
 
 /** Builds the global options of every git command on the mirror. */
-export function mirrorArguments(mirrorDir: string): readonly string[] {
+export function buildMirrorArguments(mirrorDir: string): readonly string[] {
   const settings = [
     'core.hooksPath=/dev/null',
     'core.fsmonitor=false',
@@ -203,7 +203,7 @@ export interface FetchExtras {
   readonly allowShallow?: boolean;
 }
 
-export function fetchArguments(
+export function buildFetchArguments(
   mirrorDir: string,
   address: SourceAddress,
   ref: string,
@@ -238,7 +238,7 @@ export function fetchArguments(
 }
 
 /** Lists the remote's refs that match `patterns`. */
-export function listRefsArguments(
+export function buildListRefsArguments(
   mirrorDir: string,
   address: SourceAddress,
   patterns: readonly string[],
@@ -256,7 +256,7 @@ export function listRefsArguments(
 function buildNetworkArguments(mirrorDir: string, address: SourceAddress): readonly string[] {
   const protocol = address.kind === 'local' ? 'file' : address.kind === 'http' ? address.scheme : address.kind;
   return [
-    ...mirrorArguments(mirrorDir),
+    ...buildMirrorArguments(mirrorDir),
     '-c',
     'protocol.allow=never',
     '-c',

@@ -76,12 +76,12 @@ export function isRedirect(stderr: string): boolean {
 }
 
 /** Detects a lock that another process holds briefly, so the fetch can be retried. */
-export function isLockTrouble(stderr: string): boolean {
+export function isLockContention(stderr: string): boolean {
   return /\.lock': File exists|cannot lock ref|Unable to create .*\.lock/i.test(stderr);
 }
 
 /** Detects a fetch from a shallow repository, which exits with 0 without updating the ref. */
-export function isNothingTaken(stderr: string): boolean {
+export function isShallowRejection(stderr: string): boolean {
   return /shallow roots are not allowed/i.test(stderr);
 }
 
@@ -89,12 +89,12 @@ export function isNothingTaken(stderr: string): boolean {
  * Returns the ID of a commit or tag with a header error that fsck cannot be configured to ignore. Such an object in
  * history must not block the fetch; the parsers reject it if it is ever used.
  */
-export function oddHeader(stderr: string): string | null {
+export function findMalformedHeaderOid(stderr: string): string | null {
   return /\bobject ([0-9a-f]{40}): (?:nulInHeader|unterminatedHeader)\b/i.exec(stderr)?.[1] ?? null;
 }
 
 /** `stderr` is redacted already. */
-export function faultOfFetch(source: string, stderr: string): Fault {
+export function toFetchFault(source: string, stderr: string): Fault {
   const gitMessage = summarise(stderr);
   const rule = ERROR_RULES.find(({ pattern }) => pattern.test(stderr));
   const code = rule?.code ?? 'GIT_UNREACHABLE';
@@ -104,7 +104,7 @@ export function faultOfFetch(source: string, stderr: string): Fault {
   });
 }
 
-export function faultOfProcess(source: string, error: unknown): Fault {
+export function toGitProcessFault(source: string, error: unknown): Fault {
   if (error instanceof Fault) return error;
   if (!(error instanceof ProcessError)) {
     const message = error instanceof Error ? error.message : String(error);

@@ -2,9 +2,9 @@
 import { Fault } from '../../core/fault.ts';
 import type { CommitFacts } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
-import { parseCommitFacts, walkedParents } from './commit-reader.ts';
-import { gitEnvironment, mirrorArguments } from './git-command.ts';
-import { faultOfProcess } from './git-fault.ts';
+import { parseCommitFacts, parseParentsLeniently } from './commit-reader.ts';
+import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
+import { toGitProcessFault } from './git-fault.ts';
 import { TAG_REFS } from './mirror.ts';
 import { isOid, type ObjectReader, requireOid } from './object-reader.ts';
 
@@ -153,7 +153,7 @@ export class MirrorHistory {
     }
     const { reader } = this.#options;
     const { type, bytes } = await reader.read(id, MAX_COMMIT_BYTES);
-    return type === 'commit' ? walkedParents(bytes) : [];
+    return type === 'commit' ? parseParentsLeniently(bytes) : [];
   }
 
   async #checkAncestryWithGit(descendant: string, ancestor: string): Promise<boolean> {
@@ -183,14 +183,14 @@ export class MirrorHistory {
     const { name, mirrorDir, run, deadlineMs, signal } = this.#options;
     return run({
       program: 'git',
-      args: [...mirrorArguments(mirrorDir), ...args],
+      args: [...buildMirrorArguments(mirrorDir), ...args],
       cwd: mirrorDir,
-      env: gitEnvironment(mirrorDir),
+      env: buildGitEnvironment(mirrorDir),
       deadlineMs,
       maxOutputBytes: MAX_OUTPUT_BYTES,
       signal,
     }).catch((error: unknown) => {
-      throw faultOfProcess(name, error);
+      throw toGitProcessFault(name, error);
     });
   }
 

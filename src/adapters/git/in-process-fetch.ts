@@ -6,7 +6,7 @@ import https from 'node:https';
 import type { Readable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import { redactor } from '../process/redact.ts';
-import { authorization, type Credentials } from './git-command.ts';
+import { buildAuthorizationHeader, type Credentials } from './git-command.ts';
 import type { RemoteRefs } from './tracked-ref.ts';
 
 /** The limit is low because the pack is decompressed in memory, where it can grow a thousandfold. */
@@ -112,7 +112,7 @@ class BoundedClient {
   constructor(input: InProcessFetchInput) {
     this.#input = input;
     this.#maxBytes = Math.min(input.maxBytes, MAX_BYTES);
-    const header = authorization(input.credentials);
+    const header = buildAuthorizationHeader(input.credentials);
     this.headers = header === null ? {} : { Authorization: header };
   }
 

@@ -5,13 +5,13 @@ import { setImmediate } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
 import { findLooseByPrefix, listObjectDirectories, readLooseObject } from './object-directory.ts';
 import {
-  checkedObject,
-  damagedObject,
+  createDamagedObjectFault,
+  createMissingObjectFault,
+  createOversizedObjectFault,
   type GitObject,
-  missingObject,
   type ObjectReader,
   requireOid,
-  tooLargeObject,
+  verifyObjectHash,
 } from './object-reader.ts';
 import { PackedObjects } from './packed-objects.ts';
 
@@ -47,7 +47,7 @@ export class InProcessReader implements ObjectReader {
     requireOid(oid);
     if (this.#closed) throw new Error('the reader is closed');
     const object = await this.#tryInProcess(() => this.#readObject(oid, maxBytes)).catch((error: unknown) => {
-      throw error instanceof Fault ? error : damagedObject(oid, error);
+      throw error instanceof Fault ? error : createDamagedObjectFault(oid, error);
     });
     return object ?? this.#client!.read(oid, maxBytes);
   }
@@ -97,10 +97,10 @@ export class InProcessReader implements ObjectReader {
       // Packs are searched twice, because `git gc` may pack a loose object between the first two lookups.
       const object = (await readPacked()) ?? readLooseObject(directory, oid, maxBytes) ?? (await readPacked());
       if (object === null) continue;
-      if (object.bytes.length > maxBytes) throw tooLargeObject(oid, object.bytes.length, maxBytes);
-      return checkedObject(oid, object.type, object.bytes);
+      if (object.bytes.length > maxBytes) throw createOversizedObjectFault(oid, object.bytes.length, maxBytes);
+      return verifyObjectHash(oid, object.type, object.bytes);
     }
-    if (existsSync(join(this.#gitDir, 'objects'))) throw missingObject(oid);
+    if (existsSync(join(this.#gitDir, 'objects'))) throw createMissingObjectFault(oid);
     throw new Fault(
       'GIT_UNREACHABLE',
       `cannot read object ${oid}: the mirror ${this.#gitDir} has no objects directory; stop Windlass and remove that folder to fetch it again`,

@@ -2,7 +2,7 @@
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../ports/clock.ts';
-import { identityOf, isAlive, ownIdentity, type ProcessIdentity, parseIdentity } from '../process/identity.ts';
+import { getProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, parseIdentity } from '../process/identity.ts';
 import { signalGroup } from '../process/process-group.ts';
 import { readRef, replaceFile } from './ref-files.ts';
 
@@ -12,7 +12,7 @@ export const TIP_REF = 'refs/windlass/tip';
 export const PREVIOUS_REF = 'refs/windlass/previous';
 /** The value of the source's ref at the last fetch, before validation. */
 export const FETCHED_REF = 'refs/windlass/fetched';
-export const PINS = 'refs/windlass/pins';
+export const PIN_REFS = 'refs/windlass/pins';
 /** The source's `refs/tags/windlass/` is fetched under this prefix. */
 export const TAG_REFS = 'refs/windlass/tags/';
 
@@ -70,14 +70,14 @@ export class Mirror {
   }
 
   /** Records a git child process, so that the next Windlass process can kill it if this one crashes. */
-  async noteChild(pid: number | null): Promise<void> {
-    await this.#writeOwnerFile(pid === null ? null : identityOf(pid));
+  async recordChild(pid: number | null): Promise<void> {
+    await this.#writeOwnerFile(pid === null ? null : getProcessIdentity(pid));
   }
 
   /**
    * Removes the partial packs and locks of a failed fetch. Other ref locks stay, because this process may hold them.
    */
-  async clearFetch(): Promise<void> {
+  async cleanUpFailedFetch(): Promise<void> {
     // Newer files belong to a process that has opened the mirror since. Files with the same timestamp are from this
     // fetch.
     await this.#writeOwnerFile(null);

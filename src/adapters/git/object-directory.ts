@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { join, resolve } from 'node:path';
 import { constants, inflateSync } from 'node:zlib';
-import { damagedObject, tooLargeObject, type UnverifiedObject } from './object-reader.ts';
+import { createDamagedObjectFault, createOversizedObjectFault, type UnverifiedObject } from './object-reader.ts';
 import { openRegular, readRegular } from './regular-file.ts';
 
 const MAX_DIRECTORIES = 16;
@@ -49,12 +49,12 @@ export function readLooseObject(objectsDir: string, oid: string, maxBytes: numbe
   const path = join(objectsDir, oid.slice(0, 2), oid.slice(2));
   try {
     const [header, type = '', size] = /^([a-z]+) (0|[1-9]\d*)\0/.exec(readHeader(path)) ?? [];
-    if (header === undefined) throw damagedObject(oid);
+    if (header === undefined) throw createDamagedObjectFault(oid);
     const sizeBytes = Number(size);
-    if (sizeBytes > maxBytes) throw tooLargeObject(oid, sizeBytes, maxBytes);
+    if (sizeBytes > maxBytes) throw createOversizedObjectFault(oid, sizeBytes, maxBytes);
     const compressed = readRegular(path, 2 * sizeBytes + HEADER_PROBE_BYTES);
     const bytes = inflateSync(compressed, { maxOutputLength: header.length + sizeBytes }).subarray(header.length);
-    if (bytes.length !== sizeBytes) throw damagedObject(oid);
+    if (bytes.length !== sizeBytes) throw createDamagedObjectFault(oid);
     return { type, bytes: new Uint8Array(bytes) };
   } catch (error) {
     if (isAbsent(error)) return null;

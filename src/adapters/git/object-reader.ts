@@ -40,27 +40,27 @@ export function requireOid(text: string): string {
   return text;
 }
 
-export function missingObject(oid: string, cause?: unknown): Fault {
+export function createMissingObjectFault(oid: string, cause?: unknown): Fault {
   return new Fault('GIT_OBJECT_MISSING', `the mirror has no object ${oid}`, { data: { oid }, cause });
 }
 
 /** The data has no `oid` field, which is how callers tell a damaged object from an absent one. */
-export function damagedObject(oid: string, cause?: unknown): Fault {
+export function createDamagedObjectFault(oid: string, cause?: unknown): Fault {
   return new Fault('GIT_OBJECT_MISSING', `object ${oid} is damaged in the mirror`, { data: { damaged: oid }, cause });
 }
 
-export function tooLargeObject(oid: string, sizeBytes: number, maxBytes: number): Fault {
+export function createOversizedObjectFault(oid: string, sizeBytes: number, maxBytes: number): Fault {
   return new Fault('GIT_TOO_LARGE', `object ${oid} has ${sizeBytes} bytes; the limit is ${maxBytes}`, {
     data: { oid, sizeBytes, maxBytes },
   });
 }
 
 /** Throws GIT_OBJECT_MISSING if the content does not hash to `oid`. */
-export function checkedObject(oid: string, type: string, bytes: Uint8Array): GitObject {
+export function verifyObjectHash(oid: string, type: string, bytes: Uint8Array): GitObject {
   if (type !== 'commit' && type !== 'tree' && type !== 'blob' && type !== 'tag') {
-    throw damagedObject(oid, new InvalidObjectError('unknown object type', { type, bytes }));
+    throw createDamagedObjectFault(oid, new InvalidObjectError('unknown object type', { type, bytes }));
   }
   const actual = createHash('sha1').update(`${type} ${bytes.length}\0`).update(bytes).digest('hex');
-  if (actual !== oid) throw damagedObject(oid, new InvalidObjectError('hash mismatch', { type, bytes }));
+  if (actual !== oid) throw createDamagedObjectFault(oid, new InvalidObjectError('hash mismatch', { type, bytes }));
   return { type, bytes };
 }

@@ -84,7 +84,7 @@ export function openRawObjects(directory: string): RawObjectReader {
 }
 
 /** Returns the read function for `verifyRevs`. It keeps one reader, with its caches, for each directory. */
-export function rawObjectSource(): (gitDir: string, rev: string) => Promise<RawObject | RawObjectRefusal> {
+export function createRawObjectSource(): (gitDir: string, rev: string) => Promise<RawObject | RawObjectRefusal> {
   const readers = new Map<string, RawObjectReader>();
   return (gitDir, rev) => {
     let reader = readers.get(gitDir);

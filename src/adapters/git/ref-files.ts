@@ -54,7 +54,7 @@ export async function readRef(repository: Repository, ref: string): Promise<stri
 }
 
 /** Returns the files and folders to watch for changes of `ref`. */
-export async function refPaths(path: string, ref: string): Promise<readonly string[]> {
+export async function listRefWatchPaths(path: string, ref: string): Promise<readonly string[]> {
   const repository = await findRepository(path);
   if (repository === null) return [];
   return [dirname(join(repository.commonDir, ref)), join(repository.commonDir, 'packed-refs')];

@@ -1,8 +1,13 @@
 // Runs git commands against the remote with its credentials. Git would send an Authorization header to any redirect target, so its own
 // redirects are off when there is one, and this class follows those that stay within the origin.
 import type { Run, RunInput, RunOutput } from '../process/run.ts';
-import { type Credentials, fetchEnvironment, listRefsArguments, networkEnvironment } from './git-command.ts';
-import { faultOfFetch, isRedirect } from './git-fault.ts';
+import {
+  buildFetchEnvironment,
+  buildListRefsArguments,
+  type Credentials,
+  readNetworkEnvironment,
+} from './git-command.ts';
+import { isRedirect, toFetchFault } from './git-fault.ts';
 import type { SourceAddress } from './source-address.ts';
 
 const MAX_REDIRECTS = 3;
@@ -38,7 +43,7 @@ export class Remote {
     buildArguments: BuildArguments,
     input: Pick<RunInput, 'deadlineMs' | 'signal' | 'onStart' | 'maxOutputBytes'>,
   ): Promise<RunOutput> {
-    const { mirrorDir, network = networkEnvironment() } = this.#options;
+    const { mirrorDir, network = readNetworkEnvironment() } = this.#options;
     const until = performance.now() + input.deadlineMs;
     let credentials = await this.readCredentials();
     let address = this.#address;
@@ -49,21 +54,21 @@ export class Remote {
         program: 'git',
         args,
         cwd: mirrorDir,
-        env: { ...fetchEnvironment(mirrorDir, address, credentials, network), ...extraEnv },
+        env: { ...buildFetchEnvironment(mirrorDir, address, credentials, network), ...extraEnv },
         deadlineMs: Math.max(1, until - performance.now()),
       });
     for (let redirects = 0; ; ) {
       const result = await runGit(buildArguments(address));
       if (result.exitCode === 0) this.#address = address;
       if (result.exitCode === 0 || address.kind !== 'http') return result;
-      if (credentials.password === '' && faultOfFetch('', result.stderr).code === 'GIT_AUTH') {
+      if (credentials.password === '' && toFetchFault('', result.stderr).code === 'GIT_AUTH') {
         // The name in `https://name@host` was not a token, but the repository may be public.
         credentials = {};
         continue;
       }
       if (!isRedirect(result.stderr) || ++redirects > MAX_REDIRECTS) return result;
       // Only git's trace shows the target. Asking git keeps the proxy and certificate settings the same as for the fetch.
-      const trace = await runGit(listRefsArguments(mirrorDir, address, ['HEAD']), {
+      const trace = await runGit(buildListRefsArguments(mirrorDir, address, ['HEAD']), {
         GIT_TRACE_CURL: '1',
         GIT_TRACE_CURL_NO_DATA: '1',
       });

@@ -6,16 +6,16 @@ import type { CommitFacts, SignedObject, Source, SourceSpec } from '../../ports/
 import { ProcessError, type Programs, run, spawnStream } from '../process/run.ts';
 import { CatFileReader } from './cat-file-reader.ts';
 import { ClientFetcher } from './client-fetch.ts';
-import { type Credentials, gitEnvironment, listRefsArguments, writeGlobalConfig } from './git-command.ts';
-import { faultOfFetch, faultOfProcess } from './git-fault.ts';
+import { buildGitEnvironment, buildListRefsArguments, type Credentials, writeGlobalConfig } from './git-command.ts';
+import { toFetchFault, toGitProcessFault } from './git-fault.ts';
 import { MAX_COMMIT_BYTES, MirrorHistory } from './history.ts';
 import { fetchInProcess, type InProcessFetchInput, listRefsInProcess } from './in-process-fetch.ts';
 import { InProcessReader } from './in-process-reader.ts';
-import { FETCHED_REF, Mirror, PINS, PREVIOUS_REF, TIP_REF } from './mirror.ts';
+import { FETCHED_REF, Mirror, PIN_REFS, PREVIOUS_REF, TIP_REF } from './mirror.ts';
 import { type ObjectReader, requireOid } from './object-reader.ts';
 import { findRepository, readRef, writeRef } from './ref-files.ts';
 import { Remote } from './remote.ts';
-import { SharedCall } from './shared-call.ts';
+import { CoalescedCall } from './shared-call.ts';
 import { parseAddress, type SourceAddress } from './source-address.ts';
 import {
   chooseRef,
@@ -86,7 +86,7 @@ class GitSource implements Source {
   readonly #limits: SourceLimits;
   readonly #programs: Programs;
   readonly #mirror: Mirror;
-  readonly #fetches = new SharedCall((signal) => this.#fetchOnce(signal));
+  readonly #fetches = new CoalescedCall((signal) => this.#fetchOnce(signal));
   readonly #listings = new Map<string, Listing>();
   readonly #closing = new AbortController();
   #ready: Promise<OpenedMirror> | null = null;
@@ -197,7 +197,7 @@ class GitSource implements Source {
   async pin(name: string, commit: string): Promise<void> {
     if (!PIN_NAME.test(name)) throw new Error(`invalid pin name ${JSON.stringify(name)}`);
     await this.commit(commit);
-    await writeRef(this.#mirror.dir, `${PINS}/${name}`, commit);
+    await writeRef(this.#mirror.dir, `${PIN_REFS}/${name}`, commit);
   }
 
   async close(): Promise<void> {
@@ -247,7 +247,7 @@ class GitSource implements Source {
         program: 'git',
         args: ['--version'],
         cwd: this.#mirror.dir,
-        env: gitEnvironment(this.#mirror.dir),
+        env: buildGitEnvironment(this.#mirror.dir),
         deadlineMs: 20_000,
       });
       const [, major = '0', minor = '0'] = /(\d+)\.(\d+)/.exec(stdout) ?? [];
@@ -255,7 +255,7 @@ class GitSource implements Source {
       return Number(major) * 1_000 + Number(minor) >= 2_029;
     } catch (error) {
       if (error instanceof ProcessError && (error.kind === 'missing' || error.kind === 'refused')) return false;
-      throw faultOfProcess(this.spec.name, error);
+      throw toGitProcessFault(this.spec.name, error);
     }
   }
 
@@ -304,16 +304,16 @@ class GitSource implements Source {
     const { hasClient } = await this.#open();
     if (!hasClient) return listRefsInProcess(await this.#prepareInProcess(signal));
     const { exitCode, stdout, stderr } = await this.#remote
-      .run((address) => listRefsArguments(this.#mirror.dir, address, patterns), {
+      .run((address) => buildListRefsArguments(this.#mirror.dir, address, patterns), {
         deadlineMs: this.#limits.fetchMs,
         maxOutputBytes: 1024 * 1024,
         signal,
-        onStart: (pid) => void this.#mirror.noteChild(pid).catch(() => {}),
+        onStart: (pid) => void this.#mirror.recordChild(pid).catch(() => {}),
       })
       .catch((error: unknown) => {
-        throw faultOfProcess(this.spec.name, error);
+        throw toGitProcessFault(this.spec.name, error);
       });
-    if (exitCode !== 0) throw faultOfFetch(this.spec.name, stderr);
+    if (exitCode !== 0) throw toFetchFault(this.spec.name, stderr);
     return parseRemoteRefs(stdout);
   }
 

@@ -5,7 +5,7 @@ interface SharedRun<Result> {
   waiting: number;
 }
 
-export class SharedCall<Result> {
+export class CoalescedCall<Result> {
   readonly #work: (signal: AbortSignal) => Promise<Result>;
   #running: SharedRun<Result> | null = null;
   #next: SharedRun<Result> | null = null;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Run } from '../process/run.ts';
 import { openCloneGit } from './clone-git.ts';
-import { gitEnvironment, mirrorArguments } from './git-command.ts';
+import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
 import { findRepository } from './ref-files.ts';
 
 const MAX_LISTING_BYTES = 64 * 1024 * 1024;
@@ -39,9 +39,9 @@ export async function snapshotWorktree(options: SnapshotOptions): Promise<string
   const runInMirror = async (args: readonly string[], records: readonly string[] = []): Promise<string> => {
     const { exitCode, stdout, stderr } = await run({
       program: 'git',
-      args: [...mirrorArguments(mirrorDir), `--work-tree=${folder}`, ...args],
+      args: [...buildMirrorArguments(mirrorDir), `--work-tree=${folder}`, ...args],
       cwd: folder,
-      env: gitEnvironment(mirrorDir),
+      env: buildGitEnvironment(mirrorDir),
       input: records.map((record) => `${record}\0`).join(''),
       deadlineMs,
       signal,
@@ -74,6 +74,6 @@ async function checkSize(folder: string, paths: readonly string[], maxBytes: num
 
 async function readRecords(folder: string, run: Run, args: readonly string[]): Promise<readonly string[]> {
   const git = openCloneGit({ folder, run, env: process.env });
-  const { stdout } = await git.bytes(args, undefined, MAX_LISTING_BYTES);
+  const { stdout } = await git.readBytes(args, undefined, MAX_LISTING_BYTES);
   return Buffer.from(stdout).toString('utf8').split('\0').slice(0, -1);
 }

@@ -5,7 +5,7 @@ import { Fault } from '../../core/fault.ts';
 const TIMEOUT_MS = 5_000;
 const NO_RECORD_CODES = new Set(['ENOTFOUND', 'ENODATA']);
 
-export async function lookup(name: string, kind: 'a' | 'aaaa' | 'srv'): Promise<readonly string[]> {
+export async function lookupDnsRecords(name: string, kind: 'a' | 'aaaa' | 'srv'): Promise<readonly string[]> {
   const resolver = new Resolver({ timeout: TIMEOUT_MS, tries: 2 });
   try {
     if (kind === 'a') return await resolver.resolve4(name);

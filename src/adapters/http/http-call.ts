@@ -1,12 +1,12 @@
 // Sends a hook's HTTP request, without cookies or retries, and truncates the response body.
 import { Fault } from '../../core/fault.ts';
 import type { HttpCall } from '../../core/hook/job.ts';
-import type { HttpAnswer } from '../../ports/hooks.ts';
+import type { HttpResponse } from '../../ports/hooks.ts';
 
 const MAX_BODY_BYTES = 64 * 1024;
 
 /** Returns the response for any status code. Throws HOOK_FAILED if there is no response. */
-export async function httpCall(call: HttpCall, signal: AbortSignal): Promise<HttpAnswer> {
+export async function sendHttpRequest(call: HttpCall, signal: AbortSignal): Promise<HttpResponse> {
   try {
     const response = await fetch(call.url, {
       method: call.method,

@@ -19,10 +19,10 @@ export interface Documents<T> {
   update(stack: string, change: (before: T | null) => T | null): void;
   delete(stack: string): void;
   /** Evicts a stack from the cache after the caller has deleted its row. */
-  drop(stack: string): void;
+  evict(stack: string): void;
 }
 
-export function documents<T>(
+export function openDocumentTable<T>(
   database: Database,
   table: DocumentTable,
   options: { readonly durability: Durability; readonly cached: boolean },
@@ -131,7 +131,7 @@ export function documents<T>(
       updateCache(stack, null);
     },
 
-    drop(stack) {
+    evict(stack) {
       updateCache(stack, null);
     },
   };

@@ -1,7 +1,7 @@
 // The Ledger port on SQLite. It has its own file, so restoring other state cannot roll back replay protection.
-import { isReachable, isTerminal, type LifeState, type RequestSnapshot } from '../../core/request/life.ts';
-import type { PolicyMemory } from '../../core/state/trust/policy-chain.ts';
-import type { Beginning, Claim, ClaimAnswer, Ledger, Receipt } from '../../ports/ledger.ts';
+import { isReachable, isTerminal, type RequestSnapshot, type RequestState } from '../../core/request/life.ts';
+import type { StoredPolicy } from '../../core/state/trust/policy-chain.ts';
+import type { Claim, ClaimResult, Ledger, LedgerOrigin, Receipt } from '../../ports/ledger.ts';
 import { type Migration, openDatabase, type Row } from './database.ts';
 
 export interface LedgerInput {
@@ -77,7 +77,7 @@ export const LEDGER_SCHEMA: readonly Migration[] = [
 ];
 
 /** A request can reach these states only after it was claimed. */
-const CLAIMED_STATES: ReadonlySet<LifeState> = new Set([
+const CLAIMED_STATES: ReadonlySet<RequestState> = new Set([
   'claimed',
   'executing',
   'succeeded',
@@ -138,7 +138,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
   /** Stores a state transition and completes the receipt on a terminal state. It must run inside a transaction. */
   const recordTransition = (snapshot: RequestSnapshot): void => {
     const before = selectRequest.get(fleet, snapshot.id)?.['state'];
-    if (before !== undefined && !isReachable(String(before) as LifeState, snapshot.state))
+    if (before !== undefined && !isReachable(String(before) as RequestState, snapshot.state))
       throw new Error(`the request ${snapshot.id} is ${before} and cannot become ${snapshot.state}`);
     upsertRequest.run(fleet, snapshot.id, snapshot.state, JSON.stringify(snapshot));
     const { id, state, detail, sinceMs } = snapshot;
@@ -147,7 +147,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
       completeReceipt.run(state, JSON.stringify({ ...receipt, outcome: state, detail, endedAtMs: sinceMs }), fleet, id);
   };
 
-  const readPolicy = (): PolicyMemory | null => {
+  const readPolicy = (): StoredPolicy | null => {
     const row = selectPolicy.get(fleet);
     if (row === undefined) return null;
     return {
@@ -158,7 +158,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
     };
   };
 
-  const readStart = (): Beginning | null => {
+  const readStart = (): LedgerOrigin | null => {
     const row = selectBeginning.get(fleet);
     if (row === undefined) return null;
     return { atMs: Number(row['at_ms']), tip: row['tip'] === null ? null : String(row['tip']) };
@@ -171,7 +171,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
         throw new Error(
           `the claim of ${claim.id} needs nonces, a matching claimed snapshot and a matching open receipt`,
         );
-      return database.write<ClaimAnswer>('disk', () => {
+      return database.write<ClaimResult>('disk', () => {
         if (selectClaim.get(fleet, claim.id)) return { kind: 'refused', reason: 'request-claimed' };
         if (selectSubject.get(fleet, claim.subject)) return { kind: 'refused', reason: 'request-replayed' };
         if (new Set(claim.nonces).size < claim.nonces.length) return { kind: 'refused', reason: 'nonce-replayed' };
@@ -184,7 +184,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
         return { kind: 'claimed' };
       });
     },
-    claimOf: (id) => parseBody<Claim>(selectClaim.get(fleet, id)),
+    findClaim: (id) => parseBody<Claim>(selectClaim.get(fleet, id)),
     claims: () => selectClaims.all(fleet).map((row) => parseBody<Claim>(row)!),
     spent(except) {
       const claims = selectClaims.all(fleet).map((row) => parseBody<Claim>(row)!);
@@ -212,12 +212,12 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
         return Number(selectSeen.get(fleet, statementId)!['at_ms']);
       });
     },
-    firstSeenOf(statementId) {
+    findFirstSeen(statementId) {
       const row = selectSeen.get(fleet, statementId);
       return row === undefined ? null : Number(row['at_ms']);
     },
 
-    keepStop(statementId, { oid, type, bytes }) {
+    putStop(statementId, { oid, type, bytes }) {
       database.write('disk', () => insertStop.run(fleet, statementId, oid, type, bytes));
     },
     stops: () =>
@@ -272,7 +272,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
       });
     },
 
-    forget(id) {
+    deleteSnapshot(id) {
       database.write('disk', () => void deleteRequest.run(fleet, id));
     },
 

@@ -6,7 +6,7 @@ import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
 import type { JournalEntry, Lease, Store } from '../../ports/store.ts';
 import { openDatabase, type Row } from './database.ts';
-import { documents } from './documents.ts';
+import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
 
 export interface StoreLimits {
@@ -15,10 +15,10 @@ export interface StoreLimits {
   /** How many recent runs of a stack keep their journal. Running and interrupted runs keep theirs regardless. */
   readonly journalsPerStack: number;
   /** How many journal entries are kept for runs that are not in the run history. */
-  readonly strayEntries: number;
+  readonly orphanedEntries: number;
 }
 
-const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200, journalsPerStack: 5, strayEntries: 10_000 };
+const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200, journalsPerStack: 5, orphanedEntries: 10_000 };
 
 /** Keys of the form `<prefix>/<stack>/…` are deleted with their stack. */
 const STACK_KEY_PREFIXES = ['hook-run', 'hook-once', 'hook-log', 'writable'];
@@ -45,12 +45,15 @@ export function openStore(input: StoreInput): Store {
   });
 
   // `resolved` and `written` are read only once after startup, so caching them would waste memory.
-  const applied = documents<Applied>(database, 'applied', { durability: 'disk', cached: true });
-  const attempts = documents<Attempt>(database, 'attempts', { durability: 'disk', cached: true });
-  const written = documents<Written>(database, 'written', { durability: 'disk', cached: false });
-  const resolved = documents<Desired>(database, 'resolved', { durability: 'soon', cached: false });
-  const holds = documents<readonly Hold[]>(database, 'holds', { durability: 'disk', cached: true });
-  const conditions = documents<readonly Condition[]>(database, 'conditions', { durability: 'soon', cached: true });
+  const applied = openDocumentTable<Applied>(database, 'applied', { durability: 'disk', cached: true });
+  const attempts = openDocumentTable<Attempt>(database, 'attempts', { durability: 'disk', cached: true });
+  const written = openDocumentTable<Written>(database, 'written', { durability: 'disk', cached: false });
+  const resolved = openDocumentTable<Desired>(database, 'resolved', { durability: 'soon', cached: false });
+  const holds = openDocumentTable<readonly Hold[]>(database, 'holds', { durability: 'disk', cached: true });
+  const conditions = openDocumentTable<readonly Condition[]>(database, 'conditions', {
+    durability: 'soon',
+    cached: true,
+  });
   const documentTables = [applied, attempts, written, resolved, holds, conditions];
   const deleteDocuments = DOCUMENT_TABLES.map((table) => database.prepare(`DELETE FROM ${table} WHERE stack = ?`));
 
@@ -114,7 +117,7 @@ export function openStore(input: StoreInput): Store {
     if (writesUntilTrim > 0) return;
     writesUntilTrim = WRITES_PER_TRIM;
     trimEvents.run(limits.events);
-    trimStrayJournal.run(limits.strayEntries);
+    trimStrayJournal.run(limits.orphanedEntries);
   };
 
   return {
@@ -189,12 +192,12 @@ export function openStore(input: StoreInput): Store {
               : selectRuns.all.all(limit);
       return rows.map((row) => JSON.parse(String(row['body'])) as RunRecord);
     },
-    forget(stack) {
+    deleteStack(stack) {
       database.write('disk', () => {
         for (const statement of deleteDocuments) statement.run(stack);
         for (const prefix of STACK_KEY_PREFIXES) deleteValuesFrom.run(`${prefix}/${stack}/`, `${prefix}/${stack}0`);
       });
-      for (const table of documentTables) table.drop(stack);
+      for (const table of documentTables) table.evict(stack);
     },
 
     journal(entry) {
@@ -204,7 +207,7 @@ export function openStore(input: StoreInput): Store {
         insertJournal.run(run, phase, target, step, event, outcome, atMs);
       });
     },
-    journalOf: (run) => selectJournal.all(run).map(toJournalEntry),
+    readJournal: (run) => selectJournal.all(run).map(toJournalEntry),
 
     acquire(name, owner, ttlMs, nowMs) {
       return database.write('disk', () => {

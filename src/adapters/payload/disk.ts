@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import type { Disk } from '../../ports/payloads.ts';
 
 /** Inspects the file system of `folder` or of its nearest existing parent. Returns null if it is not accessible. */
-export async function diskAt(folder: string): Promise<Disk | null> {
+export async function inspectDisk(folder: string): Promise<Disk | null> {
   for (let path = folder; ; path = dirname(path))
     try {
       const { dev } = await stat(path);

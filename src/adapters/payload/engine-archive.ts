@@ -3,26 +3,26 @@
 // not report the files that it skips.
 import { randomUUID } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
-import { type ApiClient, aborted } from '../compose/api-client.ts';
+import { type ApiClient, toAbortFault } from '../compose/api-client.ts';
 import { chownVolumeRoot, helperLabel, helperOwnerLabel } from '../compose/volume-owner.ts';
 import type { Programs } from '../process/run.ts';
-import { moving } from './stall.ts';
-import { removeAfter } from './sweep-helpers.ts';
+import { streamWithStallTimeout } from './stall.ts';
+import { awaitHelperRemoval } from './sweep-helpers.ts';
 import { writeTar } from './tar-command.ts';
-import { folderOf, nameOf, type Place, type Way } from './way.ts';
+import { describePayloadLocation, getPayloadHostPath, type PayloadLocation, type PayloadTransport } from './way.ts';
 
 const MOUNT_POINT = '/payload';
 const REMOVE_TIMEOUT_MS = 30_000;
 
 /** These sentences are stored in manifests, so they must not change. */
-export const ENGINE_LOSES_READING = [
+export const NOT_CAPTURED_BY_ENGINE_API = [
   'extended attributes other than file capabilities',
   'access control lists',
   'parts of seconds of modification times',
   'sockets, and whatever the engine could not read: it does not say',
 ] as const;
 
-export function openEngineArchive(options: {
+export function openEngineApiTransport(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
   readonly env: Readonly<Record<string, string>>;
@@ -31,7 +31,7 @@ export function openEngineArchive(options: {
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
-}): Way {
+}): PayloadTransport {
   const { programs, client, env, stallMs } = options;
 
   async function selectImage(signal: AbortSignal): Promise<string | null> {
@@ -44,7 +44,10 @@ export function openEngineArchive(options: {
     return images[0]?.Id ?? null;
   }
 
-  async function createContainer(location: Place, signal: AbortSignal): Promise<{ id: string; image: string }> {
+  async function createContainer(
+    location: PayloadLocation,
+    signal: AbortSignal,
+  ): Promise<{ id: string; image: string }> {
     if (location.kind !== 'volume') throw new Error('the engine-api transport supports only volumes');
     const image = await selectImage(signal);
     if (image === null)
@@ -81,12 +84,12 @@ export function openEngineArchive(options: {
   return {
     kind: 'engine-api',
     fidelity: 'portable',
-    async obstacle(location, { signal, excludes }) {
+    async findObstacle(location, { signal, excludes }) {
       if (location.kind !== 'volume') return 'the Docker archive API is used only for volumes';
       if (excludes) return 'the Docker archive API cannot exclude files';
       return (await selectImage(signal)) === null ? 'the Docker engine has no image for a helper container' : null;
     },
-    async *read(location, { signal, onNotCaptured, onStill: onStall }) {
+    async *read(location, { signal, onNotCaptured, onStall }) {
       const { id } = await createContainer(location, signal);
       let hasFailed = false;
       try {
@@ -97,25 +100,30 @@ export function openEngineArchive(options: {
           signal,
         });
         try {
-          yield* moving(response as AsyncIterable<Buffer>, stallMs, `reading ${nameOf(location)}`, onStall);
+          yield* streamWithStallTimeout(
+            response as AsyncIterable<Buffer>,
+            stallMs,
+            `reading ${describePayloadLocation(location)}`,
+            onStall,
+          );
           if (!response.complete) throw new Error('the response was truncated');
         } catch (cause) {
-          if (signal.aborted) throw aborted(signal);
+          if (signal.aborted) throw toAbortFault(signal);
           if (cause instanceof Fault) throw cause;
           throw new Fault(
             'PAYLOAD_FAILED',
-            `cannot read ${nameOf(location)}: the transfer from the Docker engine was interrupted`,
+            `cannot read ${describePayloadLocation(location)}: the transfer from the Docker engine was interrupted`,
             { cause },
           );
         } finally {
           response.destroy();
         }
-        for (const description of ENGINE_LOSES_READING) onNotCaptured(description);
+        for (const description of NOT_CAPTURED_BY_ENGINE_API) onNotCaptured(description);
       } catch (error) {
         hasFailed = true;
         throw error;
       } finally {
-        await removeAfter(remove(id), hasFailed);
+        await awaitHelperRemoval(remove(id), hasFailed);
       }
     },
     async write(location, tar, { signal, root }) {
@@ -125,12 +133,17 @@ export function openEngineArchive(options: {
         // Use the docker CLI, because ApiClient cannot stream a request body of unknown length.
         const args = ['cp', '--quiet', '-', `${id}:${MOUNT_POINT}`];
         const child = await programs.spawnStream({ program: 'docker', args, cwd: '/', env, signal });
-        await writeTar(child, tar, { signal, displayName: nameOf(location), folder: folderOf(location), stallMs });
+        await writeTar(child, tar, {
+          signal,
+          displayName: describePayloadLocation(location),
+          folder: getPayloadHostPath(location),
+          stallMs,
+        });
       } catch (error) {
         hasFailed = true;
         throw error;
       } finally {
-        await removeAfter(remove(id), hasFailed);
+        await awaitHelperRemoval(remove(id), hasFailed);
       }
       // The engine skips the tar entry for the root directory, so its owner is set separately.
       if (root !== null && location.kind === 'volume')

@@ -2,10 +2,10 @@
 import { lstat, realpath } from 'node:fs/promises';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { Place } from './way.ts';
+import type { PayloadLocation } from './way.ts';
 
 /** Resolves an existing folder, which must not be a symlink and must be inside `within`. */
-export async function locateFolder(path: string, within: string): Promise<Place> {
+export async function locateFolder(path: string, within: string): Promise<PayloadLocation> {
   const missingFault = (problem: string) =>
     new Fault('PAYLOAD_MISSING', `the folder ${path} ${problem}`, { data: { path } });
   const stats = await lstat(path).catch(() => null);

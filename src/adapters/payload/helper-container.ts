@@ -4,12 +4,18 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
 import type { ApiClient } from '../compose/api-client.ts';
-import { refusal } from '../compose/refusal.ts';
+import { classifyEngineError } from '../compose/refusal.ts';
 import { helperLabel, helperOwnerLabel } from '../compose/volume-owner.ts';
 import type { Programs } from '../process/run.ts';
-import { removeAfter } from './sweep-helpers.ts';
-import { createArguments, extractArguments, readTar, TAR_ENVIRONMENT, writeTar } from './tar-command.ts';
-import { folderOf, nameOf, type Place, type Way } from './way.ts';
+import { awaitHelperRemoval } from './sweep-helpers.ts';
+import {
+  buildTarCreateArguments,
+  buildTarExtractArguments,
+  readTar,
+  TAR_ENVIRONMENT,
+  writeTar,
+} from './tar-command.ts';
+import { describePayloadLocation, getPayloadHostPath, type PayloadLocation, type PayloadTransport } from './way.ts';
 
 const MOUNT_POINT = '/payload';
 const PROBE_TIMEOUT_MS = 60_000;
@@ -20,7 +26,7 @@ const POLL_MS = 50;
 const READ_CAPABILITIES = ['DAC_READ_SEARCH', 'SYS_ADMIN'];
 const WRITE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 'MKNOD', 'SETFCAP'];
 
-export function openHelperContainer(options: {
+export function openHelperContainerTransport(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
   /** The complete environment for the docker CLI. */
@@ -30,13 +36,13 @@ export function openHelperContainer(options: {
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
-}): Way {
+}): PayloadTransport {
   const { programs, client, env, image, stallMs } = options;
   const gnuTarByImage = new Map<string, boolean>();
 
   function buildRunArguments(
     name: string,
-    location: Place | null,
+    location: PayloadLocation | null,
     mode: 'read' | 'write',
     capabilities: readonly string[],
   ): string[] {
@@ -95,7 +101,7 @@ export function openHelperContainer(options: {
       const args = [...buildRunArguments(name, null, 'read', []), '--version'];
       const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: PROBE_TIMEOUT_MS };
       const { exitCode, stdout, stderr } = await programs.run(call);
-      if (exitCode === 125) throw refusal(stderr, 'ENGINE_REFUSED', { exitCode });
+      if (exitCode === 125) throw classifyEngineError(stderr, 'ENGINE_REFUSED', { exitCode });
       const isGnuTar = exitCode === 0 && stdout.includes('GNU tar');
       gnuTarByImage.set(id, isGnuTar);
       return isGnuTar;
@@ -103,14 +109,14 @@ export function openHelperContainer(options: {
       hasFailed = true;
       throw error;
     } finally {
-      await removeAfter(remove(name), hasFailed);
+      await awaitHelperRemoval(remove(name), hasFailed);
     }
   }
 
   return {
     kind: 'helper-container',
     fidelity: 'exact',
-    async obstacle(_location, { signal }) {
+    async findObstacle(_location, { signal }) {
       if (image === null) return 'no helper image is configured';
       const path = `/images/${encodeURIComponent(image)}/json`;
       const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
@@ -118,11 +124,11 @@ export function openHelperContainer(options: {
       const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
       return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
     },
-    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill: onStall }) {
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
       const name = newName();
       let hasFailed = false;
       try {
-        const create = createArguments(MOUNT_POINT, exclude);
+        const create = buildTarCreateArguments(MOUNT_POINT, exclude);
         const helper = await start(
           [...buildRunArguments(name, location, 'read', READ_CAPABILITIES), ...create],
           signal,
@@ -130,16 +136,16 @@ export function openHelperContainer(options: {
         yield* readTar(helper, {
           signal,
           allowChanging,
-          displayName: nameOf(location),
+          displayName: describePayloadLocation(location),
           stallMs,
           onNotCaptured,
-          onStill: onStall,
+          onStall,
         });
       } catch (error) {
         hasFailed = true;
         throw mapDockerError(error);
       } finally {
-        await removeAfter(remove(name), hasFailed);
+        await awaitHelperRemoval(remove(name), hasFailed);
       }
     },
     async write(location, tar, { signal, hasTrustedAttributes }) {
@@ -147,14 +153,19 @@ export function openHelperContainer(options: {
       let hasFailed = false;
       const capabilities = hasTrustedAttributes ? [...WRITE_CAPABILITIES, 'SYS_ADMIN'] : WRITE_CAPABILITIES;
       try {
-        const extract = extractArguments(MOUNT_POINT);
+        const extract = buildTarExtractArguments(MOUNT_POINT);
         const helper = await start([...buildRunArguments(name, location, 'write', capabilities), ...extract], signal);
-        await writeTar(helper, tar, { signal, displayName: nameOf(location), folder: folderOf(location), stallMs });
+        await writeTar(helper, tar, {
+          signal,
+          displayName: describePayloadLocation(location),
+          folder: getPayloadHostPath(location),
+          stallMs,
+        });
       } catch (error) {
         hasFailed = true;
         throw mapDockerError(error);
       } finally {
-        await removeAfter(remove(name), hasFailed);
+        await awaitHelperRemoval(remove(name), hasFailed);
       }
     },
   };
@@ -166,11 +177,11 @@ function mapDockerError(error: unknown): unknown {
   const { exitCode, complaints } = error.data;
   if (exitCode === 137) return new Fault('PAYLOAD_FAILED', 'the helper container was killed', { data: { exitCode } });
   if (exitCode !== 125 || !Array.isArray(complaints)) return error;
-  return refusal(complaints.join('\n'), 'ENGINE_REFUSED', { exitCode });
+  return classifyEngineError(complaints.join('\n'), 'ENGINE_REFUSED', { exitCode });
 }
 
 /** Formats the value of `--mount`, which the docker CLI parses as CSV. */
-function formatMount(location: Place, mode: 'read' | 'write'): string {
+function formatMount(location: PayloadLocation, mode: 'read' | 'write'): string {
   const quoteField = (text: string): string => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
   const fields =
     location.kind === 'volume'

@@ -5,15 +5,15 @@ import { Fault } from '../../core/fault.ts';
 import type { ApiClient } from '../compose/api-client.ts';
 import { cleanEnvironment, ProcessError, type Programs } from '../process/run.ts';
 import {
-  createArguments,
-  extractArguments,
-  isOfRoom,
-  noRoom,
+  buildTarCreateArguments,
+  buildTarExtractArguments,
+  isNoSpaceMessage,
+  payloadNoSpaceFault,
   readTar,
   TAR_ENVIRONMENT,
   writeTar,
 } from './tar-command.ts';
-import { folderOf, nameOf, type Way } from './way.ts';
+import { describePayloadLocation, getPayloadHostPath, type PayloadTransport } from './way.ts';
 
 const PROBE_TIMEOUT_MS = 30_000;
 const SYNC_TIMEOUT_MS = 15 * 60_000;
@@ -22,7 +22,7 @@ const SYNC_TIMEOUT_MS = 15 * 60_000;
  * Returns the engine's data root, or null if this process does not share its file system. A Unix socket is no proof of
  * that, because it can be mounted or forwarded.
  */
-export async function engineFolder(client: ApiClient, signal: AbortSignal): Promise<string | null> {
+export async function findEngineDataRoot(client: ApiClient, signal: AbortSignal): Promise<string | null> {
   if (!client.host.url.startsWith('unix:')) return null;
   const info = await client.json<{ ID?: string; DockerRootDir?: string }>({ method: 'GET', path: '/info', signal });
   if (!info.ID || !info.DockerRootDir) return null;
@@ -30,12 +30,12 @@ export async function engineFolder(client: ApiClient, signal: AbortSignal): Prom
   return id.trim() === info.ID ? info.DockerRootDir : null;
 }
 
-export function openHostPath(options: {
+export function openHostPathTransport(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
   readonly isRoot: boolean;
   readonly stallMs: number;
-}): Way {
+}): PayloadTransport {
   const { programs, client, stallMs } = options;
   const env = cleanEnvironment(TAR_ENVIRONMENT);
   const tarCommand = (args: readonly string[], signal: AbortSignal) => ({
@@ -62,31 +62,34 @@ export function openHostPath(options: {
   return {
     kind: 'host-path',
     fidelity: 'exact',
-    async obstacle(location, { signal }) {
+    async findObstacle(location, { signal }) {
       if (!options.isRoot) return 'Windlass is not running as root';
-      if (location.kind === 'volume' && !location.liesAtMountpoint)
+      if (location.kind === 'volume' && !location.isAtMountpoint)
         return 'the volume is mounted only while a container uses it';
-      if ((await engineFolder(client, signal)) === null) return "Windlass cannot access the Docker engine's data root";
-      const stats = await lstat(folderOf(location)).catch(() => null);
-      if (!stats?.isDirectory()) return `${folderOf(location)} is not an accessible directory`;
+      if ((await findEngineDataRoot(client, signal)) === null)
+        return "Windlass cannot access the Docker engine's data root";
+      const stats = await lstat(getPayloadHostPath(location)).catch(() => null);
+      if (!stats?.isDirectory()) return `${getPayloadHostPath(location)} is not an accessible directory`;
       return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
     },
-    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStill: onStall }) {
-      const child = await programs.spawnStream(tarCommand(createArguments(folderOf(location), exclude), signal));
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
+      const child = await programs.spawnStream(
+        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude), signal),
+      );
       yield* readTar(child, {
         signal,
         allowChanging,
-        displayName: nameOf(location),
+        displayName: describePayloadLocation(location),
         stallMs,
         onNotCaptured,
-        onStill: onStall,
+        onStall,
       });
     },
     async write(location, tar, { signal }) {
-      const folder = folderOf(location);
+      const folder = getPayloadHostPath(location);
       await access(folder);
-      const child = await programs.spawnStream(tarCommand(extractArguments(folder), signal));
-      await writeTar(child, tar, { signal, displayName: nameOf(location), folder, stallMs });
+      const child = await programs.spawnStream(tarCommand(buildTarExtractArguments(folder), signal));
+      await writeTar(child, tar, { signal, displayName: describePayloadLocation(location), folder, stallMs });
       // The caller may delete the original after switching to this copy, so the copy must be on disk first.
       const synced = await programs.run({
         program: 'sync',
@@ -98,8 +101,9 @@ export function openHostPath(options: {
       });
       if (synced.exitCode !== 0) {
         // A file system with delayed allocation may report a full disk only on sync.
-        if (isOfRoom(synced.stderr)) throw noRoom({ displayName: nameOf(location), folder }, synced.stderr.trim());
-        throw new Fault('PAYLOAD_FAILED', `cannot sync ${nameOf(location)} to disk: ${synced.stderr}`);
+        if (isNoSpaceMessage(synced.stderr))
+          throw payloadNoSpaceFault({ displayName: describePayloadLocation(location), folder }, synced.stderr.trim());
+        throw new Fault('PAYLOAD_FAILED', `cannot sync ${describePayloadLocation(location)} to disk: ${synced.stderr}`);
       }
     },
   };

@@ -15,20 +15,20 @@ import type {
   ReadPayloadOptions,
   WritePayloadOptions,
 } from '../../ports/payloads.ts';
-import { aborted, openApiClient } from '../compose/api-client.ts';
-import { clientEnvironment, type Environment, findHost } from '../compose/host.ts';
+import { openApiClient, toAbortFault } from '../compose/api-client.ts';
+import { buildDockerEnvironment, type Environment, resolveEngineHost } from '../compose/host.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
-import { diskAt } from './disk.ts';
-import { openEngineArchive } from './engine-archive.ts';
+import { inspectDisk } from './disk.ts';
+import { openEngineApiTransport } from './engine-archive.ts';
 import { locateFolder, resolveWithin } from './folder-location.ts';
-import { openHelperContainer } from './helper-container.ts';
-import { engineFolder, openHostPath } from './host-path.ts';
-import { STALL_MS, within } from './stall.ts';
-import { sweepHelpers } from './sweep-helpers.ts';
+import { openHelperContainerTransport } from './helper-container.ts';
+import { findEngineDataRoot, openHostPathTransport } from './host-path.ts';
+import { STALL_TIMEOUT_MS, withStallTimeout } from './stall.ts';
+import { removeOrphanedHelpers } from './sweep-helpers.ts';
 import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
 import { openVolumes } from './volumes.ts';
-import { nameOf, type Place, type Way } from './way.ts';
-import { compressed } from './zstd-stream.ts';
+import { describePayloadLocation, type PayloadLocation, type PayloadTransport } from './way.ts';
+import { compressZstd } from './zstd-stream.ts';
 
 export interface PayloadsOptions {
   /** The Docker engine's address, in the format of DOCKER_HOST. */
@@ -57,56 +57,69 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const environment = options.environment ?? process.env;
   const host =
     options.host === undefined
-      ? findHost(environment)
-      : { ...findHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
+      ? resolveEngineHost(environment)
+      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
   const limits = { deadlineMs: options.callMs ?? DEFAULT_CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 };
   const client = openApiClient(host, limits);
   const volumes = openVolumes(client);
   const { programs, helperImage, owner = '' } = options;
-  const env = clientEnvironment(environment, host);
-  const { stallMs = STALL_MS } = options;
-  const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], Way>> = {
-    'host-path': openHostPath({ programs, client, isRoot: options.isRoot ?? process.getuid?.() === 0, stallMs }),
-    'helper-container': openHelperContainer({ programs, client, env, image: helperImage, owner, stallMs }),
-    'engine-api': openEngineArchive({ programs, client, env, image: helperImage, owner, stallMs }),
+  const env = buildDockerEnvironment(environment, host);
+  const { stallMs = STALL_TIMEOUT_MS } = options;
+  const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
+    'host-path': openHostPathTransport({
+      programs,
+      client,
+      isRoot: options.isRoot ?? process.getuid?.() === 0,
+      stallMs,
+    }),
+    'helper-container': openHelperContainerTransport({ programs, client, env, image: helperImage, owner, stallMs }),
+    'engine-api': openEngineApiTransport({ programs, client, env, image: helperImage, owner, stallMs }),
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
 
   async function selectTransport(
-    location: Place,
+    location: PayloadLocation,
     excludes: boolean,
     signal: AbortSignal,
     onStall?: (message: string) => void,
-  ): Promise<Way> {
+  ): Promise<PayloadTransport> {
     const obstacles: string[] = [];
     for (const transport of transports) {
-      const checking = transport.obstacle(location, { signal, excludes });
-      const obstacle = await within(checking, stallMs, `checking access to ${nameOf(location)}`, onStall);
+      const checking = transport.findObstacle(location, { signal, excludes });
+      const obstacle = await withStallTimeout(
+        checking,
+        stallMs,
+        `checking access to ${describePayloadLocation(location)}`,
+        onStall,
+      );
       if (obstacle === null) return transport;
       obstacles.push(`${transport.kind}: ${obstacle}`);
     }
-    throw new Fault('PAYLOAD_NO_WAY', `cannot access ${nameOf(location)} (${obstacles.join('; ')})`, {
+    throw new Fault('PAYLOAD_NO_WAY', `cannot access ${describePayloadLocation(location)} (${obstacles.join('; ')})`, {
       data: { obstacles },
     });
   }
 
   const withFolderTimeout = <T>(checking: Promise<T>, path: string, onStall?: (message: string) => void): Promise<T> =>
-    within(checking, stallMs, `checking the folder ${path}`, onStall);
+    withStallTimeout(checking, stallMs, `checking the folder ${path}`, onStall);
 
-  async function locateVolume(name: string, signal: AbortSignal): Promise<{ location: Place; createdAt: string }> {
+  async function locateVolume(
+    name: string,
+    signal: AbortSignal,
+  ): Promise<{ location: PayloadLocation; createdAt: string }> {
     const volume = await volumes.find(name, signal);
     if (volume === null) {
       throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist`, { data: { volume: name } });
     }
     const { mountpoint, driver, driverOpts, createdAt } = volume;
     const liesAtMountpoint = driver === 'local' && driverOpts['device'] === undefined;
-    return { location: { kind: 'volume', name, mountpoint, liesAtMountpoint }, createdAt };
+    return { location: { kind: 'volume', name, mountpoint, isAtMountpoint: liesAtMountpoint }, createdAt };
   }
 
   async function* readSourceTar(
     source: PayloadSource,
-    { signal, exclude = [], allowChanging = false, onStill: onStall }: ReadPayloadOptions,
-    state: { transport: Way | null; readonly notCaptured: string[] },
+    { signal, exclude = [], allowChanging = false, onStall }: ReadPayloadOptions,
+    state: { transport: PayloadTransport | null; readonly notCaptured: string[] },
   ): AsyncGenerator<Buffer> {
     const isVolume = source.kind === 'volume';
     const { location, createdAt } = isVolume
@@ -118,10 +131,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     const transport = await selectTransport(location, exclude.length > 0, signal, onStall);
     state.transport = transport;
     const onNotCaptured = (message: string): void => void state.notCaptured.push(message);
-    yield* transport.read(location, { signal, exclude, allowChanging, onNotCaptured, onStill: onStall });
+    yield* transport.read(location, { signal, exclude, allowChanging, onNotCaptured, onStall });
     // Docker creates a missing volume when a container mounts it, so the data may have come from a new, empty volume.
     if (isVolume && (await volumes.find(source.name, signal))?.createdAt !== createdAt) {
-      throw new Fault('PAYLOAD_MISSING', `${nameOf(location)} was removed while it was being read`);
+      throw new Fault('PAYLOAD_MISSING', `${describePayloadLocation(location)} was removed while it was being read`);
     }
   }
 
@@ -133,12 +146,12 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     async function* stream(): AsyncGenerator<Uint8Array> {
       let isSettled = false;
       try {
-        if (signal.aborted) throw aborted(signal);
-        const state = { transport: null as Way | null, notCaptured: [] as string[] };
+        if (signal.aborted) throw toAbortFault(signal);
+        const state = { transport: null as PayloadTransport | null, notCaptured: [] as string[] };
         const meter = new TarMeter({ onEntry: (entry) => assertRestorable(entry, source) });
         const tar = meter.through(readSourceTar(source, readOptions, state));
-        yield* readOptions.plain ? tar : compressed(tar);
-        if (signal.aborted) throw aborted(signal);
+        yield* readOptions.plain ? tar : compressZstd(tar);
+        if (signal.aborted) throw toAbortFault(signal);
         const { summary, ...plain } = meter.end();
         isSettled = true;
         resolve({
@@ -205,7 +218,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     }
   }
 
-  async function summarizeTarget(transport: Way, location: Place, signal: AbortSignal) {
+  async function summarizeTarget(transport: PayloadTransport, location: PayloadLocation, signal: AbortSignal) {
     const meter = new TarMeter({ fingerprint: true });
     const options = { signal, exclude: [], allowChanging: false, onNotCaptured: () => {} };
     for await (const _ of meter.through(transport.read(location, options)));
@@ -220,7 +233,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     const { signal, expected } = writeOptions;
     let undo: (() => Promise<void>) | null = null;
     try {
-      if (signal.aborted) throw aborted(signal);
+      if (signal.aborted) throw toAbortFault(signal);
       const summary = await checkBlob(open, target, writeOptions);
       undo = await createTarget(target, signal);
       const location =
@@ -233,7 +246,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
         undo = null;
         throw new Fault(
           'PAYLOAD_EXISTS',
-          `cannot restore into ${nameOf(location)}: it is not empty, and was left unchanged`,
+          `cannot restore into ${describePayloadLocation(location)}: it is not empty, and was left unchanged`,
         );
       }
       const hasTrustedAttributes = summary.holds.trustedAttributes;
@@ -245,7 +258,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       if (!isSameTar && fingerprint(restored.summary) !== fingerprint(summary)) {
         throw new Fault(
           'PAYLOAD_UNVERIFIED',
-          `verification failed: the data restored to ${nameOf(location)} differs from the archive`,
+          `verification failed: the data restored to ${describePayloadLocation(location)} differs from the archive`,
           {
             data: {
               entries: summary.entries.count,
@@ -255,7 +268,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           },
         );
       }
-      if (signal.aborted) throw aborted(signal);
+      if (signal.aborted) throw toAbortFault(signal);
       undo = null;
       const notRestored = transport.fidelity === 'exact' ? [] : listEngineApiLosses(summary);
       return { way: transport.kind, verifiedBy: isSameTar ? 'bytes' : 'content', notRestored };
@@ -298,12 +311,12 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     removeVolume: (name, signal) => volumes.remove(name, signal),
     inspectVolume: (name, signal) => volumes.find(name, signal),
     volumeSizeBytes: (name, signal) => volumes.sizeBytes(name, signal),
-    async diskOf(location, signal) {
-      if (location !== 'volumes') return await diskAt(location.folder);
-      const folder = await engineFolder(client, signal);
-      return folder === null ? null : await diskAt(join(folder, 'volumes'));
+    async findDisk(location, signal) {
+      if (location !== 'volumes') return await inspectDisk(location.folder);
+      const folder = await findEngineDataRoot(client, signal);
+      return folder === null ? null : await inspectDisk(join(folder, 'volumes'));
     },
-    sweepHelpers: (hasEnded, signal) => sweepHelpers(client, hasEnded, signal),
+    removeStaleHelpers: (hasEnded, signal) => removeOrphanedHelpers(client, hasEnded, signal),
     close: () => client.close(),
   };
 }
@@ -320,7 +333,7 @@ const normalizeRoot = (root: PayloadRecord['root']) =>
 
 async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   for await (const chunk of source) {
-    if (signal.aborted) throw aborted(signal);
+    if (signal.aborted) throw toAbortFault(signal);
     yield chunk;
   }
 }
@@ -330,7 +343,7 @@ async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSig
  * error that it caused.
  */
 function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
-  if (signal.aborted) return aborted(signal);
+  if (signal.aborted) return toAbortFault(signal);
   const isSystemError = error instanceof ProcessError || (error instanceof Error && 'code' in error);
   if (error instanceof Fault || !isSystemError) return error;
   const { code } = error as NodeJS.ErrnoException;

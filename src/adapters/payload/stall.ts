@@ -3,7 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 
 /** This is long enough for tar to sort a directory with millions of entries, or to set attributes after extraction. */
-export const STALL_MS = 15 * 60_000;
+export const STALL_TIMEOUT_MS = 15 * 60_000;
 /** A process that is blocked on such a file system cannot be killed, so the wait for its exit is limited. */
 const EXIT_TIMEOUT_MS = 10_000;
 
@@ -14,7 +14,7 @@ const WARN_AFTER_MS = 60_000;
  * Throws PAYLOAD_STALLED if `work` takes longer than `stallMs`, after warning once through `onStall`. `activity` starts
  * both messages, for example "reading the volume db".
  */
-export async function within<T>(
+export async function withStallTimeout<T>(
   work: Promise<T>,
   stallMs: number,
   activity: string,
@@ -42,7 +42,7 @@ export async function within<T>(
 }
 
 /** Applies the stall timeout to each item of `source`. The caller must still stop the process or request behind it. */
-export async function* moving<T>(
+export async function* streamWithStallTimeout<T>(
   source: AsyncIterable<T>,
   stallMs: number,
   activity: string,
@@ -53,7 +53,7 @@ export async function* moving<T>(
   try {
     for (;;) {
       isWaiting = true;
-      const step = await within(iterator.next(), stallMs, activity, onStall);
+      const step = await withStallTimeout(iterator.next(), stallMs, activity, onStall);
       isWaiting = false;
       if (step.done) return;
       yield step.value;
@@ -67,7 +67,7 @@ export async function* moving<T>(
 }
 
 /** Waits for a killed process to exit, for at most `EXIT_TIMEOUT_MS`. */
-export async function leave(exited: Promise<unknown>): Promise<void> {
+export async function waitForKilledProcess(exited: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<void>((resolve) => {
     timer = setTimeout(resolve, EXIT_TIMEOUT_MS);

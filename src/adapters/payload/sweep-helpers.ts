@@ -25,7 +25,7 @@ async function removeHelper(client: ApiClient, { Id: id }: HelperContainer, sign
  * Awaits a helper's removal. If the transfer failed, a removal error is ignored so that it does not hide the cause; the
  * helper is garbage-collected later.
  */
-export async function removeAfter(removing: Promise<void>, hasFailed: boolean): Promise<void> {
+export async function awaitHelperRemoval(removing: Promise<void>, hasFailed: boolean): Promise<void> {
   try {
     await removing;
   } catch (error) {
@@ -34,7 +34,7 @@ export async function removeAfter(removing: Promise<void>, hasFailed: boolean): 
 }
 
 /** Removes the helpers whose owner is known to have exited, and returns their names. */
-export async function sweepHelpers(
+export async function removeOrphanedHelpers(
   client: ApiClient,
   hasEnded: (owner: string) => boolean,
   signal: AbortSignal,

@@ -2,13 +2,13 @@
 // file or an unknown warning fails the backup.
 import { finished } from 'node:stream/promises';
 import { Fault, type FaultData } from '../../core/fault.ts';
-import { aborted } from '../compose/api-client.ts';
+import { toAbortFault } from '../compose/api-client.ts';
 import type { StreamedChild } from '../process/run.ts';
-import { leave, moving, within } from './stall.ts';
+import { streamWithStallTimeout, waitForKilledProcess, withStallTimeout } from './stall.ts';
 
 export const TAR_ENVIRONMENT = { LC_ALL: 'C' } as const;
 
-export function createArguments(directory: string, exclude: readonly string[]): readonly string[] {
+export function buildTarCreateArguments(directory: string, exclude: readonly string[]): readonly string[] {
   return [
     '--create',
     '--file=-',
@@ -31,7 +31,7 @@ export function createArguments(directory: string, exclude: readonly string[]): 
   ];
 }
 
-export function extractArguments(directory: string): readonly string[] {
+export function buildTarExtractArguments(directory: string): readonly string[] {
   return [
     '--extract',
     '--file=-',
@@ -55,7 +55,7 @@ export interface ReadTarOptions {
   readonly stallMs: number;
   readonly onNotCaptured: (message: string) => void;
   /** Receives a warning when the transfer stalls, before it times out. */
-  readonly onStill?: ((message: string) => void) | undefined;
+  readonly onStall?: ((message: string) => void) | undefined;
 }
 
 /**
@@ -67,13 +67,13 @@ export async function* readTar(child: StreamedChild, options: ReadTarOptions): A
   try {
     child.stdin.end();
     const activity = `reading ${options.displayName}`;
-    yield* moving(child.stdout as AsyncIterable<Buffer>, options.stallMs, activity, options.onStill);
-    const { exitCode } = await within(child.exited, options.stallMs, activity, options.onStill);
+    yield* streamWithStallTimeout(child.stdout as AsyncIterable<Buffer>, options.stallMs, activity, options.onStall);
+    const { exitCode } = await withStallTimeout(child.exited, options.stallMs, activity, options.onStall);
     hasExited = true;
-    if (options.signal.aborted) throw aborted(options.signal);
+    if (options.signal.aborted) throw toAbortFault(options.signal);
     checkReadResult(exitCode, child.stderr(), options);
   } finally {
-    if (!hasExited) await leave(child.kill());
+    if (!hasExited) await waitForKilledProcess(child.kill());
   }
 }
 
@@ -98,23 +98,23 @@ export async function writeTar(
   try {
     for await (const chunk of bytes) {
       if (child.stdin.destroyed) break;
-      if (!child.stdin.write(chunk)) await within(waitForDrain(child), options.stallMs, activity);
+      if (!child.stdin.write(chunk)) await withStallTimeout(waitForDrain(child), options.stallMs, activity);
     }
     child.stdin.end();
-    await within(
+    await withStallTimeout(
       // Ignore a broken pipe: the exit code and stderr give the real cause.
       finished(child.stdin).catch(() => {}),
       options.stallMs,
       activity,
     );
-    const { exitCode } = await within(child.exited, options.stallMs, activity);
+    const { exitCode } = await withStallTimeout(child.exited, options.stallMs, activity);
     hasExited = true;
-    if (options.signal.aborted) throw aborted(options.signal);
+    if (options.signal.aborted) throw toAbortFault(options.signal);
     const errorLines = splitLines(child.stderr());
     if (exitCode !== 0 || errorLines.length > 0) {
-      const noSpaceLines = errorLines.filter((line) => isOfRoom(line));
+      const noSpaceLines = errorLines.filter((line) => isNoSpaceMessage(line));
       if (noSpaceLines.length > 0)
-        throw noRoom(options, summarizeErrors(noSpaceLines, exitCode), {
+        throw payloadNoSpaceFault(options, summarizeErrors(noSpaceLines, exitCode), {
           exitCode,
           complaints: noSpaceLines.slice(0, 20),
         });
@@ -127,7 +127,7 @@ export async function writeTar(
       );
     }
   } finally {
-    if (!hasExited) await leave(child.kill());
+    if (!hasExited) await waitForKilledProcess(child.kill());
   }
 }
 
@@ -149,9 +149,10 @@ function waitForDrain({ stdin, exited }: StreamedChild): Promise<unknown> {
  * a quota or a file size limit.
  */
 const NO_SPACE_PATTERNS = [/: (?:no space left on device|disk quota exceeded)\.?$/i, /: Wrote only \d+ of \d+ bytes$/];
-export const isOfRoom = (line: string): boolean => NO_SPACE_PATTERNS.some((pattern) => pattern.test(line.trimEnd()));
+export const isNoSpaceMessage = (line: string): boolean =>
+  NO_SPACE_PATTERNS.some((pattern) => pattern.test(line.trimEnd()));
 
-export const noRoom = (
+export const payloadNoSpaceFault = (
   { displayName, folder }: Pick<WriteTarOptions, 'displayName' | 'folder'>,
   detail: string,
   data: FaultData = {},

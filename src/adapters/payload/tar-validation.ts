@@ -1,24 +1,24 @@
 // Measures the tar stream of a payload, and rejects unsafe entries and excess data.
 import { createHash } from 'node:crypto';
-import { ENTRY_LIMITS, EntryCheck, leavesTree } from '../../core/archive/entry-check.ts';
+import { ENTRY_LIMITS, EntryValidator, isEscapingSymlink } from '../../core/archive/entry-check.ts';
 import { type TarEntry, TarListing, type TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PayloadSource, PayloadTarget, WritePayloadOptions } from '../../ports/payloads.ts';
-import { decompressed, tooLarge } from './zstd-stream.ts';
+import { decompressZstd, payloadTooLargeFault } from './zstd-stream.ts';
 
 /** Returns the uncompressed tar, limited to the size that the manifest records. */
 export function decodeBlob(
   blob: AsyncIterable<Uint8Array>,
   { format = 'tar+zstd', plainBytes }: WritePayloadOptions['expected'],
 ): AsyncIterable<Buffer> {
-  return format === 'tar' ? limitSize(blob, plainBytes) : decompressed(blob, plainBytes);
+  return format === 'tar' ? limitSize(blob, plainBytes) : decompressZstd(blob, plainBytes);
 }
 
 async function* limitSize(plain: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
   let sizeBytes = 0;
   for await (const chunk of plain) {
     sizeBytes += chunk.length;
-    if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
+    if (sizeBytes > maxBytes) throw payloadTooLargeFault(maxBytes);
     yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
   }
 }
@@ -50,7 +50,7 @@ export class TarMeter {
 
 /** Symlinks in a project folder must stay inside it, because Compose follows them on the host. */
 export function createEntryValidator(target: PayloadTarget): (entry: TarEntry) => void {
-  const check = new EntryCheck({ ...ENTRY_LIMITS, symlinks: target.kind === 'volume' ? 'leaf' : 'inside' });
+  const check = new EntryValidator({ ...ENTRY_LIMITS, symlinks: target.kind === 'volume' ? 'leaf' : 'inside' });
   return (entry) => {
     const violation = check.add(entry);
     if (violation === null) return;
@@ -76,7 +76,7 @@ export function assertRestorable(entry: TarEntry, source: PayloadSource): void {
     );
   };
   if (type === 'character-device' || type === 'block-device') reject('a device node');
-  if (kind === 'folder' && leavesTree(entry))
+  if (kind === 'folder' && isEscapingSymlink(entry))
     reject(
       'a symlink that points outside the folder',
       'keep the data in a volume, point the link inside the folder, or ',

@@ -6,7 +6,7 @@ import { Fault } from '../../core/fault.ts';
 const BLOCK_BYTES = 256 * 1024;
 
 /** Errors from `plain` are passed on unchanged. */
-export async function* compressed(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+export async function* compressZstd(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   const zstd = createZstdCompress({
     chunkSize: BLOCK_BYTES,
     params: { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1 },
@@ -24,7 +24,7 @@ export async function* compressed(plain: AsyncIterable<Uint8Array>): AsyncGenera
 }
 
 /** Throws PAYLOAD_CORRUPT if the input is invalid or truncated, or expands to more than `maxBytes`. */
-export async function* decompressed(blob: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
+export async function* decompressZstd(blob: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
   const zstd = createZstdDecompress({
     chunkSize: BLOCK_BYTES,
     // Windlass writes frames with a 2^21 window. The limit stops a crafted frame from exhausting memory.
@@ -34,7 +34,7 @@ export async function* decompressed(blob: AsyncIterable<Uint8Array>, maxBytes: n
   try {
     for await (const chunk of pipeThrough(blob, zstd)) {
       sizeBytes += chunk.length;
-      if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
+      if (sizeBytes > maxBytes) throw payloadTooLargeFault(maxBytes);
       yield chunk;
     }
   } catch (cause) {
@@ -47,7 +47,7 @@ export async function* decompressed(blob: AsyncIterable<Uint8Array>, maxBytes: n
   }
 }
 
-export const tooLarge = (maxBytes: number): Fault =>
+export const payloadTooLargeFault = (maxBytes: number): Fault =>
   new Fault('PAYLOAD_CORRUPT', `the payload is larger than the ${maxBytes} bytes that the manifest records`, {
     data: { rule: 'SIZE' },
   });

@@ -47,7 +47,7 @@ export class LineSplitter {
 }
 
 /** Keeps the first and last lines of an output of any length. */
-export class EndsKeeper {
+export class HeadTailBuffer {
   readonly #maxHalf: number;
   readonly #head: string[] = [];
   #headLength = 0;

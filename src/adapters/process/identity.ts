@@ -8,7 +8,7 @@ export interface ProcessIdentity {
 }
 
 /** Returns null if the process does not exist. */
-export function identityOf(pid: number): ProcessIdentity | null {
+export function getProcessIdentity(pid: number): ProcessIdentity | null {
   const born = readStartTime(pid);
   if (born !== null) return { pid, born };
   try {
@@ -19,10 +19,10 @@ export function identityOf(pid: number): ProcessIdentity | null {
   }
 }
 
-export const ownIdentity: ProcessIdentity = identityOf(process.pid) ?? { pid: process.pid, born: '' };
+export const ownIdentity: ProcessIdentity = getProcessIdentity(process.pid) ?? { pid: process.pid, born: '' };
 
 export function isAlive(identity: ProcessIdentity): boolean {
-  return identityOf(identity.pid)?.born === identity.born;
+  return getProcessIdentity(identity.pid)?.born === identity.born;
 }
 
 /** Validates an identity from untrusted JSON. Returns null if it is malformed. */

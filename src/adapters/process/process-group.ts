@@ -30,7 +30,7 @@ export function signalGroup(pid: number, signal: NodeJS.Signals | 0): boolean {
 const POLL_MS = 20;
 
 /** Sends SIGTERM, then SIGKILL after `graceMs`. Resolves when the group is empty or was killed. */
-export async function endGroup(pid: number, graceMs: number): Promise<void> {
+export async function terminateGroup(pid: number, graceMs: number): Promise<void> {
   if (!signalGroup(pid, 'SIGTERM')) return;
   // A stopped process does not handle SIGTERM until it is continued.
   signalGroup(pid, 'SIGCONT');

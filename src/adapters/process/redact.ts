@@ -1,5 +1,5 @@
 // Redacts known secret values from output. It does not detect secrets by pattern.
-import { spelledByGo } from '../../core/render/token.ts';
+import { escapeGoJson } from '../../core/render/token.ts';
 
 export const REDACTED = '[redacted]';
 
@@ -125,7 +125,7 @@ function hashAt(text: string, offset: number): number {
 function listEncodedForms(value: string): ReadonlySet<string> {
   const doubled = value.replaceAll('$', '$$$$');
   const forms = new Set([value, value.trim(), JSON.stringify(value).slice(1, -1), doubled]);
-  for (const variant of [value, doubled]) forms.add(spelledByGo(variant));
+  for (const variant of [value, doubled]) forms.add(escapeGoJson(variant));
   for (const encoded of listUrlForms(value)) forms.add(encoded);
   const bytes = Buffer.from(value, 'utf8');
   for (const encoded of listBase64Forms(bytes)) forms.add(encoded);

@@ -2,9 +2,9 @@
 import { statSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { execa } from 'execa';
-import { EndsKeeper, LineSplitter } from './bounded-text.ts';
+import { HeadTailBuffer, LineSplitter } from './bounded-text.ts';
 import { ProcessError, type ProcessErrorKind } from './process-error.ts';
-import { adoptGroup, endGroup, releaseGroup, signalGroup } from './process-group.ts';
+import { adoptGroup, releaseGroup, signalGroup, terminateGroup } from './process-group.ts';
 import { redactor } from './redact.ts';
 
 export { cleanEnvironment } from './environment.ts';
@@ -68,7 +68,7 @@ type AnyRunInput = RunInput & { readonly encoding?: 'buffer' };
 /** Runs a program and returns its result for any exit code. Throws ProcessError, or an error from `onLine`. */
 export const run: Run = async (input: AnyRunInput): Promise<never> => {
   const startedAt = performance.now();
-  const stderr = new EndsKeeper(MAX_STDERR_LENGTH);
+  const stderr = new HeadTailBuffer(MAX_STDERR_LENGTH);
   const fail = createErrorFactory(input, startedAt, () => stderr.text());
   if (input.signal?.aborted) throw fail('cancelled', input.signal.reason);
 
@@ -78,7 +78,7 @@ export const run: Run = async (input: AnyRunInput): Promise<never> => {
   const terminate = (kind: ProcessErrorKind): void => {
     if (killReason !== undefined || child.pid === undefined) return;
     killReason = kind;
-    termination = endGroup(child.pid, input.graceMs ?? DEFAULT_GRACE_MS);
+    termination = terminateGroup(child.pid, input.graceMs ?? DEFAULT_GRACE_MS);
   };
   const onAbort = (): void => terminate('cancelled');
   // Pass a listener's error to the caller. Thrown inside the stream's event handler, it would crash the process.
@@ -144,7 +144,7 @@ export interface StreamedChild {
 /** Starts a long-running program with open streams. Throws ProcessError if it cannot be started. */
 export async function spawnStream(input: ProgramInput): Promise<StreamedChild> {
   const startedAt = performance.now();
-  const stderr = new EndsKeeper(MAX_STDERR_LENGTH);
+  const stderr = new HeadTailBuffer(MAX_STDERR_LENGTH);
   const fail = createErrorFactory(input, startedAt, () => stderr.text());
   if (input.signal?.aborted) throw fail('cancelled', input.signal.reason);
   const child = startProcess(input, 'pipe');
@@ -161,7 +161,7 @@ export async function spawnStream(input: ProgramInput): Promise<StreamedChild> {
   // Without the pause, execa discards output that is not read immediately.
   child.stdout.pause();
   const kill = async (): Promise<void> => {
-    await endGroup(pid, input.graceMs ?? DEFAULT_GRACE_MS);
+    await terminateGroup(pid, input.graceMs ?? DEFAULT_GRACE_MS);
     await exited;
   };
   const onAbort = (): void => void kill();
@@ -275,7 +275,7 @@ function collectStdout(
   const keepAll = input.keepStdout !== 'ends';
   const maxBytes = input.maxOutputBytes ?? DEFAULT_MAX_OUTPUT_BYTES;
   const chunks: Uint8Array[] = [];
-  const headAndTail = new EndsKeeper(maxBytes);
+  const headAndTail = new HeadTailBuffer(maxBytes);
   let sizeBytes = 0;
   const lines =
     keepAll && input.onLine === undefined

@@ -3,12 +3,12 @@ import type { Readable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import { ProcessError } from '../process/run.ts';
 
-export const NO_REPOSITORY = 10;
-export const LOCKED = 11;
-export const WRONG_PASSWORD = 12;
-export const NO_SPACE = /no space left on device|disk quota exceeded/i;
+export const EXIT_NO_REPOSITORY = 10;
+export const EXIT_LOCKED = 11;
+export const EXIT_WRONG_PASSWORD = 12;
+export const NO_SPACE_PATTERN = /no space left on device|disk quota exceeded/i;
 /** Matches restic's messages for corrupted or lost data, but not those for an unreachable backend. */
-export const DAMAGED =
+export const DAMAGED_PATTERN =
   /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data/i;
 
 export const getField = (value: unknown, name: string): unknown =>

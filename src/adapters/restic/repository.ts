@@ -5,15 +5,15 @@ import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { BlobRef } from '../../core/archive/manifest.ts';
-import type { InRepository } from '../../core/archive/payload.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
-import type { BlobRepository, BlobWriter, PutBlob } from '../../ports/blob-repository.ts';
+import type { BlobRepository, BlobWriter, RepositoryPutResult } from '../../ports/blob-repository.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { type HeldLock, tryLock } from '../archive/store-lock.ts';
 import { checkPrivateFile, readEnvironment } from './credential-files.ts';
 import { resticCancelledFault } from './output.ts';
 import { type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
-import { Traces } from './traces.ts';
+import { CleanupRecords } from './traces.ts';
 
 export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environment'> {
   /** A file of NAME=value lines for restic's storage backend. */
@@ -41,7 +41,7 @@ const MAX_PASSWORD_BYTES = 4 * 1024;
 export class ResticRepository implements BlobRepository {
   readonly #options: ResticRepositoryOptions;
   readonly #restic: Restic;
-  readonly #records: Traces;
+  readonly #records: CleanupRecords;
   /** Maps the snapshots that this process stored, and that no manifest references yet, to their run IDs. */
   readonly #pendingSnapshots = new Map<string, string>();
 
@@ -52,7 +52,7 @@ export class ResticRepository implements BlobRepository {
       ...options,
       ...(environmentFile === undefined ? {} : { environment: () => readEnvironment(environmentFile, redactor) }),
     });
-    this.#records = new Traces(options.directory);
+    this.#records = new CleanupRecords(options.directory);
   }
 
   async open(signal: AbortSignal): Promise<BlobWriter> {
@@ -70,25 +70,25 @@ export class ResticRepository implements BlobRepository {
     };
   }
 
-  async look(signal: AbortSignal): Promise<string | null> {
+  async readId(signal: AbortSignal): Promise<string | null> {
     await this.#checkPrerequisites(signal);
-    const id = await this.#restic.repositoryId(signal);
+    const id = await this.#restic.readRepositoryId(signal);
     await this.#assertSameRepository(id);
     return id;
   }
 
-  async holds(location: InRepository, signal?: AbortSignal): Promise<boolean> {
+  async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {
     if (this.#pendingSnapshots.has(location.snapshot)) return true;
     await this.#checkPrerequisites(signal);
-    return (await this.#restic.snapshot(location.snapshot, signal))?.tree === location.tree;
+    return (await this.#restic.findSnapshot(location.snapshot, signal))?.tree === location.tree;
   }
 
-  async *read(location: InRepository, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const data = { snapshot: location.snapshot, digest: blob.digest };
     await this.#checkPrerequisites(signal);
-    const snapshot = await this.#restic.snapshot(location.snapshot, signal);
+    const snapshot = await this.#restic.findSnapshot(location.snapshot, signal);
     if (snapshot === null) {
-      const currentId = await this.#restic.repositoryId(signal);
+      const currentId = await this.#restic.readRepositoryId(signal);
       const message =
         currentId === location.repository
           ? `the restic repository no longer contains snapshot ${location.snapshot}`
@@ -111,36 +111,36 @@ export class ResticRepository implements BlobRepository {
       throw damagedFault('does not match the digest that the manifest records');
   }
 
-  async named(locations: readonly InRepository[]): Promise<void> {
+  async markReferenced(locations: readonly ResticLocation[]): Promise<void> {
     for (const { snapshot } of locations) {
       const runId = this.#pendingSnapshots.get(snapshot);
       if (runId === undefined) continue;
-      await this.#records.end(runId);
+      await this.#records.finishRun(runId);
       this.#pendingSnapshots.delete(snapshot);
     }
   }
 
-  async unneeded(locations: readonly InRepository[]): Promise<void> {
-    for (const { snapshot } of locations) await this.#records.putUnneeded(snapshot);
+  async markUnreferenced(locations: readonly ResticLocation[]): Promise<void> {
+    for (const { snapshot } of locations) await this.#records.markUnneeded(snapshot);
   }
 
   async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
-    if ((await this.#records.begun()).length + (await this.#records.unneeded()).length === 0) return 0;
+    if ((await this.#records.listUnfinishedRuns()).length + (await this.#records.listUnneeded()).length === 0) return 0;
     const { lock } = await this.#lockRepository(new AbortController().signal, 'exclusive');
     try {
       // These runs were abandoned: an active writer holds the lock until its manifest is stored.
-      const abandonedRuns = await this.#records.begun();
-      const unneeded = new Set(await this.#records.unneeded());
+      const abandonedRuns = await this.#records.listUnfinishedRuns();
+      const unneeded = new Set(await this.#records.listUnneeded());
       const needed = await listReferenced();
       const abandonedTags = new Set(abandonedRuns.map(formatRunTag));
       const isObsolete = ({ id, tags }: { id: string; tags: readonly string[] }): boolean =>
         !needed.has(id) && (unneeded.has(id) || tags.some((tag) => abandonedTags.has(tag)));
-      const obsolete = (await this.#restic.snapshots(undefined)).filter(isObsolete).map(({ id }) => id);
-      const runId = await this.#records.begin();
-      const onStart = (host: string, pid: number): void => this.#records.note(runId, host, pid);
+      const obsolete = (await this.#restic.listSnapshots(undefined)).filter(isObsolete).map(({ id }) => id);
+      const runId = await this.#records.startRun();
+      const onStart = (host: string, pid: number): void => this.#records.recordProcess(runId, host, pid);
       await this.#restic.forget(obsolete, onStart);
       await this.#restic.prune(onStart);
-      const remaining = new Set((await this.#restic.snapshots(undefined)).map(({ id }) => id));
+      const remaining = new Set((await this.#restic.listSnapshots(undefined)).map(({ id }) => id));
       const notRemoved = obsolete.filter((id) => remaining.has(id));
       if (notRemoved.length > 0)
         throw new Fault(
@@ -150,8 +150,8 @@ export class ResticRepository implements BlobRepository {
             data: { snapshots: notRemoved.slice(0, 20) },
           },
         );
-      for (const finishedRun of [...abandonedRuns, runId]) await this.#records.end(finishedRun);
-      for (const snapshot of unneeded) await this.#records.dropUnneeded(snapshot);
+      for (const finishedRun of [...abandonedRuns, runId]) await this.#records.finishRun(finishedRun);
+      for (const snapshot of unneeded) await this.#records.clearUnneeded(snapshot);
       return obsolete.length;
     } finally {
       lock.release();
@@ -164,8 +164,8 @@ export class ResticRepository implements BlobRepository {
     repository: string,
     source: AsyncIterable<Uint8Array>,
     { stack, signal }: Parameters<BlobWriter['put']>[1],
-  ): Promise<PutBlob> {
-    const runId = await this.#records.begin().catch((error: unknown) => {
+  ): Promise<RepositoryPutResult> {
+    const runId = await this.#records.startRun().catch((error: unknown) => {
       throw asArchiveFault(error, 'cannot record the start of a restic backup');
     });
     const hash = createHash('sha256');
@@ -180,10 +180,10 @@ export class ResticRepository implements BlobRepository {
     const id = await this.#restic.backup(hashSource(), {
       tags: [formatRunTag(runId), `stack=${stack}`],
       signal,
-      onStart: (host, pid) => this.#records.note(runId, host, pid),
+      onStart: (host, pid) => this.#records.recordProcess(runId, host, pid),
     });
-    const snapshot = await this.#restic.snapshot(id, signal);
-    const storedBytes = snapshot === null ? null : await this.#restic.sizeOf(id, signal);
+    const snapshot = await this.#restic.findSnapshot(id, signal);
+    const storedBytes = snapshot === null ? null : await this.#restic.getPayloadSize(id, signal);
     if (snapshot === null || storedBytes !== sizeBytes || !snapshot.tags.includes(formatRunTag(runId)))
       throw new Fault(
         'ARCHIVE_FAILED',
@@ -246,21 +246,21 @@ export class ResticRepository implements BlobRepository {
    */
   async #ensureRepository(signal: AbortSignal): Promise<string> {
     const { repository } = this.#options;
-    let id = await this.#restic.repositoryId(signal);
+    let id = await this.#restic.readRepositoryId(signal);
     const recordedId = await this.#assertSameRepository(id);
     if (id === null) {
       await this.#restic.init(signal);
-      id = await this.#restic.repositoryId(signal);
+      id = await this.#restic.readRepositoryId(signal);
     }
     if (id === null)
       throw new Fault('ARCHIVE_FAILED', `restic init reported success, but there is no repository at ${repository}`);
-    if (recordedId === null) await this.#records.putRepository(id);
+    if (recordedId === null) await this.#records.writeRepositoryId(id);
     return id;
   }
 
   /** Throws if `id` is not the recorded repository ID. Returns the recorded ID, or null before first use. */
   async #assertSameRepository(id: string | null): Promise<string | null> {
-    const recordedId = await this.#records.repository();
+    const recordedId = await this.#records.readRepositoryId();
     if (recordedId === null || id === recordedId) return recordedId;
     const actual = id ?? 'none';
     throw new Fault(
@@ -276,9 +276,9 @@ export class ResticRepository implements BlobRepository {
    */
   async #clearStaleLocks(signal: AbortSignal, access: 'append' | 'exclusive'): Promise<void> {
     const isConflicting = (lock: RepositoryLock): boolean => access === 'exclusive' || lock.isExclusive;
-    const locks = (await this.#restic.locks(signal)).filter(isConflicting);
+    const locks = (await this.#restic.listLocks(signal)).filter(isConflicting);
     if (locks.length === 0) return;
-    const ownProcesses = await this.#records.processes();
+    const ownProcesses = await this.#records.listProcesses();
     const nowMs = this.#options.nowMs?.() ?? Date.now();
     const isOwnStaleLock = ({ hostname: host, pid, atMs }: RepositoryLock): boolean =>
       host === hostname()

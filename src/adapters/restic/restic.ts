@@ -6,19 +6,19 @@ import type { Writable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import { cleanEnvironment, type Programs, type StreamedChild } from '../process/run.ts';
 import {
-  DAMAGED,
+  DAMAGED_PATTERN,
+  EXIT_LOCKED,
+  EXIT_NO_REPOSITORY,
+  EXIT_WRONG_PASSWORD,
   extractLastErrors,
   getField,
-  LOCKED,
   mapProcessError,
-  NO_REPOSITORY,
-  NO_SPACE,
+  NO_SPACE_PATTERN,
   readOutput,
   resticCancelledFault,
-  WRONG_PASSWORD,
 } from './output.ts';
 
-export const RESTIC_WANTED = [0, 18] as const;
+export const MIN_RESTIC_VERSION = [0, 18] as const;
 /** Every snapshot contains exactly this file. */
 const PAYLOAD_FILE = 'payload.tar';
 const TAG = 'windlass';
@@ -51,7 +51,7 @@ export interface ResticOptions {
   readonly stallMs?: number;
 }
 
-export interface Snapshot {
+export interface ResticSnapshot {
   readonly id: string;
   readonly tree: string;
   readonly tags: readonly string[];
@@ -84,7 +84,7 @@ export class Restic {
     const [, major, minor] = /^restic (\d{1,5})\.(\d{1,5})[.\s-]/.exec(stdout) ?? [];
     if (exitCode !== 0 || major === undefined || minor === undefined)
       throw new Fault('RESTIC_UNFIT', `\`restic version\` did not print a version (exit code ${exitCode})`);
-    const [minMajor, minMinor] = RESTIC_WANTED;
+    const [minMajor, minMinor] = MIN_RESTIC_VERSION;
     const isSupported = Number(major) > minMajor || (Number(major) === minMajor && Number(minor) >= minMinor);
     if (!isSupported)
       throw new Fault(
@@ -95,9 +95,9 @@ export class Restic {
   }
 
   /** Returns the ID as 64 hex digits, or null if the repository does not exist. */
-  async repositoryId(signal: AbortSignal | undefined): Promise<string | null> {
+  async readRepositoryId(signal: AbortSignal | undefined): Promise<string | null> {
     const result = await this.#run(['cat', 'config', '--no-lock'], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
-    if (result.exitCode === NO_REPOSITORY) return null;
+    if (result.exitCode === EXIT_NO_REPOSITORY) return null;
     const id = getField(this.#parseResult(result, 'cannot open the restic repository'), 'id');
     if (typeof id !== 'string' || !ID.test(id))
       throw this.#unexpectedOutputFault('the repository configuration has no ID');
@@ -108,7 +108,7 @@ export class Restic {
     this.#assertSuccess(await this.#run(['init'], signal), 'cannot initialise the restic repository');
   }
 
-  async locks(signal: AbortSignal): Promise<readonly RepositoryLock[]> {
+  async listLocks(signal: AbortSignal): Promise<readonly RepositoryLock[]> {
     const summary = 'cannot read the locks of the restic repository';
     const listed = await this.#run(['list', 'locks', '--no-lock'], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
     this.#assertSuccess(listed, summary);
@@ -143,7 +143,7 @@ export class Restic {
    * Returns null if the snapshot does not exist. It bypasses restic's cache, which still serves snapshots that another
    * client has removed.
    */
-  async snapshot(id: string, signal: AbortSignal | undefined): Promise<Snapshot | null> {
+  async findSnapshot(id: string, signal: AbortSignal | undefined): Promise<ResticSnapshot | null> {
     const result = await this.#run(['cat', 'snapshot', '--no-lock', '--no-cache', requireSnapshotId(id)], signal);
     if (result.exitCode === 0) return this.#parseSnapshot(id, this.#parseJson(result.stdout));
     // Error messages differ between backends, so only a listing distinguishes a missing snapshot from an unreadable
@@ -156,7 +156,7 @@ export class Restic {
   }
 
   /** Lists the snapshots that any Windlass controller created. */
-  async snapshots(signal: AbortSignal | undefined): Promise<readonly Snapshot[]> {
+  async listSnapshots(signal: AbortSignal | undefined): Promise<readonly ResticSnapshot[]> {
     const result = await this.#run(['snapshots', '--json', '--no-lock', '--tag', TAG], signal);
     const list = this.#parseResult(result, 'cannot list restic snapshots');
     if (!Array.isArray(list)) throw this.#unexpectedOutputFault('the snapshot list is not an array');
@@ -164,7 +164,7 @@ export class Restic {
   }
 
   /** Returns the size in bytes of a snapshot's payload file. */
-  async sizeOf(id: string, signal: AbortSignal): Promise<number> {
+  async getPayloadSize(id: string, signal: AbortSignal): Promise<number> {
     const result = await this.#run(['ls', '--json', '--no-lock', requireSnapshotId(id)], signal);
     this.#assertSuccess(result, `cannot list the files of restic snapshot ${id}`);
     const lines = this.#parseJsonLines(result.stdout);
@@ -319,7 +319,7 @@ export class Restic {
       const stallFault = () => new Fault('ARCHIVE_FAILED', `restic ${problem} for ${stallMs / 1000} s and was killed`);
       const checkForFullDisk = (): void => {
         const stderr = child.stderr();
-        if (NO_SPACE.test(stderr)) reject(new Fault('ARCHIVE_NO_SPACE', extractLastErrors(stderr).join('; ')));
+        if (NO_SPACE_PATTERN.test(stderr)) reject(new Fault('ARCHIVE_NO_SPACE', extractLastErrors(stderr).join('; ')));
       };
       timers.push(
         setTimeout(() => reject(stallFault()), stallMs),
@@ -333,7 +333,7 @@ export class Restic {
     }
   }
 
-  #parseSnapshot(id: unknown, value: unknown): Snapshot {
+  #parseSnapshot(id: unknown, value: unknown): ResticSnapshot {
     const [tree, tags] = [getField(value, 'tree'), getField(value, 'tags')];
     if (typeof id !== 'string' || !ID.test(id) || typeof tree !== 'string' || !ID.test(tree))
       throw this.#unexpectedOutputFault('a snapshot has no ID or tree');
@@ -369,17 +369,17 @@ export class Restic {
     const { repository, passwordFile } = this.#options;
     const errorLines = extractLastErrors(stderr);
     const data = { exitCode, complaints: errorLines };
-    if (exitCode === NO_REPOSITORY)
+    if (exitCode === EXIT_NO_REPOSITORY)
       throw new Fault('REPOSITORY_REFUSED', `there is no restic repository at ${repository}`, { data });
-    if (exitCode === WRONG_PASSWORD)
+    if (exitCode === EXIT_WRONG_PASSWORD)
       throw new Fault('REPOSITORY_REFUSED', `the password in ${passwordFile} is wrong for the restic repository`, {
         data,
       });
     const detail = errorLines.length === 0 ? `restic exited with code ${exitCode}` : errorLines.join('; ');
-    if (exitCode === LOCKED) throw new Fault('REPOSITORY_LOCKED', `${summary}: ${detail}`, { data });
-    const code = NO_SPACE.test(stderr)
+    if (exitCode === EXIT_LOCKED) throw new Fault('REPOSITORY_LOCKED', `${summary}: ${detail}`, { data });
+    const code = NO_SPACE_PATTERN.test(stderr)
       ? 'ARCHIVE_NO_SPACE'
-      : DAMAGED.test(stderr)
+      : DAMAGED_PATTERN.test(stderr)
         ? 'ARCHIVE_DAMAGED'
         : 'ARCHIVE_FAILED';
     throw new Fault(code, `${summary}: ${detail}`, { data });

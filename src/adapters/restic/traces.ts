@@ -11,7 +11,7 @@ const UNNEEDED_FILE = /^unneeded-([0-9a-f]{64})$/;
 const REPOSITORY_FILE = 'repository';
 const MAX_BYTES = 64 * 1024;
 
-export class Traces {
+export class CleanupRecords {
   readonly #directory: string;
 
   constructor(directory: string) {
@@ -25,7 +25,7 @@ export class Traces {
   }
 
   /** Returns the ID of the repository that was used first, or null before first use. */
-  async repository(): Promise<string | null> {
+  async readRepositoryId(): Promise<string | null> {
     const text = await readRecord(join(this.#directory, REPOSITORY_FILE));
     return text === null ? null : text.trim();
   }
@@ -34,21 +34,21 @@ export class Traces {
     return join(this.#directory, REPOSITORY_FILE);
   }
 
-  async putRepository(id: string): Promise<void> {
+  async writeRepositoryId(id: string): Promise<void> {
     const tempPath = join(this.#directory, `${REPOSITORY_FILE}.part`);
     await writeFile(tempPath, `${id}\n`, { mode: 0o600, flush: true });
     await rename(tempPath, join(this.#directory, REPOSITORY_FILE));
   }
 
   /** Records a new run and returns its ID, with which its snapshot is tagged. */
-  async begin(): Promise<string> {
+  async startRun(): Promise<string> {
     const runId = randomBytes(16).toString('hex');
     await writeFile(join(this.#directory, `begun-${runId}`), '', { mode: 0o600, flag: 'wx' });
     return runId;
   }
 
   /** Records a run's restic process, so that a lock it leaves behind can be recognised. */
-  note(runId: string, hostname: string, pid: number): void {
+  recordProcess(runId: string, hostname: string, pid: number): void {
     try {
       appendFileSync(join(this.#directory, `begun-${runId}`), `${hostname} ${pid}\n`);
     } catch {
@@ -56,31 +56,31 @@ export class Traces {
     }
   }
 
-  async end(runId: string): Promise<void> {
+  async finishRun(runId: string): Promise<void> {
     await rm(join(this.#directory, `begun-${runId}`), { force: true });
   }
 
-  async putUnneeded(snapshot: string): Promise<void> {
+  async markUnneeded(snapshot: string): Promise<void> {
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#directory, `unneeded-${snapshot}`), '', { mode: 0o600 });
   }
 
-  async dropUnneeded(snapshot: string): Promise<void> {
+  async clearUnneeded(snapshot: string): Promise<void> {
     await rm(join(this.#directory, `unneeded-${snapshot}`), { force: true });
   }
 
-  async begun(): Promise<readonly string[]> {
+  async listUnfinishedRuns(): Promise<readonly string[]> {
     return (await this.#listFiles()).flatMap((name) => RUN_FILE.exec(name)?.[1] ?? []);
   }
 
-  async unneeded(): Promise<readonly string[]> {
+  async listUnneeded(): Promise<readonly string[]> {
     return (await this.#listFiles()).flatMap((name) => UNNEEDED_FILE.exec(name)?.[1] ?? []);
   }
 
   /** Returns `host pid` for the processes of all unfinished runs. */
-  async processes(): Promise<ReadonlySet<string>> {
+  async listProcesses(): Promise<ReadonlySet<string>> {
     const processes = new Set<string>();
-    for (const runId of await this.begun())
+    for (const runId of await this.listUnfinishedRuns())
       for (const line of ((await readRecord(join(this.#directory, `begun-${runId}`))) ?? '').split('\n'))
         if (line !== '') processes.add(line);
     return processes;

@@ -15,7 +15,7 @@ export interface EnvSecretsInput {
   readonly redactor: { add(value: string): void };
 }
 
-export function envSecrets({ env, allowed, redactor }: EnvSecretsInput): SecretProvider {
+export function createEnvSecretProvider({ env, allowed, redactor }: EnvSecretsInput): SecretProvider {
   return {
     async read(name) {
       if (!/^[A-Za-z_][A-Za-z0-9_]{0,199}$/.test(name))

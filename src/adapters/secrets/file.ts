@@ -13,7 +13,7 @@ export interface FileSecretsInput {
   readonly redactor: { add(value: string): void };
 }
 
-export function fileSecrets({ directory, redactor }: FileSecretsInput): SecretProvider {
+export function createFileSecretProvider({ directory, redactor }: FileSecretsInput): SecretProvider {
   return {
     async read(path) {
       const secretFault = (problem: string): Fault =>

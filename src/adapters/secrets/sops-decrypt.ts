@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { Fault } from '../../core/fault.ts';
 import { isSecretValue } from '../../core/render/secret-values.ts';
 import type { SopsFiles } from '../../ports/secret-providers.ts';
-import { openWith } from '../vault/age.ts';
+import { decryptWithAge } from '../vault/age.ts';
 import { SopsError } from './sops-document.ts';
 import { type DecryptedSops, readSops, type SealedKey } from './sops-file.ts';
 import { loadSopsKeys, type SopsKeysInput } from './sops-keys.ts';
@@ -43,7 +43,7 @@ async function decryptDataKey(input: SopsKeysInput, path: string, keys: readonly
   // The recipient beside an entry is only a label, so every entry is tried.
   for (const { sealed } of identities.size === 0 ? [] : keys) {
     try {
-      const dataKey = await openWith([...identities.values()], sealed);
+      const dataKey = await decryptWithAge([...identities.values()], sealed);
       if (dataKey !== null) return dataKey;
     } catch {
       isDamaged = true;

@@ -3,7 +3,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { recipientOf } from '../vault/age.ts';
+import { deriveAgeRecipient } from '../vault/age.ts';
 
 const MAX_KEY_FILE_BYTES = 1024 * 1024;
 
@@ -54,7 +54,7 @@ export async function loadSopsKeys({ env, identity, redactor }: SopsKeysInput): 
     for (const [index, line] of text.split('\n').entries())
       for (const key of line.replace(/#.*/, '').match(/\S+/g) ?? []) {
         if (key.startsWith('AGE-SECRET-KEY-')) redactor.add(key);
-        const recipient = await recipientOf(key).catch(() => null);
+        const recipient = await deriveAgeRecipient(key).catch(() => null);
         if (recipient === null) invalidLine ??= index + 1;
         else identities.set(recipient, key);
       }

@@ -1,6 +1,6 @@
 // Parses the tree-shaped SOPS formats: YAML, JSON, and binary files, which sops wraps in JSON.
 import { isAlias, isMap, isScalar, isSeq, type ParsedNode, parseAllDocuments, type YAMLMap } from 'yaml';
-import { spelledByGo } from '../../core/render/token.ts';
+import { escapeGoJson } from '../../core/render/token.ts';
 import {
   escapeStep,
   isEncryptedComment,
@@ -119,7 +119,7 @@ class Collector {
   }
 
   #quote(plaintext: string, parent: ParsedNode, end: number): string {
-    if ('flow' in parent && parent.flow) return `"${spelledByGo(plaintext)}"`;
+    if ('flow' in parent && parent.flow) return `"${escapeGoJson(plaintext)}"`;
     const [start] = parent.range;
     return quoteYaml(plaintext, {
       column: start - this.#text.lastIndexOf('\n', start) - 1,

@@ -16,7 +16,7 @@ export interface SopsSecretsInput extends SopsKeysInput {
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
 }
 
-export function sopsSecrets(input: SopsSecretsInput): SecretProvider {
+export function createSopsSecretProvider(input: SopsSecretsInput): SecretProvider {
   const cache = new Map<string, DecryptedSops['values']>();
 
   const decryptValues = async (path: string, oid: string): Promise<DecryptedSops['values']> => {

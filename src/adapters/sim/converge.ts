@@ -1,14 +1,14 @@
 // Simulates `docker compose up` and `down` with the ordering, partial failures and quirks measured on real Compose.
 import { Fault } from '../../core/fault.ts';
-import { type Hashes, hashesOf, hashWithIds } from '../../core/render/config-hash.ts';
-import { readRaw, toJs } from '../../core/render/raw-json.ts';
+import { type Hashes, hashProject, hashWithIds } from '../../core/render/config-hash.ts';
+import { parseRawJson, toJs } from '../../core/render/raw-json.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { ContainerDetail } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { UpInput } from '../../ports/runtime.ts';
 import { composeLabel } from '../compose/reading.ts';
 import { isAlive, type SimContainer, type SimEngine, type SimNetwork } from './engine.ts';
-import { imageOfService } from './project.ts';
+import { getServiceImage } from './project.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: a resolved model, as JSON
 type Loose = any;
@@ -28,11 +28,11 @@ interface Project {
 export async function simulateUp(engine: SimEngine, clock: Clock, input: UpInput, createOnly: boolean): Promise<void> {
   // Compose escapes `$` as `$$` when it prints a model and unescapes it when it reads one.
   const text = input.model.text;
-  const model: Loose = toJs(readRaw(text.replace(/\$\$/g, () => '$')));
+  const model: Loose = toJs(parseRawJson(text.replace(/\$\$/g, () => '$')));
   for (const name of input.services) {
     if (model.services?.[name] === undefined) throw new Fault('COMPOSE_FAILED', `no such service: ${name}`);
   }
-  const project: Project = { input, model, hashes: hashesOf(text), order: dependencyOrder(model, input.services) };
+  const project: Project = { input, model, hashes: hashProject(text), order: dependencyOrder(model, input.services) };
   const networks = ensureNetworks(engine, project);
   const changed = ensureVolumes(engine, project);
   for (const name of project.order) ensureService(engine, project, name, networks);
@@ -86,7 +86,7 @@ function ensureNetworks(engine: SimEngine, project: Project): Map<string, SimNet
   for (const key of used) {
     const definition = model.networks?.[key] ?? {};
     const name: string = definition.name ?? `${input.project}_${key}`;
-    const found = engine.networkNamed(name);
+    const found = engine.findNetwork(name);
     if (definition.external) {
       if (found === undefined)
         throw new Fault('COMPOSE_FAILED', `network ${name} declared as external, but could not be found`);
@@ -199,7 +199,7 @@ function ensureService(
   const { input, model } = project;
   const service = model.services[name];
   const expected: number = service.scale ?? service.deploy?.replicas ?? 1;
-  const image = imageOfService(input.project, name, service);
+  const image = getServiceImage(input.project, name, service);
   const imageId = engine.imageId(image);
   const hashed = project.hashes.services.get(name)!;
   const ids = new Map<string, string>();
@@ -345,7 +345,7 @@ async function waitFor(
 ): Promise<void> {
   if (condition !== 'service_healthy' && condition !== 'service_completed_successfully') return;
   for (;;) {
-    engine.settle();
+    engine.applyDueChanges();
     input.signal.throwIfAborted();
     const containers = listContainers(engine, input.project, service);
     if (condition === 'service_healthy') {

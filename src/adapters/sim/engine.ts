@@ -103,7 +103,7 @@ export class SimEngine {
   readonly images = new Map<string, SimImage>();
   readonly tags = new Map<string, string>();
   /** The host ports that processes outside the engine listen on. */
-  readonly foreignPorts = new Set<number>();
+  readonly externalPorts = new Set<number>();
   /** Behaviour overrides, keyed by `project/service` or image name. */
   readonly behaviours = new Map<string, Behaviour>();
   readonly listeners = new Set<(event: SimEvent) => void>();
@@ -127,7 +127,7 @@ export class SimEngine {
   }
 
   /** Applies all scheduled changes that are due, in time order. */
-  settle(): void {
+  applyDueChanges(): void {
     const nowMs = this.#clock.nowMs();
     for (;;) {
       let next: { container: SimContainer; due: ScheduledChange } | null = null;
@@ -151,13 +151,13 @@ export class SimEngine {
   }
 
   network(idOrName: string): SimNetwork {
-    const found = this.networks.get(idOrName) ?? this.networkNamed(idOrName);
+    const found = this.networks.get(idOrName) ?? this.findNetwork(idOrName);
     if (found === undefined)
       throw new Fault('ENGINE_REFUSED', `network ${idOrName} not found`, { data: { status: 404 } });
     return found;
   }
 
-  networkNamed(name: string): SimNetwork | undefined {
+  findNetwork(name: string): SimNetwork | undefined {
     for (const network of this.networks.values()) if (network.name === name) return network;
     return undefined;
   }
@@ -175,7 +175,7 @@ export class SimEngine {
   }
 
   removeNetwork(id: string): void {
-    const network = this.networks.get(id) ?? this.networkNamed(id);
+    const network = this.networks.get(id) ?? this.findNetwork(id);
     if (network === undefined) return;
     for (const container of this.containers.values()) {
       if (isAlive(container) && container.networks.some((attached) => attached.id === network.id)) {
@@ -268,7 +268,7 @@ export class SimEngine {
       logs: [],
     };
     this.containers.set(container.id, container);
-    this.emitOf(container, 'create');
+    this.emitContainerEvent(container, 'create');
     return container;
   }
 
@@ -305,15 +305,15 @@ export class SimEngine {
   }
 
   stop(container: SimContainer): void {
-    this.settle();
+    this.applyDueChanges();
     if (container.state !== 'running' && container.state !== 'paused' && container.state !== 'restarting') return;
-    this.emitOf(container, 'kill', { signal: '15' });
+    this.emitContainerEvent(container, 'kill', { signal: '15' });
     this.#exit(container, 143, false);
-    this.emitOf(container, 'stop');
+    this.emitContainerEvent(container, 'stop');
   }
 
   kill(container: SimContainer, signalName: string): void {
-    this.settle();
+    this.applyDueChanges();
     if (container.state !== 'running' && container.state !== 'paused') {
       throw new Fault('ENGINE_REFUSED', `cannot kill container: ${container.id}: container is not running`, {
         data: { status: 409 },
@@ -323,7 +323,7 @@ export class SimEngine {
     const number = { HUP: 1, INT: 2, QUIT: 3, KILL: 9, USR1: 10, USR2: 12, TERM: 15 }[name];
     if (number === undefined)
       throw new Fault('ENGINE_REFUSED', `Invalid signal: ${signalName}`, { data: { status: 400 } });
-    this.emitOf(container, 'kill', { signal: String(number) });
+    this.emitContainerEvent(container, 'kill', { signal: String(number) });
     if ([2, 3, 9, 15].includes(number)) this.#exit(container, 128 + number, false);
   }
 
@@ -336,14 +336,14 @@ export class SimEngine {
     if (container.state !== 'running')
       throw new Fault('ENGINE_REFUSED', `container ${container.id} is not running`, { data: { status: 409 } });
     container.state = 'paused';
-    this.emitOf(container, 'pause');
+    this.emitContainerEvent(container, 'pause');
   }
 
   unpause(container: SimContainer): void {
     if (container.state !== 'paused')
       throw new Fault('ENGINE_REFUSED', `container ${container.id} is not paused`, { data: { status: 409 } });
     container.state = 'running';
-    this.emitOf(container, 'unpause');
+    this.emitContainerEvent(container, 'unpause');
   }
 
   rename(container: SimContainer, name: string): void {
@@ -354,19 +354,19 @@ export class SimEngine {
     }
     const names = [name, container.name];
     container.name = name;
-    this.emitOf(container, 'rename', { names });
+    this.emitContainerEvent(container, 'rename', { names });
   }
 
   remove(container: SimContainer): void {
     this.stop(container);
     this.#cancel(container);
     this.containers.delete(container.id);
-    this.emitOf(container, 'destroy');
+    this.emitContainerEvent(container, 'destroy');
   }
 
   update(container: SimContainer, resources: Resources): void {
     container.resources = resources;
-    this.emitOf(container, 'update');
+    this.emitContainerEvent(container, 'update');
   }
 
   connect(container: SimContainer, network: SimNetwork, aliases: readonly string[]): void {
@@ -394,12 +394,12 @@ export class SimEngine {
     this.#emitNetwork(container, networkId, 'disconnect');
   }
 
-  say(container: SimContainer, line: LogLine, atMs = this.#clock.nowMs()): void {
+  appendLog(container: SimContainer, line: LogLine, atMs = this.#clock.nowMs()): void {
     container.logs.push({ atMs, line });
     if (container.logs.length > MAX_LOG_LINES) container.logs.shift();
   }
 
-  emitOf(
+  emitContainerEvent(
     container: SimContainer,
     action: string,
     extra: { signal?: string; exitCode?: number; atMs?: number; names?: readonly string[] } = {},
@@ -480,7 +480,7 @@ export class SimEngine {
       return { ...port, published: this.#nextPort };
     }
     const isTaken =
-      this.foreignPorts.has(port.published) ||
+      this.externalPorts.has(port.published) ||
       [...this.containers.values()].some(
         (other) =>
           other !== container &&
@@ -514,16 +514,16 @@ export class SimEngine {
     this.#starts += 1;
     container.startOrder = this.#starts;
     container.health = container.spec.hasHealthcheck ? 'starting' : 'none';
-    this.emitOf(container, 'start', { atMs });
+    this.emitContainerEvent(container, 'start', { atMs });
     for (const { atMs: afterMs, line } of readScript(container.spec.command ?? []).lines) {
-      if (afterMs === 0) this.say(container, line, atMs);
-      else this.#schedule(container, atMs + afterMs, () => this.say(container, line, atMs + afterMs));
+      if (afterMs === 0) this.appendLog(container, line, atMs);
+      else this.#schedule(container, atMs + afterMs, () => this.appendLog(container, line, atMs + afterMs));
     }
     const scheduleHealth = (health: 'healthy' | 'unhealthy', afterMs: number) => {
       if (!container.spec.hasHealthcheck) return;
       this.#schedule(container, atMs + afterMs, () => {
         container.health = health;
-        this.emitOf(container, `health_status: ${health}`, { atMs: atMs + afterMs });
+        this.emitContainerEvent(container, `health_status: ${health}`, { atMs: atMs + afterMs });
       });
     };
     switch (behaviour.kind) {
@@ -550,7 +550,7 @@ export class SimEngine {
     container.exitCode = code;
     container.finishedAtMs = atMs;
     container.health = 'none';
-    this.emitOf(container, 'die', { exitCode: code, atMs });
+    this.emitContainerEvent(container, 'die', { exitCode: code, atMs });
     // When the init process of a PID namespace exits, the kernel kills all other processes in it.
     for (const other of this.containers.values())
       if (isAlive(other) && other.spec.shares?.some(({ what, id }) => what === 'pid' && id === container.id))
@@ -574,7 +574,7 @@ export class SimEngine {
     this.#waiting.add(container);
     // Set a timer so that the change happens and emits its event even if nothing polls the engine.
     this.#clock.sleep(Math.max(0, atMs - this.#clock.nowMs()), undefined, true).then(
-      () => this.settle(),
+      () => this.applyDueChanges(),
       () => {},
     );
   }

@@ -1,9 +1,9 @@
 // Implements the JobRunner port on the simulated engine.
 import { Fault } from '../../core/fault.ts';
-import type { OneShots } from '../../ports/one-shots.ts';
+import type { JobRunner } from '../../ports/one-shots.ts';
 import type { LogLine } from '../../ports/runtime.ts';
-import { aborted } from '../compose/api-client.ts';
-import { isBelow, jobLabels, oneShotSpec } from '../compose/one-shot-spec.ts';
+import { toAbortFault } from '../compose/api-client.ts';
+import { buildJobContainerSpec, isProjectUnder, jobLabels } from '../compose/one-shot-spec.ts';
 import { composeLabel } from '../compose/reading.ts';
 import { isAlive, type SimContainer } from './engine.ts';
 import type { SimWorld } from './world.ts';
@@ -19,14 +19,14 @@ const noLimits = {
   restart: 'no',
 };
 
-export function openSimOneShots(world: SimWorld): OneShots {
+export function openSimJobRunner(world: SimWorld): JobRunner {
   const { engine, clock } = world;
 
   async function assertReachable(signal: AbortSignal): Promise<void> {
     await Promise.resolve();
-    if (signal.aborted) throw aborted(signal);
+    if (signal.aborted) throw toAbortFault(signal);
     if (!world.isReachable) throw new Fault('ENGINE_UNREACHABLE', 'the simulated engine cannot be reached');
-    engine.settle();
+    engine.applyDueChanges();
   }
 
   const findContainer = (name: string): SimContainer | undefined =>
@@ -40,10 +40,10 @@ export function openSimOneShots(world: SimWorld): OneShots {
         if (
           container.spec.labels[jobLabels.owner] === input.owner &&
           container.spec.labels[composeLabel.project] === input.desired.project &&
-          isBelow(input.home, container.spec.labels)
+          isProjectUnder(input.home, container.spec.labels)
         )
           engine.remove(container);
-      const spec = oneShotSpec(input);
+      const spec = buildJobContainerSpec(input);
       const imageId = engine.imageId(spec.image);
       if (imageId === null)
         throw new Fault('IMAGE_MISSING', `No such image: ${spec.image}`, { data: { image: spec.image } });
@@ -53,7 +53,7 @@ export function openSimOneShots(world: SimWorld): OneShots {
         const hash = input.desired.networks.find((candidate) => candidate.key === key)?.hash ?? '';
         const labels = { ...project, [composeLabel.network]: key, [composeLabel.configHash]: hash };
         const network =
-          engine.networkNamed(name) ??
+          engine.findNetwork(name) ??
           engine.addNetwork({ name, internal: spec.project.networks[key].internal === true, labels });
         return { name, id: network.id, aliases: [spec.name] };
       });
@@ -92,7 +92,7 @@ export function openSimOneShots(world: SimWorld): OneShots {
         for (; linesRead < lines.length; linesRead++) onLine(lines[linesRead]!.line);
         if (!isAlive(container)) return container.exitCode ?? -1;
         await clock.sleep(pollMs, signal).catch(() => {
-          throw aborted(signal);
+          throw toAbortFault(signal);
         });
         await assertReachable(signal);
       }
@@ -123,7 +123,7 @@ export function openSimOneShots(world: SimWorld): OneShots {
     async expired(home, nowMs, signal) {
       await assertReachable(signal);
       return [...engine.containers.values()]
-        .filter((container) => jobLabels.ttl in container.spec.labels && isBelow(home, container.spec.labels))
+        .filter((container) => jobLabels.ttl in container.spec.labels && isProjectUnder(home, container.spec.labels))
         .filter((container) => !isAlive(container) && container.state !== 'created')
         .filter((container) => container.finishedAtMs + Number(container.spec.labels[jobLabels.ttl]) <= nowMs)
         .map((container) => container.id);

@@ -147,7 +147,7 @@ export function resolveProject(input: ProjectInput): string {
 }
 
 /** Returns the service's image name, which defaults to the name that Compose gives a built image. */
-export function imageOfService(project: string, name: string, service: Tree): string {
+export function getServiceImage(project: string, name: string, service: Tree): string {
   return service['image'] ?? `${project}-${name}`;
 }
 
@@ -161,7 +161,7 @@ export function readEnvFile(text: string): Record<string, string> {
   return variables;
 }
 
-export function invalid(message: string): Fault {
+export function invalidProjectFault(message: string): Fault {
   return new Fault('COMPOSE_INVALID', message, { data: { exitCode: 1, lines: [message] } });
 }
 
@@ -170,10 +170,11 @@ function readYaml(name: string, text: string): Tree {
   try {
     value = parse(text, { merge: true });
   } catch (error) {
-    throw invalid(`failed to parse ${name}: yaml: ${(error as Error).message.split('\n')[0]}`);
+    throw invalidProjectFault(`failed to parse ${name}: yaml: ${(error as Error).message.split('\n')[0]}`);
   }
-  if (value === null) throw invalid(`empty compose file`);
-  if (typeof value !== 'object' || Array.isArray(value)) throw invalid(`${name}: top-level object must be a mapping`);
+  if (value === null) throw invalidProjectFault(`empty compose file`);
+  if (typeof value !== 'object' || Array.isArray(value))
+    throw invalidProjectFault(`${name}: top-level object must be a mapping`);
   return value as Tree;
 }
 
@@ -204,7 +205,9 @@ function interpolateText(text: string, variables: Readonly<Record<string, string
       const value = variables[name];
       const isSet = value !== undefined && !(operator?.startsWith(':') && value === '');
       if (operator?.endsWith('?') && !isSet) {
-        throw invalid(`error while interpolating ${path}: required variable ${name} is missing a value: ${rest ?? ''}`);
+        throw invalidProjectFault(
+          `error while interpolating ${path}: required variable ${name} is missing a value: ${rest ?? ''}`,
+        );
       }
       if (operator?.endsWith('+')) return isSet ? (rest ?? '') : '';
       if (operator?.endsWith('-') && !isSet) return rest ?? '';
@@ -216,16 +219,16 @@ function interpolateText(text: string, variables: Readonly<Record<string, string
 function normalizeFile(file: Tree, name: string, input: ProjectInput): Tree {
   for (const key of Object.keys(file)) {
     if (!topKeys.has(key) && !key.startsWith('x-')) {
-      throw invalid(`validating ${name}: additional properties '${key}' not allowed`);
+      throw invalidProjectFault(`validating ${name}: additional properties '${key}' not allowed`);
     }
   }
   const services: Tree = {};
   for (const [service, value] of Object.entries<Tree>(file['services'] ?? {})) {
     if (typeof value !== 'object' || value === null)
-      throw invalid(`validating ${name}: services.${service} must be a mapping`);
+      throw invalidProjectFault(`validating ${name}: services.${service} must be a mapping`);
     for (const key of Object.keys(value)) {
       if (!serviceKeys.has(key) && !key.startsWith('x-')) {
-        throw invalid(`validating ${name}: services.${service} additional properties '${key}' not allowed`);
+        throw invalidProjectFault(`validating ${name}: services.${service} additional properties '${key}' not allowed`);
       }
     }
     services[service] = normalizeService(value, input);
@@ -241,7 +244,7 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
   for (const file of asList(service['env_file'])) {
     const { path, required } = typeof file === 'string' ? { path: file, required: true } : { required: true, ...file };
     const text = input.readFile(absolute(path, input.directory));
-    if (text === null && required) throw invalid(`env file ${absolute(path, input.directory)} not found`);
+    if (text === null && required) throw invalidProjectFault(`env file ${absolute(path, input.directory)} not found`);
     Object.assign(fromFiles, readEnvFile(text ?? ''));
   }
   delete service['env_file'];
@@ -295,7 +298,7 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
     };
   }
   for (const key of ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']) {
-    if (service[key] !== undefined) service[key] = String(bytesOf(service[key]));
+    if (service[key] !== undefined) service[key] = String(parseComposeBytes(service[key]));
   }
   if (service['deploy'] !== undefined) {
     const deploy = {
@@ -304,7 +307,7 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
       placement: service['deploy'].placement ?? {},
     };
     for (const part of Object.values<Tree>(deploy.resources)) {
-      if (part['memory'] !== undefined) part['memory'] = String(bytesOf(part['memory']));
+      if (part['memory'] !== undefined) part['memory'] = String(parseComposeBytes(part['memory']));
       if (part['cpus'] !== undefined) part['cpus'] = Number(part['cpus']);
     }
     service['deploy'] = deploy;
@@ -325,12 +328,12 @@ function normalizePort(port: Loose): Tree[] {
   }
   const [address = '', protocol = 'tcp'] = String(port).split('/');
   const parts = /^(?:(?:(\[[^\]]+\]|[^:[\]]+):)?([\d-]*):)?([\d-]+)$/.exec(address);
-  if (parts === null) throw invalid(`invalid port specification: "${port}"`);
+  if (parts === null) throw invalidProjectFault(`invalid port specification: "${port}"`);
   const [, hostIp, published = '', target = ''] = parts;
   const targets = range(target);
   const hosts = published === '' ? [] : range(published);
   if (hosts.length > 0 && hosts.length !== targets.length)
-    throw invalid(`invalid ranges specified for container and host Ports: "${port}"`);
+    throw invalidProjectFault(`invalid ranges specified for container and host Ports: "${port}"`);
   return targets.map((each, index) => ({
     mode: 'ingress',
     ...(hostIp === undefined ? {} : { host_ip: hostIp.replace(/^\[|\]$/g, '') }),
@@ -422,7 +425,7 @@ function finishService(service: Tree, name: string): Tree {
     ...(service['network_mode'] === undefined ? { networks: sorted(service['networks'] ?? { default: null }) } : {}),
   };
   if (filled['network_mode'] !== undefined && service['networks'] !== undefined) {
-    throw invalid(
+    throw invalidProjectFault(
       `service ${name} declares mutually exclusive \`network_mode\` and \`networks\`: invalid compose project`,
     );
   }
@@ -432,17 +435,19 @@ function finishService(service: Tree, name: string): Tree {
 
 function checkService(service: Tree, name: string, services: Tree, merged: Tree): void {
   if (service['image'] === undefined && service['build'] === undefined) {
-    throw invalid(`service "${name}" has neither an image nor a build context specified: invalid compose project`);
+    throw invalidProjectFault(
+      `service "${name}" has neither an image nor a build context specified: invalid compose project`,
+    );
   }
   for (const [other, rule] of Object.entries<Tree>(service['depends_on'] ?? {})) {
     if (services[other] === undefined && rule['required']) {
-      throw invalid(`service "${name}" depends on undefined service "${other}": invalid compose project`);
+      throw invalidProjectFault(`service "${name}" depends on undefined service "${other}": invalid compose project`);
     }
   }
   const checkReferences = (kind: string, noun: string, keys: Iterable<string>) => {
     for (const key of keys) {
       if (merged[kind]?.[key] === undefined)
-        throw invalid(`service "${name}" refers to undefined ${noun} ${key}: invalid compose project`);
+        throw invalidProjectFault(`service "${name}" refers to undefined ${noun} ${key}: invalid compose project`);
     }
   };
   checkReferences(
@@ -501,9 +506,9 @@ function range(text: string): number[] {
   return Array.from({ length: count }, (_, index) => Number(from) + index);
 }
 
-export function bytesOf(value: unknown): number {
+export function parseComposeBytes(value: unknown): number {
   const match = /^(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?$/i.exec(String(value).trim());
-  if (match === null) throw invalid(`invalid size: '${value}'`);
+  if (match === null) throw invalidProjectFault(`invalid size: '${value}'`);
   return Math.round(Number(match[1]) * 1024 ** ' kmgt'.indexOf((match[2] || ' ').toLowerCase()));
 }
 

@@ -2,18 +2,18 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { readRaw, toJs } from '../../core/render/raw-json.ts';
+import { parseRawJson, toJs } from '../../core/render/raw-json.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { ContainerDetail, EngineEvent } from '../../core/state/observed.ts';
-import type { LogLine, Runtime } from '../../ports/runtime.ts';
-import { aborted } from '../compose/api-client.ts';
-import { Memory } from '../compose/memory.ts';
-import { composeLabel, volumeOf } from '../compose/reading.ts';
+import type { ContainerEngine, LogLine } from '../../ports/runtime.ts';
+import { toAbortFault } from '../compose/api-client.ts';
+import { ContainerCache } from '../compose/memory.ts';
+import { composeLabel, toObservedVolume } from '../compose/reading.ts';
 import { readScript } from './behaviour.ts';
 import { simulateDown, simulateStop, simulateUp } from './converge.ts';
 import { isAlive, type SimContainer, type SimEvent } from './engine.ts';
-import { imageOfService, invalid, readEnvFile, resolveProject } from './project.ts';
-import { CrashError, imageIdOf, type SimWorld } from './world.ts';
+import { getServiceImage, invalidProjectFault, readEnvFile, resolveProject } from './project.ts';
+import { CrashError, computeSimImageId, type SimWorld } from './world.ts';
 
 const createGlobalEvent = (action: string, atMs: number): EngineEvent => ({
   kind: 'container',
@@ -26,9 +26,9 @@ const createGlobalEvent = (action: string, atMs: number): EngineEvent => ({
   exitCode: null,
 });
 
-export function openSimRuntime(world: SimWorld): Runtime {
+export function openSimContainerEngine(world: SimWorld): ContainerEngine {
   const { engine, clock } = world;
-  const memory = new Memory(() => clock.nowMs(), 0);
+  const memory = new ContainerCache(() => clock.nowMs(), 0);
   const closing = new AbortController();
   let hasCrashed = false;
 
@@ -40,7 +40,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
 
   async function call<T>(
     request: {
-      readonly method: keyof Runtime;
+      readonly method: keyof ContainerEngine;
       readonly mutating: boolean;
       readonly target: string;
       readonly signal?: AbortSignal | undefined;
@@ -51,10 +51,10 @@ export function openSimRuntime(world: SimWorld): Runtime {
     // Real calls never complete synchronously.
     await Promise.resolve();
     if (hasCrashed) throw new CrashError('the simulated process has already crashed');
-    const { call: entry, trap } = world.enter(request.method, request.mutating, request.target);
+    const { call: entry, trap } = world.recordCall(request.method, request.mutating, request.target);
     try {
       if (trap?.kind === 'crash' && trap.when === 'before') crash();
-      if (request.signal?.aborted) throw aborted(request.signal);
+      if (request.signal?.aborted) throw toAbortFault(request.signal);
       if (trap?.kind === 'fault') throw trap.fault;
       if (request.needsEngine !== false && !world.isReachable) throw unreachable();
       const result = await effect(trap?.kind === 'crash' && trap.when === 'during');
@@ -64,21 +64,21 @@ export function openSimRuntime(world: SimWorld): Runtime {
     } catch (error) {
       entry.outcome = error instanceof CrashError ? 'crash' : 'fault';
       if (request.signal?.aborted && !(error instanceof Fault) && !(error instanceof CrashError))
-        throw aborted(request.signal);
+        throw toAbortFault(request.signal);
       throw error;
     }
   }
 
   /** Performs a mutating call on one container. */
   function mutateContainer(
-    method: keyof Runtime,
+    method: keyof ContainerEngine,
     id: string,
     signal: AbortSignal,
     effect: (container: SimContainer) => void,
   ): Promise<void> {
     return call({ method, mutating: true, target: id, signal }, () =>
-      memory.asOurs(id, async () => {
-        memory.forget(id);
+      memory.runOwnOperation(id, async () => {
+        memory.invalidate(id);
         effect(engine.container(id));
       }),
     );
@@ -96,7 +96,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
       wake();
     };
     const listener = (event: SimEvent) => {
-      memory.happened(
+      memory.recordEvent(
         {
           kind: event.kind,
           action: event.action,
@@ -139,7 +139,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
     if ((ended as string | null) === 'outage') throw unreachable();
   }
 
-  async function* logs(id: string, input: Parameters<Runtime['logs']>[1]): AsyncGenerator<LogLine> {
+  async function* logs(id: string, input: Parameters<ContainerEngine['logs']>[1]): AsyncGenerator<LogLine> {
     const container = await call({ method: 'logs', mutating: false, target: id, signal: input.signal }, () =>
       engine.container(id),
     );
@@ -148,7 +148,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
     for (const { line } of input.tail > 0 ? since.slice(-input.tail) : []) yield line;
     if (!input.follow) return;
     for (;;) {
-      engine.settle();
+      engine.applyDueChanges();
       const from = last === undefined ? 0 : container.logs.indexOf(last) + 1;
       for (const entry of container.logs.slice(from)) {
         last = entry;
@@ -175,7 +175,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);
         const all = [...engine.containers.values()];
         const getProject = (container: SimContainer) => container.spec.labels[composeLabel.project] ?? '';
-        memory.saw(new Map(all.map((container) => [container.id, getProject(container)])));
+        memory.syncContainers(new Map(all.map((container) => [container.id, getProject(container)])));
         const shared = new Set(
           all
             .filter((container) => wanted?.has(getProject(container)))
@@ -187,16 +187,16 @@ export function openSimRuntime(world: SimWorld): Runtime {
           engineId: engine.id,
           atMs: clock.nowMs(),
           containers: all.map((container) => {
-            let detail: ContainerDetail | null = memory.detail(container.id);
+            let detail: ContainerDetail | null = memory.getDetail(container.id);
             if (
               detail === null &&
               options.inspect !== 'known' &&
               (wanted === null || wanted.has(getProject(container)) || shared.has(container.id))
             ) {
               detail = engine.detail(container);
-              memory.remember(container.id, memory.ticket(container.id), detail);
+              memory.putDetail(container.id, memory.getVersion(container.id), detail);
             }
-            return engine.observed(container, memory.stoppedByHand(container.id), detail);
+            return engine.observed(container, memory.wasStoppedManually(container.id), detail);
           }),
           networks: [...engine.networks.values()].map(({ id, name, labels, internal }) => ({
             id,
@@ -206,7 +206,9 @@ export function openSimRuntime(world: SimWorld): Runtime {
             configHash: labels[composeLabel.configHash] ?? '',
             internal,
           })),
-          volumes: [...engine.volumes.values()].map(({ name, labels }) => volumeOf({ Name: name, Labels: labels })),
+          volumes: [...engine.volumes.values()].map(({ name, labels }) =>
+            toObservedVolume({ Name: name, Labels: labels }),
+          ),
           images: [...engine.images.values()].map(({ id, digests, labels }) => ({
             id,
             tags: tags.get(id) ?? [],
@@ -226,7 +228,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
             input.text === undefined
               ? input.files.map((path) => {
                   const text = world.readFile(path);
-                  if (text === null) throw invalid(`open ${path}: no such file or directory`);
+                  if (text === null) throw invalidProjectFault(`open ${path}: no such file or directory`);
                   return { name: path.replace(`${input.directory}/`, ''), text };
                 })
               : [{ name: '-', text: input.text }];
@@ -256,8 +258,8 @@ export function openSimRuntime(world: SimWorld): Runtime {
       call(
         { method: 'up', mutating: true, target: `${input.project}: ${input.services.join(' ')}`, signal: input.signal },
         (createOnly) =>
-          memory.asOurs(input.project, async () => {
-            memory.forgetProject(input.project);
+          memory.runOwnOperation(input.project, async () => {
+            memory.invalidateProject(input.project);
             try {
               const networks = [...engine.networks.values()].map(({ name, labels }) => ({
                 name,
@@ -266,7 +268,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
               const model = joinSharedNetworks(input.model, input.project, networks);
               if (input.services.length > 0) await simulateUp(engine, clock, { ...input, model }, createOnly);
             } finally {
-              memory.forgetProject(input.project);
+              memory.invalidateProject(input.project);
             }
           }),
       ),
@@ -280,15 +282,15 @@ export function openSimRuntime(world: SimWorld): Runtime {
           signal: input.signal,
         },
         () =>
-          memory.asOurs(input.project, async () => {
-            memory.forgetProject(input.project);
+          memory.runOwnOperation(input.project, async () => {
+            memory.invalidateProject(input.project);
             simulateStop(engine, input.project, input.services);
           }),
       ),
 
     down: (project, signal) =>
       call({ method: 'down', mutating: true, target: project, signal }, () =>
-        memory.asOurs(project, async () => simulateDown(engine, project)),
+        memory.runOwnOperation(project, async () => simulateDown(engine, project)),
       ),
 
     build: (input) =>
@@ -300,14 +302,14 @@ export function openSimRuntime(world: SimWorld): Runtime {
           signal: input.signal,
         },
         () => {
-          const model = toJs(readRaw(input.model.text)) as {
+          const model = toJs(parseRawJson(input.model.text)) as {
             services?: Record<string, { build?: { labels?: Record<string, string> } }>;
           };
           for (const name of input.services) {
             const service = model.services?.[name];
             if (service === undefined) throw new Fault('BUILD_FAILED', `no such service: ${name}`);
             if (service.build === undefined) continue;
-            const reference = imageOfService(input.project, name, service);
+            const reference = getServiceImage(input.project, name, service);
             const content = createHash('sha256').update(JSON.stringify(service.build)).digest('hex');
             world.addImage(reference, { version: content, labels: service.build.labels ?? {} });
             input.note?.(`${name} Built`);
@@ -321,7 +323,10 @@ export function openSimRuntime(world: SimWorld): Runtime {
         if (id === undefined)
           throw new Fault('IMAGE_MISSING', `cannot pull ${image}: manifest unknown`, { data: { image } });
         if (engine.imageId(image) !== id)
-          engine.addImage({ id, digests: [`${image}@${imageIdOf(image, id)}`], labels: {}, behaviour: null }, image);
+          engine.addImage(
+            { id, digests: [`${image}@${computeSimImageId(image, id)}`], labels: {}, behaviour: null },
+            image,
+          );
       }),
 
     start: (id, signal) => mutateContainer('start', id, signal, (container) => engine.start(container)),
@@ -338,7 +343,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
     rename: (id, name, signal) => mutateContainer('rename', id, signal, (container) => engine.rename(container, name)),
     remove: (id, signal) =>
       call({ method: 'remove', mutating: true, target: id, signal }, () =>
-        memory.asOurs(id, async () => {
+        memory.runOwnOperation(id, async () => {
           const container = engine.containers.get(id);
           if (container !== undefined) engine.remove(container);
         }),
@@ -388,7 +393,7 @@ export function openSimRuntime(world: SimWorld): Runtime {
         if (container.state !== 'running') {
           throw new Fault('ENGINE_REFUSED', `container ${id} is not running`, { data: { status: 409 } });
         }
-        const result = world.execAnswer(container, input.command) ?? simulateCommand(input.command);
+        const result = world.execResult(container, input.command) ?? simulateCommand(input.command);
         const untilMs = clock.nowMs() + (result.durationMs ?? 0);
         for (const line of result.lines ?? []) input.onLine(line);
         while (clock.nowMs() < untilMs) {

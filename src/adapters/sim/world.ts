@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { Fault } from '../../core/fault.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { LogLine, Runtime } from '../../ports/runtime.ts';
+import type { ContainerEngine, LogLine } from '../../ports/runtime.ts';
 import type { Behaviour } from './behaviour.ts';
 import { type SimContainer, SimEngine } from './engine.ts';
 
@@ -27,7 +27,7 @@ export interface SimCall {
 
 export type Counting = 'all' | 'mutating';
 
-export interface ExecAnswer {
+export interface SimExecResult {
   readonly exitCode: number;
   readonly lines?: readonly LogLine[];
   readonly durationMs?: number;
@@ -67,7 +67,7 @@ export class SimWorld {
   /** The IDs of the images that can be pulled, by reference. */
   readonly registry = new Map<string, string>();
   /** Scripts the result of `exec`. If it returns undefined, the command is interpreted by `readScript`. */
-  execAnswer: (container: SimContainer, command: readonly string[]) => ExecAnswer | undefined = () => undefined;
+  execResult: (container: SimContainer, command: readonly string[]) => SimExecResult | undefined = () => undefined;
   readonly #injectedFailures: InjectedFailure[] = [];
   readonly #nextFaults: { method: string; fault: Fault; times: number }[] = [];
   readonly #outageListeners = new Set<() => void>();
@@ -94,7 +94,7 @@ export class SimWorld {
       readonly labels?: Readonly<Record<string, string>>;
     } = {},
   ): string {
-    const id = imageIdOf(reference, options.version ?? '1');
+    const id = computeSimImageId(reference, options.version ?? '1');
     this.engine.addImage(
       { id, digests: [], labels: options.labels ?? {}, behaviour: options.behaviour ?? null },
       reference,
@@ -113,11 +113,11 @@ export class SimWorld {
 
   /** Adds an image to the registry but not to the engine. */
   publish(reference: string, version = '1'): void {
-    this.registry.set(reference, imageIdOf(reference, version));
+    this.registry.set(reference, computeSimImageId(reference, version));
   }
 
   /** Takes effect at the next start. `key` is an image reference or `project/service`, which has precedence. */
-  behave(key: string, behaviour: Behaviour | null): void {
+  setBehaviour(key: string, behaviour: Behaviour | null): void {
     if (behaviour === null) this.engine.behaviours.delete(key);
     else this.engine.behaviours.set(key, behaviour);
   }
@@ -125,12 +125,12 @@ export class SimWorld {
   // --- Manual changes made outside Windlass ---
 
   container(idOrName: string): SimContainer {
-    this.engine.settle();
+    this.engine.applyDueChanges();
     return this.engine.container(idOrName);
   }
 
   containersOf(project: string): readonly SimContainer[] {
-    this.engine.settle();
+    this.engine.applyDueChanges();
     return [...this.engine.containers.values()].filter(
       (container) => container.spec.labels['com.docker.compose.project'] === project,
     );
@@ -183,11 +183,11 @@ export class SimWorld {
   setHealth(idOrName: string, health: 'healthy' | 'unhealthy'): void {
     const container = this.container(idOrName);
     container.health = health;
-    this.engine.emitOf(container, `health_status: ${health}`);
+    this.engine.emitContainerEvent(container, `health_status: ${health}`);
   }
 
   /** Starts a container that belongs to no Compose project. */
-  addForeign(
+  addExternalContainer(
     name: string,
     options: {
       readonly image?: string;
@@ -227,11 +227,11 @@ export class SimWorld {
 
   /** Simulates a process outside the engine that listens on the port. */
   occupyPort(port: number): void {
-    this.engine.foreignPorts.add(port);
+    this.engine.externalPorts.add(port);
   }
 
   freePort(port: number): void {
-    this.engine.foreignPorts.delete(port);
+    this.engine.externalPorts.delete(port);
   }
 
   // --- Outages, faults and crashes ---
@@ -256,7 +256,7 @@ export class SimWorld {
   }
 
   /** The next `times` calls of this method fail before they have any effect. */
-  failNext(method: keyof Runtime, fault = new Fault('ENGINE_REFUSED', 'injected fault'), times = 1): void {
+  failNext(method: keyof ContainerEngine, fault = new Fault('ENGINE_REFUSED', 'injected fault'), times = 1): void {
     this.#nextFaults.push({ method, fault, times });
   }
 
@@ -279,12 +279,12 @@ export class SimWorld {
   }
 
   /** Records a call from the adapter and returns the fault or crash to inject into it, if any. */
-  enter(
+  recordCall(
     method: string,
     mutating: boolean,
     target: string,
   ): { readonly call: SimCall; readonly trap: InjectedFailure['effect'] | null } {
-    this.engine.settle();
+    this.engine.applyDueChanges();
     this.#allCalls += 1;
     if (mutating) this.#mutatingCalls += 1;
     const call: SimCall = { number: this.#allCalls, method, mutating, target, atMs: this.clock.nowMs(), outcome: null };
@@ -306,7 +306,7 @@ export class SimWorld {
   }
 }
 
-export function imageIdOf(reference: string, version: string): string {
+export function computeSimImageId(reference: string, version: string): string {
   return `sha256:${createHash('sha256').update(`${reference}\0${version}`).digest('hex')}`;
 }
 

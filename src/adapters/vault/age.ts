@@ -1,12 +1,12 @@
 // Encrypts and decrypts armored age files. The library takes about 100 ms to load, so it is imported on first use.
 import { Fault } from '../../core/fault.ts';
 import type { Envelope } from '../../ports/vault.ts';
-import type { IdentityFile } from './identity.ts';
+import type { AgeIdentitySource } from './identity.ts';
 
 const ARMOR = '-----BEGIN AGE ENCRYPTED FILE-----';
 
 /** Throws SECRET_REFUSED if a recipient is invalid. */
-export async function sealFor(recipients: readonly string[], text: string): Promise<string> {
+export async function encryptWithAge(recipients: readonly string[], text: string): Promise<string> {
   const age = await import('age-encryption');
   const encrypter = new age.Encrypter();
   for (const recipient of recipients)
@@ -25,7 +25,7 @@ export async function sealFor(recipients: readonly string[], text: string): Prom
 }
 
 /** Returns null if no identity matches. Throws a plain Error if the input is not a valid age file. */
-export async function openWith(identities: readonly string[], ciphertext: string): Promise<Uint8Array | null> {
+export async function decryptWithAge(identities: readonly string[], ciphertext: string): Promise<Uint8Array | null> {
   const age = await import('age-encryption');
   const decrypter = new age.Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
@@ -41,7 +41,7 @@ export async function openWith(identities: readonly string[], ciphertext: string
 }
 
 /** Throws FILES_FAILED if the identity is invalid. The cause is omitted, because its message may quote the key. */
-export async function recipientOf(identity: string): Promise<string> {
+export async function deriveAgeRecipient(identity: string): Promise<string> {
   const age = await import('age-encryption');
   try {
     return await age.identityToRecipient(identity);
@@ -50,27 +50,27 @@ export async function recipientOf(identity: string): Promise<string> {
   }
 }
 
-export function ageEnvelope(vaultIdentity: IdentityFile): Envelope {
+export function createAgeEnvelope(vaultIdentity: AgeIdentitySource): Envelope {
   return {
-    recipient: async () => recipientOf(await vaultIdentity.readOrMake()),
-    seal: sealFor,
+    recipient: async () => deriveAgeRecipient(await vaultIdentity.readOrCreate()),
+    seal: encryptWithAge,
     async open(ciphertext, identity) {
       const key = identity === undefined ? vaultIdentity.read() : vaultIdentity.parse(identity);
       if (key === null)
         throw new Fault(
           'VAULT_KEY_WRONG',
-          `cannot decrypt the input: the vault has no key yet at ${vaultIdentity.from}`,
+          `cannot decrypt the input: the vault has no key yet at ${vaultIdentity.source}`,
         );
       let bytes: Uint8Array | null;
       try {
-        bytes = await openWith([key], ciphertext);
+        bytes = await decryptWithAge([key], ciphertext);
       } catch (cause) {
         throw new Fault('SECRET_REFUSED', 'the input is not a complete age file', { cause });
       }
       if (bytes === null)
         throw new Fault(
           'VAULT_KEY_WRONG',
-          `cannot decrypt the input: it is not encrypted to ${await recipientOf(key)}, the recipient of the given key`,
+          `cannot decrypt the input: it is not encrypted to ${await deriveAgeRecipient(key)}, the recipient of the given key`,
         );
       return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
     },

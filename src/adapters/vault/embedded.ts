@@ -8,14 +8,14 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 import { type Database, type Migration, openDatabase, type Query } from '../journal/database.ts';
 import { generateSecret } from './generate.ts';
-import type { IdentityFile } from './identity.ts';
+import type { AgeIdentitySource } from './identity.ts';
 import { checkKey, checkScope } from './names.ts';
 
 export interface EmbeddedVaultInput {
   /** The state directory. `vault.db` is created in it on the first write. */
   readonly directory: string;
   /** The age key that encrypts the values. If needed, it is generated on the first write. */
-  readonly identity: IdentityFile;
+  readonly identity: AgeIdentitySource;
   readonly clock: Clock;
   /** Receives every plaintext value before the vault returns it. */
   readonly redactor: { add(value: string): void };
@@ -183,8 +183,8 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
       // A new vault will adopt whichever key is configured, so check that this key is valid.
       if ((getQueriesIfExists()?.recipient.get() ?? null) !== null) await unlock();
       else {
-        const identity = input.identity.readOrNone();
-        if (identity !== null) await deriveRecipient(identity, input.identity.from);
+        const identity = input.identity.readConfigured();
+        if (identity !== null) await deriveRecipient(identity, input.identity.source);
       }
     },
 
@@ -213,7 +213,7 @@ function prepareQueries(directory: string): Queries {
 
 /** Loads or generates the age key, and rejects one that is not this vault's before any value is encrypted with it. */
 async function loadCipher({ identity: keySource, redactor }: EmbeddedVaultInput, queries: Queries): Promise<Cipher> {
-  const path = keySource.from;
+  const path = keySource.source;
   const readRecipient = () => {
     const recipient = queries.recipient.get()?.['recipient'];
     return recipient === undefined ? null : String(recipient);
@@ -227,7 +227,7 @@ async function loadCipher({ identity: keySource, redactor }: EmbeddedVaultInput,
         data: { path, recipient: storedRecipient },
       },
     );
-  const identity = await keySource.readOrMake();
+  const identity = await keySource.readOrCreate();
   const recipient = await deriveRecipient(identity, path);
   if (storedRecipient === null) queries.database.write('disk', () => queries.claim.run(recipient));
   const vaultRecipient = readRecipient();

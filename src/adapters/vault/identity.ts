@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { createKeyFile, parseIdentity, readKeyFile } from './key-file.ts';
 
-export interface IdentityInput {
+export interface AgeIdentityOptions {
   /** The state directory, in which `age.key` is created when it is first needed. */
   readonly directory: string;
   /** A key file to use instead of `age.key`. It is never created automatically. */
@@ -13,19 +13,19 @@ export interface IdentityInput {
   readonly redactor: { add(value: string): void };
 }
 
-export interface IdentityFile {
+export interface AgeIdentitySource {
   /** The path or variable that the key comes from, for messages. */
-  readonly from: string;
+  readonly source: string;
   /** Returns null if there is no key yet. Throws FILES_FAILED if the file is insecure or unreadable. */
   read(): string | null;
   /** Works like `read`, but also throws FILES_FAILED if an explicitly configured file is missing. */
-  readOrNone(): string | null;
-  readOrMake(): Promise<string>;
+  readConfigured(): string | null;
+  readOrCreate(): Promise<string>;
   /** Parses a key that the operator supplied. Errors never quote it. */
   parse(text: string): string;
 }
 
-export function identityFile({ directory, file, key, redactor }: IdentityInput): IdentityFile {
+export function openAgeIdentity({ directory, file, key, redactor }: AgeIdentityOptions): AgeIdentitySource {
   const path = file ?? join(directory, 'age.key');
   const from = key === undefined ? path : 'WINDLASS_AGE_KEY';
   const registerSecret = (identity: string): string => {
@@ -49,10 +49,10 @@ export function identityFile({ directory, file, key, redactor }: IdentityInput):
     return existing;
   };
   return {
-    from,
+    source: from,
     read,
-    readOrNone,
-    async readOrMake() {
+    readConfigured: readOrNone,
+    async readOrCreate() {
       const existing = readOrNone();
       if (existing !== null) return existing;
       const age = await import('age-encryption');

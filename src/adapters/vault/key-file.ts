@@ -1,6 +1,6 @@
 // Reads and creates the private file that holds the controller's age key.
 import { Fault } from '../../core/fault.ts';
-import { createPrivateFile, type Refuse, readPrivateFile } from '../files/private-file.ts';
+import { createPrivateFile, type PrivateFileFaultFactory, readPrivateFile } from '../files/private-file.ts';
 
 /** Returns null if the file does not exist. Throws FILES_FAILED if it is insecure or unreadable. */
 export function readKeyFile(path: string): string | null {
@@ -23,6 +23,6 @@ export function parseIdentity(text: string, source: string): string {
 }
 
 const keyFaultFactory =
-  (path: string): Refuse =>
+  (path: string): PrivateFileFaultFactory =>
   (problem, cause) =>
     new Fault('FILES_FAILED', `the vault's key ${path} ${problem}`, { data: { path }, cause });

@@ -3,18 +3,18 @@ import { readFile, stat } from 'node:fs/promises';
 import type { Fault } from '../../core/fault.ts';
 import type { SavedPlan } from '../../surface.ts';
 import { type Command, listFlag, textFlag, UsageError } from '../command.ts';
-import { EXIT, errorExit, exitOf, leftOutExit } from '../exit.ts';
-import { progressOf } from '../progress.ts';
+import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../exit.ts';
+import { createProgressObserver } from '../progress.ts';
 import { plural } from '../views/diagnostic.ts';
 import { formatFault } from '../views/fault.ts';
-import { formatKept, formatPlan, formatRemoved, hasChanges } from '../views/plan.ts';
-import { leftOutJson } from '../views/plan-json.ts';
+import { formatPlan, formatPostponedHandover, formatRemoved, hasChanges } from '../views/plan.ts';
+import { skippedStacksToJson } from '../views/plan-json.ts';
 import { oneLine } from '../views/table.ts';
 
 const MAX_PLAN_BYTES = 1024 * 1024;
 
 export const command: Command = {
-  words: ['apply'],
+  path: ['apply'],
   summary: 'deploy the latest commit or a saved plan',
   usage: '[STACK… | PLAN-FILE]',
   example: 'windlass apply --yes --source https://git.example.org/fleet.git',
@@ -30,18 +30,18 @@ export const command: Command = {
     },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
   },
-  async run({ io, json, flags, args, surface: openApp, stop, now: forceStop }) {
+  async run({ io, json, flags, args, openApp, stop, forceStop }) {
     const { saved, stacks } = await parseTargets(args, listFlag(flags, 'stack'));
     const app = await openApp();
     const ndjson = textFlag(flags, 'output') === 'ndjson';
     const withoutData = flags['without-data'] === true;
     const planOptions = { withoutData, prune: !flags['no-prune'] };
-    const planned = saved ? await app.again(saved, planOptions) : await app.plan(stacks, planOptions);
-    const view = flags['no-prune'] ? { ...planned, gone: { ...planned.gone, removable: [] } } : planned;
+    const planned = saved ? await app.revalidatePlan(saved, planOptions) : await app.plan(stacks, planOptions);
+    const view = flags['no-prune'] ? { ...planned, gone: { ...planned.prunePlan, removable: [] } } : planned;
     // With JSON output, stdout is reserved for the result, so the plan goes to stderr.
-    if (json || ndjson) io.words(formatPlan(io.inWords, view));
-    else io.data(formatPlan(io, view));
-    if (view.denied) return errorExit(view);
+    if (json || ndjson) io.log(formatPlan(io.stderrPainter, view));
+    else io.print(formatPlan(io, view));
+    if (view.rejection) return getPlanExitCode(view);
     if (hasChanges(view) && !flags['yes']) {
       if (!io.interactive)
         throw new UsageError(
@@ -52,16 +52,16 @@ export const command: Command = {
         throw new DeclinedError();
       }
     }
-    app.settleLeftOut(view);
+    app.updateBlockedStatuses(view);
     if (view.work.length === 0 && !hasChanges(view)) {
-      await app.take(view);
-      if (json) io.json({ runs: [], removed: [], failures: {}, leftOut: leftOutJson(view) });
-      return leftOutExit(view);
+      await app.acceptWithoutDeploy(view);
+      if (json) io.json({ runs: [], removed: [], failures: {}, leftOut: skippedStacksToJson(view) });
+      return getApplyExitCode(view);
     }
 
-    const progress = await progressOf(io, ndjson ? 'ndjson' : 'text');
+    const progress = await createProgressObserver(io, ndjson ? 'ndjson' : 'text');
     const prune = !flags['no-prune'];
-    const log = (line: string): void => io.words(oneLine(line));
+    const log = (line: string): void => io.log(oneLine(line));
     const result = await app.apply(view, {
       signal: forceStop,
       stop,
@@ -72,26 +72,26 @@ export const command: Command = {
       note: log,
     });
     const failed = [...result.failures].filter(([, fault]) => fault.code !== 'CANCELLED');
-    for (const [name, fault] of failed) io.words(formatFault(io.inWords, fault, { stack: name }));
-    for (const run of result.removed) io.words(formatRemoved(run));
-    for (const handover of result.kept) io.words(formatKept(handover));
+    for (const [name, fault] of failed) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
+    for (const run of result.removed) io.log(formatRemoved(run));
+    for (const handover of result.kept) io.log(formatPostponedHandover(handover));
     const runs = result.outcome?.runs ?? [];
     const deployed = runs.filter((run) => run.outcome === 'succeeded').length;
-    const notStarted = result.outcome?.notBegun ?? [];
+    const notStarted = result.outcome?.notStarted ?? [];
     const isCancelled = ([name, { code }]: [string, Fault]) => code === 'CANCELLED' && !notStarted.includes(name);
     const cancelled = [...result.failures].filter(isCancelled).length;
-    const toUninstall = view.gone.guard === null && prune ? view.gone.removable : [];
+    const toUninstall = view.prunePlan.guard === null && prune ? view.prunePlan.removable : [];
     const notUninstalled = toUninstall.filter(
       ({ stack }) =>
         !result.failures.has(stack) &&
         !result.removed.some((run) => run.stack === stack) &&
-        !result.kept.some(({ leaver: outgoing }) => outgoing.stack === stack),
+        !result.kept.some(({ predecessor: outgoing }) => outgoing.stack === stack),
     ).length;
     if (json)
       io.json({
         runs,
         removed: result.removed,
-        kept: result.kept.map(({ leaver: outgoing, by: successor, what: resource }) => ({
+        kept: result.kept.map(({ predecessor: outgoing, successor, resource }) => ({
           stack: outgoing.stack,
           until: successor,
           takes: resource,
@@ -99,9 +99,9 @@ export const command: Command = {
         failures: Object.fromEntries(
           [...result.failures].map(([name, { code, message, data }]) => [name, { code, message, data }]),
         ),
-        leftOut: leftOutJson(view),
+        leftOut: skippedStacksToJson(view),
       });
-    io.words(
+    io.log(
       [
         `${deployed} deployed`,
         ...(result.removed.length > 0 ? [`${result.removed.length} uninstalled`] : []),
@@ -112,9 +112,9 @@ export const command: Command = {
       ].join(', '),
     );
     const [first] = failed;
-    if (first) return exitOf(first[1]);
+    if (first) return toExitCode(first[1]);
     if (cancelled + notStarted.length + notUninstalled > 0) return EXIT.failed;
-    return leftOutExit(view);
+    return getApplyExitCode(view);
   },
 };
 

@@ -1,17 +1,31 @@
 // `windlass approve|reject|withdraw` and `request sign`: sign a statement about the request as committed in HEAD.
 import { formatInstant } from '../../core/spec/request.ts';
-import { AUTHORITY } from '../../core/state/trust/authority.ts';
-import { decodeUtf8, sha256Of } from '../../core/state/trust/policy-file.ts';
+import { AUTHORISATION_CODES } from '../../core/state/trust/authority.ts';
+import { decodeUtf8, hashFileBytes } from '../../core/state/trust/policy-file.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
-import { idOfPath, requestPath } from '../../core/state/trust/request-file.ts';
-import { type RequestRules, rulesFor } from '../../core/state/trust/request-rules.ts';
+import { parseRequestPath, requestPath } from '../../core/state/trust/request-file.ts';
+import { findRequestRules, type RequestRules } from '../../core/state/trust/request-rules.ts';
 import type { CloneAuthority } from '../../surface/clone-authority.ts';
-import type { CloneDesk, RequestHere, Signer } from '../../surface/clone-desk.ts';
+import type { CloneRequestEvaluation, CloneService, Signer } from '../../surface/clone-desk.ts';
 import { type Command, type CommandContext, UsageError } from '../command.ts';
-import { consent } from '../consent.ts';
+import { requireConfirmation } from '../consent.ts';
 import { EXIT } from '../exit.ts';
-import { currentBranch, deskOf, instantFlag, plainLine, signerInWords, signerOf } from '../own-clone.ts';
-import { formatDeciders, formatMade, formatStanding, indented, lossInWords, row } from '../views/approval.ts';
+import {
+  formatSigner,
+  instantFlag,
+  openCloneService,
+  requireBranch,
+  requireSigner,
+  singleLineFlag,
+} from '../own-clone.ts';
+import {
+  describeDataLoss,
+  formatApprovalRules,
+  formatApprovals,
+  formatDetailRow,
+  formatStatementResult,
+  quoteFileText,
+} from '../views/approval.ts';
 
 type RequestAction = 'approve' | 'reject' | 'withdraw' | 'request';
 
@@ -23,7 +37,7 @@ const defineSigningCommand = (
   summary: string,
   details: string,
 ): Command => ({
-  words: path,
+  path,
   summary,
   details: `${details} Creates an empty signed commit, or a signed tag, in your clone.`,
   usage: 'ID',
@@ -66,7 +80,7 @@ export const withdraw = defineSigningCommand(
   'withdraw your own request or approval',
   'A withdrawal never expires.',
 );
-export const signAgain = defineSigningCommand(
+export const signRequest = defineSigningCommand(
   'request',
   ['request', 'sign'],
   'sign an already committed request again',
@@ -76,59 +90,60 @@ export const signAgain = defineSigningCommand(
 async function signStatement(context: CommandContext, action: RequestAction): Promise<number> {
   const { io, json, flags } = context;
   const id = context.args[0] ?? '';
-  if (idOfPath(requestPath(id)) === null)
+  if (parseRequestPath(requestPath(id)) === null)
     throw new UsageError(`${id} is not a valid request ID; \`windlass requests\` lists them`);
   const asTag = flags['tag'] === true;
-  const service = await deskOf(context);
-  const authority = await service.authority();
-  if (!asTag) currentBranch(authority, 'pass --tag');
+  const service = await openCloneService(context);
+  const authority = await service.readAuthority();
+  if (!asTag) requireBranch(authority, 'pass --tag');
   const before = await service.evaluate(authority, id);
   if (before === null) throw new UsageError(await describeMissingRequest(service, authority, id));
   if (before.request === null)
     throw Object.assign(new Error('the request is not valid'), { diagnostics: before.diagnostics });
-  const signer = await signerOf(service, authority);
+  const signer = await requireSigner(service, authority);
   const { request } = before;
-  const rules = rulesFor(request, authority.policy, authority.anchor.maxLifetimeMs);
-  const subject = sha256Of(before.bytes);
-  const reason = plainLine(flags, 'reason');
+  const rules = findRequestRules(request, authority.policy, authority.anchor.maxLifetimeMs);
+  const subject = hashFileBytes(before.bytes);
+  const reason = singleLineFlag(flags, 'reason');
 
-  io.words(
+  io.log(
     [
       `${requestPath(id)} at HEAD (${authority.commit.slice(0, 12)})`,
-      indented(decodeUtf8(before.bytes) ?? ''),
-      row('sha256', subject),
-      row('fleet', authority.hint.fleet),
-      row('env', authority.hint.environment),
+      quoteFileText(decodeUtf8(before.bytes) ?? ''),
+      formatDetailRow('sha256', subject),
+      formatDetailRow('fleet', authority.hint.fleet),
+      formatDetailRow('env', authority.hint.environment),
       'what would be lost:',
-      ...lossInWords(request).map((line) => `  ${line}`),
+      ...describeDataLoss(request).map((line) => `  ${line}`),
       'approval rules:',
-      ...formatDeciders(authority, rules),
-      ...formatStanding(before),
-      row('you', signerInWords(signer)),
+      ...formatApprovalRules(authority, rules),
+      ...formatApprovals(before),
+      formatDetailRow('you', formatSigner(signer)),
       ...(await listWarnings(service, { word: action, id, signer, rules, before })).map(
-        (line) => `${io.inWords.paint('yellow', 'warning')}: ${line}`,
+        (line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`,
       ),
     ].join('\n'),
   );
   // A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed.
   const isBlocked = before.isFinal || before.reason === 'request-copied';
   if ((action === 'approve' || action === 'request') && isBlocked) {
-    io.words(
+    io.log(
       [
-        `${io.inWords.paint('red', `error[${before.reason}]`)}: ${before.state} ${before.detail}`.trimEnd(),
-        row('help', AUTHORITY[before.reason].help),
+        `${io.stderrPainter.paint('red', `error[${before.reason}]`)}: ${before.state} ${before.detail}`.trimEnd(),
+        formatDetailRow('help', AUTHORISATION_CODES[before.reason].help),
       ].join('\n'),
     );
-    if (json) io.json({ id, refused: before.reason, detail: before.detail, help: AUTHORITY[before.reason].help });
+    if (json)
+      io.json({ id, refused: before.reason, detail: before.detail, help: AUTHORISATION_CODES[before.reason].help });
     return EXIT.refused;
   }
-  await consent(context, `${formatTitle(action, id)}?`);
+  await requireConfirmation(context, `${formatTitle(action, id)}?`);
 
   const nowMs = service.nowMs();
-  const expiresMs = instantFlag(flags, 'expires', nowMs) ?? chooseExpiry(request.expires, nowMs, rules.mostMs);
-  const { CloneDesk: Service } = await import('../../surface/clone-desk.ts');
-  const name = asTag ? `windlass/${action}/${id}/${Service.shortMark()}` : null;
-  const { oid } = await service.state(authority, {
+  const expiresMs = instantFlag(flags, 'expires', nowMs) ?? chooseExpiry(request.expires, nowMs, rules.maxLifetimeMs);
+  const { CloneService: Service } = await import('../../surface/clone-desk.ts');
+  const name = asTag ? `windlass/${action}/${id}/${Service.generateSuffix()}` : null;
+  const { oid } = await service.signStatement(authority, {
     type: action,
     subject,
     policy: authority.policy.sha256,
@@ -139,7 +154,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   });
   const after = await service.evaluate(authority, id);
   if (after === null) throw new Error(`${requestPath(id)} is not in HEAD`);
-  const statement = { ...(await service.judgeMade(authority, action, oid, after)), tag: name };
+  const statement = { ...(await service.verifyRequestStatement(authority, action, oid, after)), tag: name };
   if (json)
     io.json({
       id,
@@ -154,10 +169,10 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       missing: after.missing,
       mayStillSign: after.mayStillSign,
     });
-  else io.data(name ?? oid);
-  io.words(
+  else io.print(name ?? oid);
+  io.log(
     [
-      ...formatMade(io.inWords, statement),
+      ...formatStatementResult(io.stderrPainter, statement),
       ...(statement.lacks === null ? formatState(after) : []),
       ...(statement.lacks === null || statement.lacks.untilMs !== undefined ? [formatNextStep(name)] : []),
     ].join('\n'),
@@ -169,12 +184,15 @@ const formatTitle = (action: RequestAction, id: string): string =>
   action === 'request' ? `Ask again for ${id}` : `${action[0]?.toUpperCase()}${action.slice(1)} ${id}`;
 
 const formatNextStep = (tag: string | null): string =>
-  row('next', tag === null ? 'git push' : `git push origin refs/tags/${tag}`);
+  formatDetailRow('next', tag === null ? 'git push' : `git push origin refs/tags/${tag}`);
 
 function formatState(evaluation: RequestEvaluation): readonly string[] {
   const { state, missing, mayStillSign } = evaluation;
-  if (state === 'awaitingApprovals') return [row('missing', `${missing} of ${mayStillSign.join(', ') || 'nobody'}`)];
-  return [row('state', `${state}, according to this clone: ${AUTHORITY[evaluation.reason].help}`)];
+  if (state === 'awaitingApprovals')
+    return [formatDetailRow('missing', `${missing} of ${mayStillSign.join(', ') || 'nobody'}`)];
+  return [
+    formatDetailRow('state', `${state}, according to this clone: ${AUTHORISATION_CODES[evaluation.reason].help}`),
+  ];
 }
 
 /**
@@ -189,29 +207,29 @@ function chooseExpiry(expires: string, nowMs: number, maxLifetimeMs: number): nu
 
 /** Finds the commit that introduced HEAD's version of the request file. */
 async function findRequestCommit(
-  service: CloneDesk,
+  service: CloneService,
   { commit }: CloneAuthority,
   id: string,
   subject: string,
 ): Promise<string> {
-  const [lastChange] = await service.clone.changes(requestPath(id));
+  const [lastChange] = await service.clone.listFileCommits(requestPath(id));
   if (lastChange === undefined) return commit;
   const file = await service.clone.file(lastChange, requestPath(id));
-  return file !== null && sha256Of(file.bytes) === subject ? lastChange : commit;
+  return file !== null && hashFileBytes(file.bytes) === subject ? lastChange : commit;
 }
 
 async function describeMissingRequest(
-  service: CloneDesk,
+  service: CloneService,
   { commit, branch }: CloneAuthority,
   id: string,
 ): Promise<string> {
   const path = requestPath(id);
-  const isDraft = (await service.clone.draft(path)) !== null;
-  const knownIds = (await service.clone.files(commit, 'requests')).flatMap((file) => idOfPath(file.path) ?? []);
+  const isDraft = (await service.clone.readWorktreeFile(path)) !== null;
+  const knownIds = (await service.clone.files(commit, 'requests')).flatMap((file) => parseRequestPath(file.path) ?? []);
   return [
     `${path} not found in HEAD${branch === null ? '' : ` of ${branch.replace('refs/heads/', '')}`}`,
-    row('known', knownIds.join(', ') || 'no requests'),
-    row(
+    formatDetailRow('known', knownIds.join(', ') || 'no requests'),
+    formatDetailRow(
       'help',
       isDraft
         ? 'the file is in the work tree only; commit it before signing'
@@ -221,32 +239,32 @@ async function describeMissingRequest(
 }
 
 async function listWarnings(
-  service: CloneDesk,
+  service: CloneService,
   input: {
     readonly word: RequestAction;
     readonly id: string;
     readonly signer: Signer;
     readonly rules: RequestRules;
-    readonly before: RequestHere;
+    readonly before: CloneRequestEvaluation;
   },
 ): Promise<readonly string[]> {
   const { word: action, id, signer, rules, before } = input;
-  const draft = await service.clone.draft(requestPath(id));
+  const draft = await service.clone.readWorktreeFile(requestPath(id));
   const isEdited = draft === null || Buffer.compare(draft, before.bytes) !== 0;
   return [
     ...(isEdited
       ? ['the file in the work tree differs from HEAD; you are signing the committed version shown above']
       : []),
     ...(before.isFinal ? [] : before.doubts),
-    ...(before.state === 'refused' ? [`${before.reason}: ${AUTHORITY[before.reason].help}`] : []),
+    ...(before.state === 'refused' ? [`${before.reason}: ${AUTHORISATION_CODES[before.reason].help}`] : []),
     ...listSignerWarnings(action, signer, rules, before),
   ];
 }
 
 function listSignerWarnings(
   action: RequestAction,
-  { setUp: signing, principal }: Signer,
-  { holding: matchingRules, requesters, approvers }: RequestRules,
+  { signing, principal }: Signer,
+  { matching: matchingRules, requesters, approvers }: RequestRules,
   before: RequestEvaluation,
 ): readonly string[] {
   if (signing.fingerprint === null) return [];

@@ -1,7 +1,7 @@
 // `windlass backups verify`: checks the signatures and digests of archives.
 import { asFault, type Fault } from '../../core/fault.ts';
 import { formatSize } from '../../core/size.ts';
-import type { Surface } from '../../surface.ts';
+import type { App } from '../../surface.ts';
 import { type Command, textFlag } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { plural } from '../views/diagnostic.ts';
@@ -9,15 +9,15 @@ import { oneLine } from '../views/table.ts';
 import { STORE_FLAG } from './backups.ts';
 
 export const verify: Command = {
-  words: ['backups', 'verify'],
+  path: ['backups', 'verify'],
   summary: 'check the integrity of archives',
   details: 'Reads each archive in full and checks its signature and every digest.',
   usage: 'ID…',
   example: 'windlass backups verify 4be1c2d0c7f1',
   arity: [1, 100],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
-    const archives = (await openApp('state')).archivesOf(textFlag(flags, 'store'));
+  async run({ io, json, flags, args, openApp, forceStop }) {
+    const archives = (await openApp('state')).openArchives(textFlag(flags, 'store'));
     const resolved: { readonly id: string; readonly fault: UnreadableArchive['fault'] | null }[] = [];
     // Resolve all IDs first, so that a typo is reported before the slow verification starts.
     for (const idPrefix of args)
@@ -34,7 +34,7 @@ export const verify: Command = {
     const results: (Verification | UnreadableArchive)[] = [];
     const report = (result: Verification | UnreadableArchive): void => {
       results.push(result);
-      if (!json) for (const line of formatVerification(result)) io.data(line);
+      if (!json) for (const line of formatVerification(result)) io.print(line);
     };
     try {
       for (const { id, fault } of resolved)
@@ -50,7 +50,7 @@ export const verify: Command = {
   },
 };
 
-type Verification = Awaited<ReturnType<Surface['archives']['verify']>>;
+type Verification = Awaited<ReturnType<App['archives']['verify']>>;
 
 /** An archive that could not be read. Its integrity is unknown, and the remaining archives are still verified. */
 interface UnreadableArchive {

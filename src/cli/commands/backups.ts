@@ -6,11 +6,11 @@ import type { ListedArchive } from '../../surface.ts';
 import { type Command, type Flag, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { plural } from '../views/diagnostic.ts';
-import { formatTook } from '../views/status.ts';
+import { formatElapsed } from '../views/status.ts';
 import { formatTable, oneLine } from '../views/table.ts';
 
 export const backup: Command = {
-  words: ['backup'],
+  path: ['backup'],
   summary: 'back up a deployed stack or a group of stacks',
   details: "The archive contains the stack's data and the files it was deployed from.",
   usage: 'STACK | --group GROUP',
@@ -24,21 +24,21 @@ export const backup: Command = {
     },
   },
   drains: true,
-  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
+  async run({ io, json, flags, args, openApp, forceStop }) {
     const [stack] = args;
     const group = textFlag(flags, 'group');
     if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
     const app = await openApp();
-    const log = (line: string): void => io.words(oneLine(line));
+    const log = (line: string): void => io.log(oneLine(line));
     if (group !== undefined) {
       const result = await app.backupGroup(group, forceStop, log);
       if (json) io.json(result);
-      else io.data(result.archive);
+      else io.print(result.archive);
       return EXIT.done;
     }
     const result = await app.backup(stack ?? '', forceStop, log);
     if (json) io.json(result);
-    else io.data(result.archive);
+    else io.print(result.archive);
     return EXIT.done;
   },
 };
@@ -50,22 +50,22 @@ export const STORE_FLAG: Flag = {
 };
 
 export const list: Command = {
-  words: ['backups', 'list'],
+  path: ['backups', 'list'],
   summary: 'list archives, newest first',
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, surface: openApp }) {
+  async run({ io, json, flags, args, openApp }) {
     const app = await openApp('state');
     const [stack] = args;
-    const archives = await app.archivesOf(textFlag(flags, 'store')).list(stack);
+    const archives = await app.openArchives(textFlag(flags, 'store')).list(stack);
     const replicas = flags['store'] === undefined ? app.replicas() : [];
-    const nowMs = app.house.clock.nowMs();
+    const nowMs = app.deps.clock.nowMs();
     if (json) io.json(archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata })));
-    else if (archives.length === 0) io.words('no archives found');
+    else if (archives.length === 0) io.log('no archives found');
     else
-      io.data(
+      io.print(
         formatTable(
           [
             'ID',
@@ -84,7 +84,7 @@ export const list: Command = {
             listed.kind === 'archive' ? listed.purpose : listed.kind,
             listed.kind === 'damaged' ? '-' : formatAge(nowMs - listed.madeAtMs),
             listed.kind === 'archive' ? formatSize(listed.sizeBytes) : '-',
-            durationMs === null ? '-' : formatTook(durationMs),
+            durationMs === null ? '-' : formatElapsed(durationMs),
             damagedAtMs !== null
               ? `DAMAGED ${formatAge(nowMs - damagedAtMs)} ago`
               : readAtMs === null
@@ -100,13 +100,13 @@ export const list: Command = {
       listed.kind === 'damaged' ? [{ ...listed, wasOf }] : [],
     );
     for (const { id, why, wasOf } of unreadable)
-      io.words(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
+      io.log(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
     const unattributed = unreadable.filter(({ wasOf }) => wasOf === null).length;
     if (stack !== undefined && unattributed > 0)
-      io.words(`${plural(unattributed, 'archive')} cannot be read and may belong to ${oneLine(stack)}`);
+      io.log(`${plural(unattributed, 'archive')} cannot be read and may belong to ${oneLine(stack)}`);
     for (const { name, failing } of replicas)
       if (failing)
-        io.words(
+        io.log(
           `replica ${name} has been failing for ${formatAge(nowMs - failing.sinceMs)}: ${failing.code}: ${oneLine(failing.message)}`,
         );
     return archives.some(({ listed, damagedAtMs }) => listed.kind === 'damaged' || damagedAtMs !== null)
@@ -123,15 +123,15 @@ const formatOwner = (listed: ListedArchive['listed'], lastKnownStack: string | n
       : (lastKnownStack ?? 'unreadable');
 
 export const show: Command = {
-  words: ['backups', 'show'],
+  path: ['backups', 'show'],
   summary: 'show the manifest of an archive',
   details: 'Lists everything that the archive contains. Secret values are never shown.',
   usage: 'ID',
   example: 'windlass backups show 4be1c2d0c7f1',
   arity: [1, 1],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, surface: openApp }) {
-    const archives = (await openApp('state')).archivesOf(textFlag(flags, 'store'));
+  async run({ io, json, flags, args, openApp }) {
+    const archives = (await openApp('state')).openArchives(textFlag(flags, 'store'));
     const { read, signedBy } = await archives.show(await archives.find(args[0] ?? ''));
     if (json) {
       io.json({ id: read.id, signedBy, manifest: read.manifest });
@@ -139,7 +139,7 @@ export const show: Command = {
     }
     if (read.kind === 'group') {
       const { group, madeAtMs, windlass, members, edges } = read.manifest;
-      io.data(
+      io.print(
         [
           `archive    ${read.id}`,
           `group      ${group}`,
@@ -152,7 +152,7 @@ export const show: Command = {
       return EXIT.done;
     }
     const { manifest, derived } = read;
-    io.data(
+    io.print(
       [
         `archive    ${read.id}`,
         `stack      ${manifest.stack}${manifest.app ? ` (app ${manifest.app.name} ${manifest.app.version})` : ''}`,
@@ -177,18 +177,18 @@ export const show: Command = {
 };
 
 export const drill: Command = {
-  words: ['backups', 'drill'],
+  path: ['backups', 'drill'],
   summary: 'test that the latest archive of a stack restores',
   details: 'Restores the archive as an isolated temporary stack, runs its `test` hooks and then removes that stack.',
   usage: 'STACK',
   example: 'windlass backups drill shop',
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, surface: openApp, now: forceStop }) {
+  async run({ io, json, args, openApp, forceStop }) {
     const app = await openApp();
-    const result = await app.drill(args[0] ?? '', forceStop, (line) => io.words(oneLine(line)));
+    const result = await app.drill(args[0] ?? '', forceStop, (line) => io.log(oneLine(line)));
     if (json) io.json(result);
-    else io.data(`${result.archive}: verified in ${formatTook(result.durationMs)}: ${result.message}`);
+    else io.print(`${result.archive}: verified in ${formatElapsed(result.durationMs)}: ${result.message}`);
     return EXIT.done;
   },
 };

@@ -4,7 +4,7 @@ import type { Command } from '../command.ts';
 import { formatTable } from '../views/table.ts';
 
 export const list: Command = {
-  words: ['catalog', 'list'],
+  path: ['catalog', 'list'],
   summary: 'list the bundled apps',
   usage: '',
   example: 'windlass catalog list',
@@ -23,7 +23,7 @@ export const list: Command = {
       });
     if (json) io.json(apps);
     else
-      io.data(
+      io.print(
         formatTable(
           ['APP', 'VERSION', 'DESCRIPTION'],
           apps.map((app) => [app.name, app.version, app.description]),
@@ -35,7 +35,7 @@ export const list: Command = {
 };
 
 export const show: Command = {
-  words: ['catalog', 'show'],
+  path: ['catalog', 'show'],
   summary: 'print the files of a bundled app',
   usage: 'APP',
   example: 'windlass catalog show postgres',
@@ -45,7 +45,7 @@ export const show: Command = {
     if (files.length === 0)
       throw new Fault('NOT_FOUND', `unknown bundled app ${args[0]}; \`windlass catalog list\` lists them`);
     if (json) io.json(Object.fromEntries(files));
-    else for (const [path, text] of files) io.data(`# ${path}\n${text.trimEnd()}\n`);
+    else for (const [path, text] of files) io.print(`# ${path}\n${text.trimEnd()}\n`);
     return 0;
   },
 };

@@ -1,14 +1,14 @@
 // `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
-import { helpOf } from '../../core/state/trust/authority.ts';
-import { idOfPath, requestPath } from '../../core/state/trust/request-file.ts';
-import type { CloneDesk, RequestHere } from '../../surface/clone-desk.ts';
+import { getTrustHelp } from '../../core/state/trust/authority.ts';
+import { parseRequestPath, requestPath } from '../../core/state/trust/request-file.ts';
+import type { CloneRequestEvaluation, CloneService } from '../../surface/clone-desk.ts';
 import type { TrustChanges } from '../../surface/clone-trust-changes.ts';
 import { type Command, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
-import { deskIfThere, deskOf } from '../own-clone.ts';
-import { formatDiagnostic, inReadingOrder, plural } from '../views/diagnostic.ts';
+import { openCloneService, tryOpenCloneService } from '../own-clone.ts';
+import { formatDiagnostic, plural, sortDiagnosticsByPosition } from '../views/diagnostic.ts';
 import { formatPlan } from '../views/plan.ts';
-import { planJson } from '../views/plan-json.ts';
+import { planToJson } from '../views/plan-json.ts';
 import { oneLine } from '../views/table.ts';
 
 interface RequestRow {
@@ -26,7 +26,7 @@ interface RequestRow {
   readonly on: string | null;
 }
 
-const toRequestRow = (id: string, request: RequestHere, baseBranch: string | null): RequestRow => ({
+const toRequestRow = (id: string, request: CloneRequestEvaluation, baseBranch: string | null): RequestRow => ({
   id,
   on: baseBranch,
   state: request.state,
@@ -43,7 +43,7 @@ const toRequestRow = (id: string, request: RequestHere, baseBranch: string | nul
 const PASSING_STATES = new Set(['ready', 'scheduled', 'expired', 'withdrawn', 'rejected']);
 
 export const command: Command = {
-  words: ['check'],
+  path: ['check'],
   summary: 'check a pull request in CI',
   details:
     'Validates HEAD and reports missing approvals and changes to trust/. Needs a clone with full history. Passing does not guarantee that a request runs: only the controller knows about revoked keys, used requests and rewritten history.',
@@ -57,24 +57,24 @@ export const command: Command = {
     },
   },
   async run(context) {
-    const { io, json, surface: openApp, flags } = context;
-    const localClone = flags['source'] === undefined ? await deskIfThere(context) : null;
+    const { io, json, openApp, flags } = context;
+    const localClone = flags['source'] === undefined ? await tryOpenCloneService(context) : null;
     if (localClone?.clone.isShallow)
       throw new UsageError(
         'cannot check signatures and ancestry: this clone is shallow\n  help     git fetch --unshallow',
       );
     const app = await openApp('scratch');
-    const { at: snapshot, diagnostics } = await app.declared();
+    const { snapshot, diagnostics } = await app.validateDeclarations();
     const view = context.flags['plan'] === true ? await app.plan() : null;
     const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
-    const ids = snapshot.listing.entries.flatMap(({ path }) => idOfPath(path) ?? []);
+    const ids = snapshot.listing.entries.flatMap(({ path }) => parseRequestPath(path) ?? []);
     const rows: RequestRow[] = [];
-    const trust = (await localClone?.trustChanges()) ?? [];
+    const trust = (await localClone?.listTrustChanges()) ?? [];
     const isTrustRefused = trust.some(({ changes }) => changes.some((change) => change.isRefused));
     // Requests are not evaluated against a policy or anchor that was changed without the required signatures.
     if (ids.length > 0 && !isTrustRefused) {
-      const service = await deskOf(context);
-      const authority = await service.authority();
+      const service = await openCloneService(context);
+      const authority = await service.readAuthority();
       for (const id of ids) {
         const evaluation = await service.evaluate(authority, id);
         if (evaluation)
@@ -88,30 +88,33 @@ export const command: Command = {
         diagnostics,
         requests: rows,
         trust,
-        ...(view ? { plan: planJson(view) } : {}),
+        ...(view ? { plan: planToJson(view) } : {}),
       });
     else {
-      for (const diagnostic of inReadingOrder(diagnostics)) io.words(`${formatDiagnostic(io.inWords, diagnostic)}\n`);
-      if (view) io.data(`\`\`\`\n${formatPlan(io, view)}\n\`\`\`\n`);
-      io.data(
+      for (const diagnostic of sortDiagnosticsByPosition(diagnostics))
+        io.log(`${formatDiagnostic(io.stderrPainter, diagnostic)}\n`);
+      if (view) io.print(`\`\`\`\n${formatPlan(io, view)}\n\`\`\`\n`);
+      io.print(
         `${plural(snapshot.fleet.stacks.size, 'stack')}, ${plural(errors.length, 'error')}; ${plural(rows.length, 'request')}`,
       );
       for (const { name, commit, changes } of trust) {
-        if (changes.length > 0) io.data(`trust/ against ${name} (${commit.slice(0, 12)}):`);
+        if (changes.length > 0) io.print(`trust/ against ${name} (${commit.slice(0, 12)}):`);
         for (const { path, says: description, help, isRefused } of changes) {
-          io.data(`- **${oneLine(path)}** ${description}${help === '' || isRefused ? '' : `: \`${help}\``}`);
-          if (isRefused) io.data(`  refused: ${help}`);
+          io.print(`- **${oneLine(path)}** ${description}${help === '' || isRefused ? '' : `: \`${help}\``}`);
+          if (isRefused) io.print(`  refused: ${help}`);
         }
       }
-      if (ids.length > 0 && isTrustRefused) io.data('requests are not evaluated until the errors in trust/ are fixed');
+      if (ids.length > 0 && isTrustRefused) io.print('requests are not evaluated until the errors in trust/ are fixed');
       for (const row of rows) {
         const suffix = row.on === null ? '' : ` (already on ${row.on})`;
-        io.data(`- **${row.id}**: ${row.state}, ${row.reason}${row.detail ? `: ${oneLine(row.detail)}` : ''}${suffix}`);
-        if (row.asked) io.data(`  requested by ${row.asked}; approved by ${row.approved.join(', ') || 'nobody yet'}`);
+        io.print(
+          `- **${row.id}**: ${row.state}, ${row.reason}${row.detail ? `: ${oneLine(row.detail)}` : ''}${suffix}`,
+        );
+        if (row.asked) io.print(`  requested by ${row.asked}; approved by ${row.approved.join(', ') || 'nobody yet'}`);
         if (row.missing > 0)
-          io.data(`  missing ${row.missing} of ${row.mayStillSign.join(', ')}: \`windlass approve ${row.id}\``);
-        for (const warning of row.doubts) io.data(`  warning: ${warning}`);
-        if (row.state === 'refused') io.data(`  ${helpOf(row.reason as Parameters<typeof helpOf>[0])}`);
+          io.print(`  missing ${row.missing} of ${row.mayStillSign.join(', ')}: \`windlass approve ${row.id}\``);
+        for (const warning of row.doubts) io.print(`  warning: ${warning}`);
+        if (row.state === 'refused') io.print(`  ${getTrustHelp(row.reason as Parameters<typeof getTrustHelp>[0])}`);
       }
     }
     if (errors.length > 0) return EXIT.usage;
@@ -121,7 +124,7 @@ export const command: Command = {
 };
 
 async function findBaseWithRequest(
-  { clone }: CloneDesk,
+  { clone }: CloneService,
   bases: readonly TrustChanges[],
   id: string,
   bytes: Uint8Array,

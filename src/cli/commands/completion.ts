@@ -5,16 +5,16 @@ import { GLOBAL_FLAGS } from '../help.ts';
 const SHELLS = ['bash', 'zsh', 'fish'];
 
 export const command: Command = {
-  words: ['completion'],
+  path: ['completion'],
   summary: 'print a shell completion script',
   usage: SHELLS.join('|'),
   example: 'windlass completion bash > /etc/bash_completion.d/windlass',
   arity: [1, 1],
   outputs: [],
   async run({ io, args, commands }) {
-    if (args[0] === 'bash') io.data(generateBash(commands));
-    else if (args[0] === 'zsh') io.data(`autoload -U +X bashcompinit && bashcompinit\n${generateBash(commands)}`);
-    else if (args[0] === 'fish') io.data(generateFish(commands));
+    if (args[0] === 'bash') io.print(generateBash(commands));
+    else if (args[0] === 'zsh') io.print(`autoload -U +X bashcompinit && bashcompinit\n${generateBash(commands)}`);
+    else if (args[0] === 'fish') io.print(generateFish(commands));
     else throw new UsageError(`no completion for ${args[0]}; supported shells: ${SHELLS.join(', ')}`);
     return 0;
   },
@@ -26,21 +26,21 @@ const listFlagNames = (command: Command): string[] =>
     .map((name) => `--${name}`);
 
 const listTopLevelNames = (commands: readonly Command[]): string[] => [
-  ...new Set(commands.map((command) => command.words[0] ?? '')),
+  ...new Set(commands.map((command) => command.path[0] ?? '')),
 ];
 
 /** Completes commands and flags with one `case` statement, and falls back to file names. */
 function generateBash(commands: readonly Command[]): string {
   const groups = listTopLevelNames(commands).filter((name) =>
-    commands.some((command) => command.words[0] === name && command.words[1]),
+    commands.some((command) => command.path[0] === name && command.path[1]),
   );
   const rows = [
-    ...commands.map((command) => [command.words.join(' '), listFlagNames(command).join(' ')]),
+    ...commands.map((command) => [command.path.join(' '), listFlagNames(command).join(' ')]),
     ...groups.map((name) => [
       name,
       commands
-        .filter((command) => command.words[0] === name)
-        .map((command) => command.words[1])
+        .filter((command) => command.path[0] === name)
+        .map((command) => command.path[1])
         .join(' '),
     ]),
   ];
@@ -69,14 +69,14 @@ function generateFish(commands: readonly Command[]): string {
   const quote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
   const lines = ['complete -c windlass -f'];
   for (const name of listTopLevelNames(commands)) {
-    const subcommands = commands.filter((command) => command.words[0] === name);
+    const subcommands = commands.filter((command) => command.path[0] === name);
     const [first] = subcommands;
     const description =
-      subcommands.length === 1 ? (first?.summary ?? '') : subcommands.map((command) => command.words[1]).join(', ');
+      subcommands.length === 1 ? (first?.summary ?? '') : subcommands.map((command) => command.path[1]).join(', ');
     lines.push(`complete -c windlass -n __fish_use_subcommand -a ${name} -d ${quote(description)}`);
   }
   for (const command of commands) {
-    const [first = '', second] = command.words;
+    const [first = '', second] = command.path;
     const condition =
       second === undefined
         ? `__fish_seen_subcommand_from ${first}`

@@ -1,19 +1,33 @@
 // Creates a request: builds its file, shows what would be lost and who must approve, and makes a signed commit.
 import { stringifyDocument } from '../../core/spec/document.ts';
-import { formatInstant, operationOf, type Purge } from '../../core/spec/request.ts';
-import { AUTHORITY } from '../../core/state/trust/authority.ts';
+import { formatInstant, getRequestOperation, type Purge } from '../../core/spec/request.ts';
+import { AUTHORISATION_CODES } from '../../core/state/trust/authority.ts';
 import { decodeUtf8 } from '../../core/state/trust/policy-file.ts';
-import { delayMs } from '../../core/state/trust/policy-rule.ts';
-import { idOfPath, type RequestFile, readRequest, requestPath } from '../../core/state/trust/request-file.ts';
-import { type RequestRules, rulesFor } from '../../core/state/trust/request-rules.ts';
+import { getMinDelayMs } from '../../core/state/trust/policy-rule.ts';
+import { parseRequestPath, type RequestFile, readRequest, requestPath } from '../../core/state/trust/request-file.ts';
+import { findRequestRules, type RequestRules } from '../../core/state/trust/request-rules.ts';
 import type { CloneAuthority } from '../../surface/clone-authority.ts';
-import type { CloneDesk, Signer } from '../../surface/clone-desk.ts';
+import type { CloneService, Signer } from '../../surface/clone-desk.ts';
 import type { DeclaredVolumes } from '../../surface/clone-volumes.ts';
 import { type CommandContext, type Flags, textFlag, UsageError } from '../command.ts';
-import { consent } from '../consent.ts';
+import { requireConfirmation } from '../consent.ts';
 import { EXIT } from '../exit.ts';
-import { currentBranch, deskOf, instantFlag, plainLine, signerInWords, signerOf } from '../own-clone.ts';
-import { formatDeciders, formatMade, formatStanding, indented, lossInWords, row } from '../views/approval.ts';
+import {
+  formatSigner,
+  instantFlag,
+  openCloneService,
+  requireBranch,
+  requireSigner,
+  singleLineFlag,
+} from '../own-clone.ts';
+import {
+  describeDataLoss,
+  formatApprovalRules,
+  formatApprovals,
+  formatDetailRow,
+  formatStatementResult,
+  quoteFileText,
+} from '../views/approval.ts';
 
 const DEFAULT_LIFETIME_MS = 7 * 24 * 3_600_000;
 
@@ -21,52 +35,52 @@ type DocumentBuilder = (args: readonly string[], flags: Flags) => Readonly<Recor
 
 export async function createRequest(context: CommandContext, buildDocument: DocumentBuilder): Promise<number> {
   const { io, json, args, flags } = context;
-  const reason = plainLine(flags, 'reason');
+  const reason = singleLineFlag(flags, 'reason');
   if (reason === undefined)
     throw new UsageError('--reason is missing; approvers need to know why you are making this request');
   const document = buildDocument(args, flags);
-  const service = await deskOf(context);
-  const authority = await service.authority();
+  const service = await openCloneService(context);
+  const authority = await service.readAuthority();
   const branch = await chooseBranch(service, authority, flags);
-  const signer = await signerOf(service, authority);
+  const signer = await requireSigner(service, authority);
   const { file, bytes, rules } = await buildRequestFile(service, authority, { ...document, reason }, flags);
   const path = requestPath(file.id);
 
   const { request } = file;
-  const declared = request.kind === 'Purge' ? await service.volumesOf(authority.commit, request.stack) : null;
+  const declared = request.kind === 'Purge' ? await service.readDeclaredVolumes(authority.commit, request.stack) : null;
   const warnings = listWarnings(rules, signer, file.expiresMs - service.nowMs());
-  io.words(
+  io.log(
     [
       `${path}  sha256:${file.sha256}`,
-      indented(decodeUtf8(bytes) ?? ''),
+      quoteFileText(decodeUtf8(bytes) ?? ''),
       'what would be lost:',
-      ...lossInWords(request).map((line) => `  ${line}`),
+      ...describeDataLoss(request).map((line) => `  ${line}`),
       ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
       'approval rules:',
-      ...formatDeciders(authority, rules),
-      row('you', signerInWords(signer)),
-      ...warnings.map((line) => `${io.inWords.paint('yellow', 'warning')}: ${line}`),
+      ...formatApprovalRules(authority, rules),
+      formatDetailRow('you', formatSigner(signer)),
+      ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
     ].join('\n'),
   );
-  if (rules.without.length > 0) return reportRefusal(context, 'rule-absent', rules.without.join(', '));
-  if (file.expiresMs - service.nowMs() > rules.mostMs)
-    return reportRefusal(context, 'lifetime-too-long', `at most ${rules.mostMs / 3_600_000} h`);
-  await consent(context, `Request this ${operationOf(request)}?`);
+  if (rules.unmatchedStacks.length > 0) return reportRefusal(context, 'rule-absent', rules.unmatchedStacks.join(', '));
+  if (file.expiresMs - service.nowMs() > rules.maxLifetimeMs)
+    return reportRefusal(context, 'lifetime-too-long', `at most ${rules.maxLifetimeMs / 3_600_000} h`);
+  await requireConfirmation(context, `Request this ${getRequestOperation(request)}?`);
 
   const stacks = 'stack' in request ? request.stack : request.stacks.join(', ');
-  const { oid } = await service.state(authority, {
+  const { oid } = await service.signStatement(authority, {
     type: 'request',
     subject: file.sha256,
     policy: authority.policy.sha256,
     expiresMs: file.expiresMs,
-    title: `Ask for ${operationOf(request)} of ${stacks}`.slice(0, 200),
+    title: `Ask for ${getRequestOperation(request)} of ${stacks}`.slice(0, 200),
     body: `Reason: ${reason}`,
     files: [{ path, bytes }],
     ...(branch === null ? {} : { branch }),
   });
   const evaluation = await service.evaluate(authority, file.id);
   if (evaluation === null) throw new Error(`${path} is not in HEAD`);
-  const statement = { ...(await service.judgeMade(authority, 'request', oid, evaluation)), tag: null };
+  const statement = { ...(await service.verifyRequestStatement(authority, 'request', oid, evaluation)), tag: null };
   if (json)
     io.json({
       id: file.id,
@@ -79,28 +93,31 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
       missing: evaluation.missing,
       mayStillSign: evaluation.mayStillSign,
     });
-  else io.data(file.id);
-  io.words(
-    [...formatMade(io.inWords, statement), ...(statement.lacks === null ? formatStanding(evaluation) : [])].join('\n'),
+  else io.print(file.id);
+  io.log(
+    [
+      ...formatStatementResult(io.stderrPainter, statement),
+      ...(statement.lacks === null ? formatApprovals(evaluation) : []),
+    ].join('\n'),
   );
   if (statement.lacks !== null) return EXIT.refused;
   const { missing, mayStillSign } = evaluation;
   const sourceBranch = branch ?? (authority.branch ?? '').replace('refs/heads/', '');
   const targetBranch = authority.hint.ref.replace('refs/heads/', '');
-  io.words(
+  io.log(
     [
-      row('next', `git push -u origin ${sourceBranch}`),
+      formatDetailRow('next', `git push -u origin ${sourceBranch}`),
       ...(sourceBranch === targetBranch
         ? []
         : [
-            row(
+            formatDetailRow(
               '',
               `then open a pull request into ${targetBranch}; use a merge commit or fast-forward, because a squash loses the signatures`,
             ),
           ]),
       ...(missing === 0
         ? []
-        : [row('then', `windlass approve ${file.id}, by ${missing} of ${mayStillSign.join(', ')}`)]),
+        : [formatDetailRow('then', `windlass approve ${file.id}, by ${missing} of ${mayStillSign.join(', ')}`)]),
     ].join('\n'),
   );
   return EXIT.done;
@@ -131,10 +148,10 @@ function describeVolumes({ stack, volumes }: Purge, declared: DeclaredVolumes | 
 }
 
 /** Returns the branch to create, or null to commit on the current branch. */
-async function chooseBranch(service: CloneDesk, authority: CloneAuthority, flags: Flags): Promise<string | null> {
+async function chooseBranch(service: CloneService, authority: CloneAuthority, flags: Flags): Promise<string | null> {
   const name = textFlag(flags, 'branch');
   if (name === undefined) {
-    currentBranch(authority, 'pass --branch NAME');
+    requireBranch(authority, 'pass --branch NAME');
     return null;
   }
   if (!(await service.clone.canBranch(name)))
@@ -143,7 +160,7 @@ async function chooseBranch(service: CloneDesk, authority: CloneAuthority, flags
 }
 
 async function buildRequestFile(
-  service: CloneDesk,
+  service: CloneService,
   authority: CloneAuthority,
   document: Readonly<Record<string, unknown>>,
   flags: Flags,
@@ -153,7 +170,7 @@ async function buildRequestFile(
   const explicitExpiryMs = instantFlag(flags, 'expires', nowMs);
   const id = textFlag(flags, 'id') ?? (await generateRequestId(document, nowMs));
   const path = requestPath(id);
-  if (idOfPath(path) === null)
+  if (parseRequestPath(path) === null)
     throw new UsageError(`--id ${id} is not a valid ID: use at most 63 lower-case letters, digits, - and _`);
   const serialize = (expiresMs: number) => {
     const bytes = Buffer.from(
@@ -165,44 +182,45 @@ async function buildRequestFile(
     );
     const { file, diagnostics } = readRequest(path, bytes);
     if (file === null) throw Object.assign(new Error('the request is not valid'), { diagnostics });
-    return { file, bytes, rules: rulesFor(file.request, authority.policy, authority.anchor.maxLifetimeMs) };
+    return { file, bytes, rules: findRequestRules(file.request, authority.policy, authority.anchor.maxLifetimeMs) };
   };
   let draft = serialize(explicitExpiryMs ?? nowMs + DEFAULT_LIFETIME_MS);
   // The default expiry is shortened to fit the policy. An explicit --expires is never changed.
-  if (explicitExpiryMs === undefined && draft.rules.mostMs < DEFAULT_LIFETIME_MS && draft.rules.mostMs >= 1000)
-    draft = serialize(nowMs + Math.floor(draft.rules.mostMs / 1000) * 1000);
+  if (
+    explicitExpiryMs === undefined &&
+    draft.rules.maxLifetimeMs < DEFAULT_LIFETIME_MS &&
+    draft.rules.maxLifetimeMs >= 1000
+  )
+    draft = serialize(nowMs + Math.floor(draft.rules.maxLifetimeMs / 1000) * 1000);
   const exists =
-    (await service.clone.file(authority.commit, path)) !== null || (await service.clone.draft(path)) !== null;
+    (await service.clone.file(authority.commit, path)) !== null ||
+    (await service.clone.readWorktreeFile(path)) !== null;
   if (exists)
     throw new UsageError(`${path} already exists, and requests cannot be changed\n  help     choose another --id`);
   // Signatures identify a request by its content, so of two identical files (created in the same second) neither runs.
   const duplicate = (await service.clone.files(authority.commit, 'requests')).find(
-    (file) => idOfPath(file.path) !== null && Buffer.compare(file.bytes, draft.bytes) === 0,
+    (file) => parseRequestPath(file.path) !== null && Buffer.compare(file.bytes, draft.bytes) === 0,
   );
   if (duplicate !== undefined)
     throw new UsageError(
-      `${duplicate.path} has identical content, and neither of two identical requests would run\n  help     see windlass requests ${idOfPath(duplicate.path)}; to create a second request, change --reason`,
+      `${duplicate.path} has identical content, and neither of two identical requests would run\n  help     see windlass requests ${parseRequestPath(duplicate.path)}; to create a second request, change --reason`,
     );
   return draft;
 }
 
 async function generateRequestId(document: Readonly<Record<string, unknown>>, nowMs: number): Promise<string> {
-  const { CloneDesk: Service } = await import('../../surface/clone-desk.ts');
+  const { CloneService: Service } = await import('../../surface/clone-desk.ts');
   const stack = typeof document['stack'] === 'string' ? document['stack'] : 'group';
   const kind = String(document['kind']).toLowerCase();
-  const suffix = `${new Date(nowMs).toISOString().slice(0, 10).replaceAll('-', '')}-${Service.shortMark()}`;
+  const suffix = `${new Date(nowMs).toISOString().slice(0, 10).replaceAll('-', '')}-${Service.generateSuffix()}`;
   return `${kind}-${stack
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, '-')
     .slice(0, 62 - kind.length - suffix.length - 1)}-${suffix}`;
 }
 
-function listWarnings(
-  rules: RequestRules,
-  { setUp: signing, principal }: Signer,
-  lifetimeMs: number,
-): readonly string[] {
-  const tooSlow = rules.holding.filter(({ rule }) => delayMs(rule) >= lifetimeMs);
+function listWarnings(rules: RequestRules, { signing, principal }: Signer, lifetimeMs: number): readonly string[] {
+  const tooSlow = rules.matching.filter(({ rule }) => getMinDelayMs(rule) >= lifetimeMs);
   return [
     ...tooSlow.map(
       ({ index, rule }) =>
@@ -214,10 +232,10 @@ function listWarnings(
 
 function listSignerWarnings(rules: RequestRules, principal: string | null): readonly string[] {
   if (principal === null) return ['your key is not in the policy; the request will be refused'];
-  if (rules.without.length > 0) return [];
+  if (rules.unmatchedStacks.length > 0) return [];
   if (!rules.requesters.includes(principal))
     return [`${principal} is not a requester under this rule; the request will be refused`];
-  const unsatisfiable = rules.holding.filter(({ rule }) => {
+  const unsatisfiable = rules.matching.filter(({ rule }) => {
     const others = (rule.approvers ?? []).filter((name) => rule.requesterMayApprove === true || name !== principal);
     return others.length < (rule.threshold ?? 0);
   });
@@ -232,8 +250,8 @@ function reportRefusal(
   reason: 'rule-absent' | 'lifetime-too-long',
   detail: string,
 ): number {
-  const { help } = AUTHORITY[reason];
+  const { help } = AUTHORISATION_CODES[reason];
   if (json) io.json({ refused: reason, detail, help });
-  io.words([`${io.inWords.paint('red', `error[${reason}]`)}: ${detail}`, row('help', help)].join('\n'));
+  io.log([`${io.stderrPainter.paint('red', `error[${reason}]`)}: ${detail}`, formatDetailRow('help', help)].join('\n'));
   return EXIT.refused;
 }

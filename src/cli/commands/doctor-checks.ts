@@ -1,11 +1,11 @@
 // The individual checks of `windlass doctor`.
 import { access, constants, statfs } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
-import { helpOf } from '../../core/state/trust/authority.ts';
-import { inOneLine } from '../../core/state/trust/unseen.ts';
+import { getTrustHelp } from '../../core/state/trust/authority.ts';
+import { toSafeLine } from '../../core/state/trust/unseen.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
-import type { ListedArchive, Surface } from '../../surface.ts';
-import { deniedInWords } from '../views/denied-tip.ts';
+import type { App, ListedArchive } from '../../surface.ts';
+import { describeDeniedTip } from '../views/denied-tip.ts';
 import { plural } from '../views/diagnostic.ts';
 
 const MIN_FREE_BYTES = 1024 ** 3;
@@ -25,7 +25,7 @@ export class CheckFailure extends Error {
   }
 }
 
-type ArchiveDeps = NonNullable<Surface['house']['archives']>;
+type ArchiveDeps = NonNullable<App['deps']['archives']>;
 type ArchiveStore = ArchiveDeps['store'];
 
 interface StoreTarget {
@@ -35,7 +35,7 @@ interface StoreTarget {
 }
 
 /** Lists the main store, without its fallback to replicas, and then each replica. */
-export function listStores({ house: { archives } }: Surface): readonly StoreTarget[] {
+export function listStores({ deps: { archives } }: App): readonly StoreTarget[] {
   if (!archives) return [];
   const replicas = (archives.replicas ?? []).map(({ name, store }) => ({
     name: `replica ${name}`,
@@ -89,13 +89,13 @@ export const doctorChecks = {
   },
 
   async repository(repository: NonNullable<ArchiveDeps['repository']>, signal: AbortSignal): Promise<string> {
-    const id = await repository.look(signal);
+    const id = await repository.readId(signal);
     return id === null
       ? 'no repository yet; the first backup creates it'
       : `repository ${id.slice(0, 12)} is accessible`;
   },
 
-  async state({ house: deps }: Surface): Promise<string> {
+  async state({ deps }: App): Promise<string> {
     const { stateDir } = deps.settings;
     await access(stateDir, constants.R_OK | constants.W_OK);
     const stats = await statfs(stateDir);
@@ -104,13 +104,13 @@ export const doctorChecks = {
     return `${stateDir}, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
-  async engine({ house: deps }: Surface): Promise<string> {
-    const info = await deps.runtime.info();
+  async engine({ deps }: App): Promise<string> {
+    const info = await deps.engine.info();
     return `${info.version} (API ${info.apiVersion}) ${info.name}`;
   },
 
-  async compose({ house: deps }: Surface): Promise<string> {
-    const { composeVersion } = await deps.runtime.info();
+  async compose({ deps }: App): Promise<string> {
+    const { composeVersion } = await deps.engine.info();
     const [major = 0, minor = 0] = composeVersion.replace(/^v/, '').split('.').map(Number);
     const [minMajor, minMinor] = MIN_COMPOSE_VERSION;
     if (major < minMajor || (major === minMajor && minor < minMinor))
@@ -118,7 +118,7 @@ export const doctorChecks = {
     return composeVersion;
   },
 
-  async clock({ house: deps }: Surface, tip: string): Promise<string> {
+  async clock({ deps }: App, tip: string): Promise<string> {
     const now = deps.clock.nowMs();
     const iso = new Date(now).toISOString();
     if (now < EARLIEST_VALID_TIME_MS) throw new CheckFailure(`the system time ${iso} is too far in the past`);
@@ -131,19 +131,19 @@ export const doctorChecks = {
   },
 
   /** Checks that the configured key or token works, without reading any secret. */
-  async vault({ house: { vault } }: Surface): Promise<string> {
+  async vault({ deps: { vault } }: App): Promise<string> {
     if (!vault) return 'not configured';
     await vault.check();
     return 'readable and writable';
   },
 
   /** Checks that signatures can be verified: the key files, anchor, ledger and policy, most disruptive first. */
-  async trust(app: Surface, tip: string): Promise<string> {
-    const { trust } = app.house;
+  async trust(app: App, tip: string): Promise<string> {
+    const { trust } = app.deps;
     const assertTipAccepted = async (): Promise<void> => {
-      const denied = tip === '' ? null : await app.deniedTip();
+      const denied = tip === '' ? null : await app.checkTip();
       if (denied === null) return;
-      const { why, help } = deniedInWords(denied, trust?.deploy ?? 'none');
+      const { why, help } = describeDeniedTip(denied, trust?.deploy ?? 'none');
       throw new CheckFailure(why, help);
     };
     if (!trust) {
@@ -172,7 +172,7 @@ export const doctorChecks = {
       names,
     });
     if (refusal !== null)
-      throw new CheckFailure(`${inOneLine(refusal.detail)}, so no signature counts`, helpOf(refusal.code));
+      throw new CheckFailure(`${toSafeLine(refusal.detail)}, so no signature counts`, getTrustHelp(refusal.code));
     if (!anchor || !ledger) {
       await assertTipAccepted();
       if (deploy !== 'none')
@@ -194,12 +194,12 @@ export const doctorChecks = {
         `${tip.slice(0, 12)} does not descend from ${anchor.genesis.slice(0, 12)}, the genesis commit of the anchor`,
         'point `sources` at the repository in which `windlass trust init` created the anchor',
       );
-    if (!descendsFromAccepted) throw new CheckFailure('the branch was rewritten', helpOf('history-rewritten'));
+    if (!descendsFromAccepted) throw new CheckFailure('the branch was rewritten', getTrustHelp('history-rewritten'));
     const { effective, drift } = chain;
     if (effective === null)
       throw new CheckFailure(
-        `no policy is in effect: ${inOneLine(`${drift?.reason ?? ''} ${drift?.detail ?? ''}`.trim())}`,
-        drift === null ? helpOf('policy-absent') : helpOf(drift.reason),
+        `no policy is in effect: ${toSafeLine(`${drift?.reason ?? ''} ${drift?.detail ?? ''}`.trim())}`,
+        drift === null ? getTrustHelp('policy-absent') : getTrustHelp(drift.reason),
       );
     await assertTipAccepted();
     const acceptedTip = ledger.acceptedTip();
@@ -210,7 +210,7 @@ export const doctorChecks = {
     return `deploy: ${deploy}, policy version ${effective.version}, ${ledgerStatus}`;
   },
 
-  locks({ house: deps }: Surface): string {
+  locks({ deps }: App): string {
     const held = deps.store.leases().filter((lease) => lease.expiresAtMs > deps.clock.nowMs());
     if (held.length === 0) return 'nothing is locked';
     const names = held.map(
@@ -219,9 +219,9 @@ export const doctorChecks = {
     return `locked: ${names.join(', ')}`;
   },
 
-  controller(app: Surface): string {
+  controller(app: App): string {
     const controller = app.controller();
     if (!controller) return 'not running on this state directory';
-    return `running for ${formatAge(app.house.clock.nowMs() - controller.sinceMs)}: ${controller.owner}`;
+    return `running for ${formatAge(app.deps.clock.nowMs() - controller.sinceMs)}: ${controller.owner}`;
   },
 };

@@ -1,6 +1,6 @@
 // `windlass doctor`: checks the installation and prints one line per check, with help for each failure.
 import { asFault, Fault } from '../../core/fault.ts';
-import type { Surface } from '../../surface.ts';
+import type { App } from '../../surface.ts';
 import type { Command } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { CheckFailure, doctorChecks, listStores } from './doctor-checks.ts';
@@ -13,14 +13,14 @@ interface CheckResult {
 }
 
 export const command: Command = {
-  words: ['doctor'],
+  path: ['doctor'],
   summary: 'check the installation for problems',
   details:
     'Checks the state directory, Docker engine, Compose, source, clock, vault, trust, archive stores, locks and controller.',
   usage: '',
   example: 'windlass doctor',
   arity: [0, 0],
-  async run({ io, json, surface: openApp, now: forceStop }) {
+  async run({ io, json, openApp, forceStop }) {
     const checks: CheckResult[] = [];
     const check = async (name: string, help: string, runCheck: () => Promise<string>): Promise<void> => {
       try {
@@ -32,20 +32,20 @@ export const command: Command = {
         checks.push({ check: name, ok: false, says: fault.message, help: advice });
       }
     };
-    let opened: Surface | null = null;
+    let opened: App | null = null;
     await check('state', 'free up disk space, or choose another directory with --state', async () => {
       opened = await openApp('state');
       return doctorChecks.state(opened);
     });
     if (opened !== null) {
-      const app: Surface = opened;
+      const app: App = opened;
       await check('engine', '', () => doctorChecks.engine(app));
       await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () =>
         doctorChecks.compose(app),
       );
       let tip = '';
       await check('source', 'specify the repository with --source', async () => {
-        const { source } = app.house;
+        const { source } = app.deps;
         if (source.spec.url === '') return 'not configured; pass --source to check one';
         tip = await source.fetch();
         return `${source.spec.url} ${source.spec.ref} is at ${tip.slice(0, 12)}`;
@@ -56,8 +56,8 @@ export const command: Command = {
       await check('vault', '', () => doctorChecks.vault(app));
       await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(app, tip));
       for (const target of listStores(app))
-        await check(target.name, '', () => doctorChecks.store(target, () => app.archivesOf(target.replica).list()));
-      const { repository } = app.house.archives ?? {};
+        await check(target.name, '', () => doctorChecks.store(target, () => app.openArchives(target.replica).list()));
+      const { repository } = app.deps.archives ?? {};
       if (repository) await check('restic', '', () => doctorChecks.repository(repository, forceStop));
       await check('locks', 'run `windlass unlock STACK`', async () => doctorChecks.locks(app));
       await check('controller', '', async () => doctorChecks.controller(app));
@@ -65,10 +65,10 @@ export const command: Command = {
     if (json) io.json(checks);
     else
       for (const result of checks) {
-        io.data(
+        io.print(
           `${result.ok ? io.paint('green', 'ok  ') : io.paint('red', 'FAIL')} ${result.check.padEnd(10)} ${result.says}`,
         );
-        if (!result.ok) io.data(`     ${''.padEnd(10)} help: ${result.help}`);
+        if (!result.ok) io.print(`     ${''.padEnd(10)} help: ${result.help}`);
       }
     return checks.every((result) => result.ok) ? EXIT.done : EXIT.failed;
   },

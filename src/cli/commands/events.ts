@@ -7,7 +7,7 @@ const POLL_MS = 200;
 const STYLES = { info: 'dim', warning: 'yellow', error: 'red' } as const;
 
 export const command: Command = {
-  words: ['events'],
+  path: ['events'],
   summary: 'list stack events',
   details: 'With --follow and -o json, prints one JSON object per line.',
   usage: '[STACK]',
@@ -17,7 +17,7 @@ export const command: Command = {
     follow: { type: 'boolean', short: 'f', help: 'keep printing new events' },
     limit: { type: 'string', value: '50', help: 'number of recent events to show' },
   },
-  async run({ io, json, flags, args, surface: openApp, stop }) {
+  async run({ io, json, flags, args, openApp, stop }) {
     const limit = countFlag(flags, 'limit', 50);
     const app = await openApp('state');
     const filter = args[0] === undefined ? {} : { stack: args[0] };
@@ -27,16 +27,16 @@ export const command: Command = {
       else {
         const time = new Date(event.atMs).toISOString();
         const level = io.paint(STYLES[event.level], event.level.padEnd(7));
-        io.data(`${time} ${level} ${event.stack} ${event.reason} ${oneLine(event.message)}`.trimEnd());
+        io.print(`${time} ${level} ${event.stack} ${event.reason} ${oneLine(event.message)}`.trimEnd());
       }
     };
     const events = app.events({ ...filter, limit });
-    if (events.length === 0 && args[0] !== undefined) await app.statusOf(args[0]);
+    if (events.length === 0 && args[0] !== undefined) await app.getStackStatus(args[0]);
     if (json && !follow) io.json(events);
     else for (const event of events) printEvent(event);
     let lastSeq = events.at(-1)?.seq ?? 0;
     while (follow && !stop.aborted) {
-      await app.house.clock.sleep(POLL_MS, stop).catch(() => {});
+      await app.deps.clock.sleep(POLL_MS, stop).catch(() => {});
       if (stop.aborted) break;
       for (const event of app.events({ ...filter, afterSeq: lastSeq })) {
         lastSeq = event.seq;

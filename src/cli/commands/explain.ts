@@ -1,10 +1,10 @@
 // `windlass explain`: describes an error code, condition reason or change cause.
 import { CAUSES } from '../../core/diff/change.ts';
 import { FAULTS, type FaultCode } from '../../core/fault.ts';
-import { nearest } from '../../core/spec/suggest.ts';
+import { findClosestMatch } from '../../core/spec/suggest.ts';
 import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
 import { type Command, UsageError } from '../command.ts';
-import { DIAGNOSTICS, REASON_WORDS } from '../explanations.ts';
+import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../explanations.ts';
 
 const RETRY_DESCRIPTIONS = {
   retry: 'retried automatically, with backoff',
@@ -21,7 +21,7 @@ interface Explanation {
 }
 
 export const command: Command = {
-  words: ['explain'],
+  path: ['explain'],
   summary: 'explain an error code, condition reason or change cause',
   details: 'Without an argument, lists all of them.',
   usage: '[CODE]',
@@ -31,14 +31,14 @@ export const command: Command = {
     const explanations = await listExplanations();
     if (args[0] === undefined) {
       if (json) io.json(explanations);
-      else io.data(explanations.map((entry) => `${entry.code}: ${entry.says}`).join('\n'));
+      else io.print(explanations.map((entry) => `${entry.code}: ${entry.says}`).join('\n'));
       return 0;
     }
     const code = args[0].replace(/^(error|warning)\[(.*)\]$/, '$2');
     const normalize = (text: string): string => text.toLowerCase().replaceAll('-', '_');
     const matches = explanations.filter((entry) => normalize(entry.code) === normalize(code));
     if (matches.length === 0) {
-      const suggestion = nearest(
+      const suggestion = findClosestMatch(
         code,
         explanations.map((entry) => entry.code),
       );
@@ -47,14 +47,14 @@ export const command: Command = {
       );
     }
     if (json) io.json(matches);
-    else io.data(matches.map((entry) => [`${entry.code}: ${entry.says}`, ...entry.more].join('\n')).join('\n\n'));
+    else io.print(matches.map((entry) => [`${entry.code}: ${entry.says}`, ...entry.more].join('\n')).join('\n\n'));
     return 0;
   },
 };
 
 async function listExplanations(): Promise<readonly Explanation[]> {
-  const { REASONS: TRUST } = await import('../../core/state/trust/reason.ts');
-  const { AUTHORITY } = await import('../../core/state/trust/authority.ts');
+  const { SIGNATURE_REASONS: TRUST } = await import('../../core/state/trust/reason.ts');
+  const { AUTHORISATION_CODES } = await import('../../core/state/trust/authority.ts');
   const toExplanations = (kind: Explanation['kind'], table: Readonly<Record<string, string>>): Explanation[] =>
     Object.entries(table).map(([code, description]) => ({ kind, code, says: description, more: [] }));
   return [
@@ -67,8 +67,8 @@ async function listExplanations(): Promise<readonly Explanation[]> {
         more: [`${RETRY_DESCRIPTIONS[retry]}; the stack's condition reason is ${reason}`],
       };
     }),
-    ...toExplanations('diagnostic', DIAGNOSTICS),
-    ...Object.entries(REASON_WORDS).map(([code, description]): Explanation => {
+    ...toExplanations('diagnostic', DIAGNOSTIC_DESCRIPTIONS),
+    ...Object.entries(REASON_DESCRIPTIONS).map(([code, description]): Explanation => {
       const faults = Object.entries(FAULT_REASONS).filter(([, reason]) => reason === code);
       return {
         kind: 'reason',
@@ -78,7 +78,7 @@ async function listExplanations(): Promise<readonly Explanation[]> {
       };
     }),
     ...toExplanations('cause', CAUSES),
-    ...Object.entries({ ...TRUST, ...AUTHORITY }).map(
+    ...Object.entries({ ...TRUST, ...AUTHORISATION_CODES }).map(
       ([code, { help }]): Explanation => ({ kind: 'trust', code, says: help, more: [] }),
     ),
   ];

@@ -3,14 +3,14 @@ import type { Command } from '../command.ts';
 import { formatStatus, formatStatuses } from '../views/status.ts';
 
 export const command: Command = {
-  words: ['get'],
+  path: ['get'],
   summary: 'show stack status',
   usage: '[STACK]',
   example: 'windlass get shop',
   arity: [0, 1],
-  async run({ io, json, args, surface: openApp }) {
+  async run({ io, json, args, openApp }) {
     const app = await openApp('state');
-    const now = app.house.clock.nowMs();
+    const now = app.deps.clock.nowMs();
     if (args[0] === undefined) {
       const statuses = app.status();
       if (json)
@@ -22,16 +22,15 @@ export const command: Command = {
             revision: applied?.revision ?? null,
           })),
         );
-      else if (statuses.length > 0) io.data(formatStatuses(io, statuses, now));
-      else io.words('no stacks yet; run `windlass apply` or `windlass run`');
+      else if (statuses.length > 0) io.print(formatStatuses(io, statuses, now));
+      else io.log('no stacks yet; run `windlass apply` or `windlass run`');
     } else {
-      const status = await app.statusOf(args[0]);
+      const status = await app.getStackStatus(args[0]);
       const [lastRun] = app.history(status.name, 1);
       if (json) io.json({ ...status, lastRun: lastRun ?? null });
-      else io.data(formatStatus(io, status, lastRun, now));
+      else io.print(formatStatus(io, status, lastRun, now));
     }
-    if (!app.controller())
-      io.words('no controller is running on this state directory; showing the last recorded status');
+    if (!app.controller()) io.log('no controller is running on this state directory; showing the last recorded status');
     return 0;
   },
 };

@@ -7,22 +7,22 @@ import { formatFailedHooks, formatHook } from '../views/hooks.ts';
 import { formatTable, oneLine } from '../views/table.ts';
 
 export const command: Command = {
-  words: ['history'],
+  path: ['history'],
   summary: 'list past deploys and other runs, newest first',
   usage: '[STACK]',
   example: 'windlass history shop --limit 5',
   arity: [0, 1],
   flags: { limit: { type: 'string', value: '20', help: 'maximum number of runs to show' } },
-  async run({ io, json, flags, args, surface: openApp }) {
+  async run({ io, json, flags, args, openApp }) {
     const limit = countFlag(flags, 'limit', 20);
     const app = await openApp('state');
     const runs = app.history(args[0], limit);
     // An unknown stack name must be an error, not an empty history.
-    if (runs.length === 0 && args[0] !== undefined) await app.statusOf(args[0]);
+    if (runs.length === 0 && args[0] !== undefined) await app.getStackStatus(args[0]);
     if (json) io.json(runs);
-    else if (runs.length === 0) io.words('no runs yet');
+    else if (runs.length === 0) io.log('no runs yet');
     else
-      io.data(
+      io.print(
         formatTable(
           ['WHEN', 'STACK', 'OPERATION', 'REVISION', 'OUTCOME', 'TOOK', 'TRIGGER', 'CHANGES'],
           runs.map((run) => [

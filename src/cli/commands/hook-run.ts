@@ -3,31 +3,31 @@ import type { HookPhase } from '../../core/hook/phase.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import type { Command, CommandContext } from '../command.ts';
 import { EXIT } from '../exit.ts';
-import { phaseNamed } from '../phase-named.ts';
+import { parseHookPhase } from '../phase-named.ts';
 import { oneLine } from '../views/table.ts';
 
 async function runPhase(
-  { io, json, surface: openApp, now: forceStop }: CommandContext,
+  { io, json, openApp, forceStop }: CommandContext,
   stack: string,
   phase: HookPhase,
 ): Promise<number> {
   const app = await openApp();
-  const record = await app.runHooks(stack, phase, forceStop, (line) => io.words(oneLine(line)));
+  const record = await app.runHooks(stack, phase, forceStop, (line) => io.log(oneLine(line)));
   if (json) io.json(record);
-  else if (record === null) io.words(`${stack} has no ${phase} hooks`);
+  else if (record === null) io.log(`${stack} has no ${phase} hooks`);
   else {
     for (const action of record.actions)
-      io.data(
+      io.print(
         `${action.name}: ${action.result} in ${formatAge(action.durationMs)}${action.message ? `: ${oneLine(action.message)}` : ''}`,
       );
-    for (const change of record.changed ?? []) io.words(`${phase} of ${stack}: ${oneLine(change)}`);
-    io.words(`${phase} of ${stack}: ${record.outcome}${record.message === '' ? '' : ` (${oneLine(record.message)})`}`);
+    for (const change of record.changed ?? []) io.log(`${phase} of ${stack}: ${oneLine(change)}`);
+    io.log(`${phase} of ${stack}: ${record.outcome}${record.message === '' ? '' : ` (${oneLine(record.message)})`}`);
   }
   return EXIT.done;
 }
 
 export const run: Command = {
-  words: ['hooks', 'run'],
+  path: ['hooks', 'run'],
   summary: 'run a hook phase of a deployed stack now',
   details: 'Uses the hooks of the deployed revision. The run is recorded in `windlass history`.',
   usage: 'STACK PHASE',
@@ -36,12 +36,12 @@ export const run: Command = {
   drains: true,
   async run(context) {
     const [stack = '', phaseName = ''] = context.args;
-    return runPhase(context, stack, phaseNamed(phaseName));
+    return runPhase(context, stack, parseHookPhase(phaseName));
   },
 };
 
 export const test: Command = {
-  words: ['stack', 'test'],
+  path: ['stack', 'test'],
   summary: 'run the `test` hooks of a stack',
   details: 'Exits with 1 if a hook fails.',
   usage: 'STACK',

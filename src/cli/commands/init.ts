@@ -4,14 +4,14 @@ import { dirname, join, resolve } from 'node:path';
 import type { Checkout } from '../../core/init/checkout.ts';
 import type { InitPlan } from '../../core/init/plan-init.ts';
 import { STARTER_FILES } from '../../core/init/starter.ts';
-import { writtenOut } from '../../core/state/trust/unseen.ts';
+import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 import { type Command, type CommandContext, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { formatDiagnostic } from '../views/diagnostic.ts';
 import { formatInitReport, formatNextCommands } from '../views/init.ts';
 
 export const command: Command = {
-  words: ['init'],
+  path: ['init'],
   summary: 'find the Compose projects here and write fleet.yaml',
   usage: '[FOLDER]',
   example: 'windlass init .',
@@ -40,8 +40,8 @@ function writeStarter({ io, json, flags }: CommandContext, folder: string): numb
   if (!isDryRun) createFiles(folder, Object.entries(STARTER_FILES));
   const files = Object.keys(STARTER_FILES).map((file) => join(folder, file));
   if (json) io.json(isDryRun ? { files } : files);
-  else io.data(files.join('\n'));
-  io.words(isDryRun ? 'Nothing was written.' : `commit them, then: windlass plan --source ${folder}`);
+  else io.print(files.join('\n'));
+  io.log(isDryRun ? 'Nothing was written.' : `commit them, then: windlass plan --source ${folder}`);
   return EXIT.done;
 }
 
@@ -51,7 +51,7 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
     throw new UsageError(
       `fleet.yaml belongs in the root of the repository\n  help     windlass init ${join(folder, checkout.prefix.replace(/[^/]+/g, '..'))}`,
     );
-  for (const error of report.errors) io.words(formatDiagnostic(io.inWords, error));
+  for (const error of report.errors) io.log(formatDiagnostic(io.stderrPainter, error));
   if (report.errors.length > 0)
     throw new UsageError(
       'cannot import the doco-cd configuration; nothing was written\n  help     correct it and run init again',
@@ -64,10 +64,10 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
     io.json({ files, ...report });
     return EXIT.done;
   }
-  if (json) io.words(`${formatInitReport(report)}\n`);
-  else io.data(`${formatInitReport(report)}\n`);
+  if (json) io.log(`${formatInitReport(report)}\n`);
+  else io.print(`${formatInitReport(report)}\n`);
   if (isDryRun) {
-    io.words('Nothing was written.');
+    io.log('Nothing was written.');
     return EXIT.done;
   }
   const fleetFile = ['fleet.yaml', 'fleet.yml'].find((path) => checkout.exists(path));
@@ -78,10 +78,12 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
   createFiles(folder, pending);
   if (json) io.json(files);
   else
-    io.data(
-      files.length > 0 ? `Wrote ${files.map((file) => writtenOut(file)).join(', ')}\n` : 'fleet.yaml is up to date.\n',
+    io.print(
+      files.length > 0
+        ? `Wrote ${files.map((file) => escapeInvisible(file)).join(', ')}\n`
+        : 'fleet.yaml is up to date.\n',
     );
-  io.words(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted]));
+  io.log(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted]));
   return EXIT.done;
 }
 

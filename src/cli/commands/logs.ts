@@ -2,7 +2,7 @@
 import { type Command, countFlag } from '../command.ts';
 
 export const command: Command = {
-  words: ['logs'],
+  path: ['logs'],
   summary: 'print the container logs of a stack or service',
   details: 'With -o json, prints one JSON object per line.',
   usage: 'STACK [SERVICE]',
@@ -12,11 +12,11 @@ export const command: Command = {
     tail: { type: 'string', value: '50', help: 'number of lines to show per container' },
     follow: { type: 'boolean', short: 'f', help: 'keep printing new lines' },
   },
-  async run({ io, json, flags, args, surface: openApp, stop }) {
+  async run({ io, json, flags, args, openApp, stop }) {
     const options = { tail: countFlag(flags, 'tail', 50), follow: flags['follow'] === true, signal: stop };
     const app = await openApp('state');
     await app.logs(args[0] ?? '', args[1], options, (container, line) =>
-      json ? io.jsonLine({ container, line }) : io.data(`${io.paint('cyan', container)} | ${line}`),
+      json ? io.jsonLine({ container, line }) : io.print(`${io.paint('cyan', container)} | ${line}`),
     );
     return 0;
   },

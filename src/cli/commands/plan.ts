@@ -1,12 +1,12 @@
 // `windlass plan`: shows what `apply` would change, without changing anything.
 import { writeFile } from 'node:fs/promises';
 import { type Command, textFlag } from '../command.ts';
-import { EXIT, errorExit } from '../exit.ts';
+import { EXIT, getPlanExitCode } from '../exit.ts';
 import { formatPlan, hasChanges } from '../views/plan.ts';
-import { planJson } from '../views/plan-json.ts';
+import { planToJson } from '../views/plan-json.ts';
 
 export const command: Command = {
-  words: ['plan'],
+  path: ['plan'],
   summary: 'show what deploying the latest commit would change',
   usage: '[STACK…]',
   example: 'windlass plan --detailed-exitcode --source https://git.example.org/fleet.git',
@@ -19,22 +19,22 @@ export const command: Command = {
     },
     steps: { type: 'boolean', help: 'also show every step of every stack' },
   },
-  async run({ io, json, flags, args, surface: openApp }) {
+  async run({ io, json, flags, args, openApp }) {
     const app = await openApp();
     const view = await app.plan(args);
-    if (json) io.json(planJson(view));
-    else io.data(formatPlan(io, view));
+    if (json) io.json(planToJson(view));
+    else io.print(formatPlan(io, view));
     if (flags['steps'] && view.work.length > 0) {
-      const steps = `\n${await app.steps(view)}`;
-      if (json) io.words(steps);
-      else io.data(steps);
+      const steps = `\n${await app.previewSteps(view)}`;
+      if (json) io.log(steps);
+      else io.print(steps);
     }
     const out = textFlag(flags, 'out');
     if (out !== undefined) {
       await writeFile(out, `${JSON.stringify(app.savePlan(view, args), null, 2)}\n`, { mode: 0o600 });
-      io.words(`saved to ${out}; apply it with \`windlass apply ${out}\``);
+      io.log(`saved to ${out}; apply it with \`windlass apply ${out}\``);
     }
-    const exitCode = errorExit(view);
+    const exitCode = getPlanExitCode(view);
     if (exitCode !== EXIT.done) return exitCode;
     // Finishing or recording a deploy counts as work: it waits for stability, writes files and may run hooks.
     const hasWork = view.work.length > 0 || hasChanges(view);

@@ -1,11 +1,11 @@
 // `windlass prune`: lists the stacks that were removed from git, and uninstalls them on confirmation.
 import { type Command, textFlag } from '../command.ts';
-import { EXIT, exitOf } from '../exit.ts';
+import { EXIT, toExitCode } from '../exit.ts';
 import { formatFault } from '../views/fault.ts';
-import { formatLost, formatRemoved, formatStays } from '../views/plan.ts';
+import { formatLostHooks, formatRemoved, formatRetainedStack } from '../views/plan.ts';
 
 export const command: Command = {
-  words: ['prune'],
+  path: ['prune'],
   summary: 'uninstall stacks that were removed from git',
   details:
     'Prints the stacks and a digest of that list. Pass the digest to --confirm to uninstall them. Volumes are never removed.',
@@ -14,7 +14,7 @@ export const command: Command = {
   arity: [0, 100],
   drains: true,
   flags: { confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' } },
-  async run({ io, json, flags, args, surface: openApp, stop, now: forceStop }) {
+  async run({ io, json, flags, args, openApp, stop, forceStop }) {
     const app = await openApp('state');
     const confirm = textFlag(flags, 'confirm');
     if (confirm !== undefined) {
@@ -24,13 +24,13 @@ export const command: Command = {
           removed,
           failures: [...failures].map(([stack, { code, message }]) => ({ stack, code, message })),
         });
-      else for (const run of removed) io.data(formatRemoved(run));
-      for (const [stack, fault] of failures) io.words(formatFault(io.inWords, fault, { stack }));
-      if (removed.length + failures.size === 0) io.words('nothing to prune');
+      else for (const run of removed) io.print(formatRemoved(run));
+      for (const [stack, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack }));
+      if (removed.length + failures.size === 0) io.log('nothing to prune');
       const [first] = failures.values();
-      return first ? exitOf(first) : EXIT.done;
+      return first ? toExitCode(first) : EXIT.done;
     }
-    const { gone: prunePlan, byRequest, lostHooks, orphans, never: blocker } = await app.prunable(args);
+    const { prunePlan, byRequest, lostHooks, orphans, blocker } = await app.previewPrune(args);
     if (json) {
       io.json({
         removable: prunePlan.removable.map((candidate) => candidate.stack),
@@ -44,22 +44,22 @@ export const command: Command = {
       return EXIT.done;
     }
     for (const candidate of prunePlan.removable)
-      io.data(
+      io.print(
         [
           `- ${candidate.stack}: containers and networks; volumes are kept`,
-          ...formatLost(io, lostHooks.get(candidate.stack)),
+          ...formatLostHooks(io, lostHooks.get(candidate.stack)),
         ].join('\n'),
       );
-    for (const candidate of prunePlan.kept) io.data(`  ${formatStays(candidate.stack, byRequest)}`);
+    for (const candidate of prunePlan.kept) io.print(`  ${formatRetainedStack(candidate.stack, byRequest)}`);
     for (const orphan of orphans)
-      io.data(
+      io.print(
         `  volume ${orphan.volume} of ${orphan.stack} has been orphaned since ${new Date(orphan.sinceMs).toISOString()}`,
       );
-    if (blocker) io.words(formatFault(io.inWords, blocker));
-    else if (prunePlan.guard) io.words(`prune is blocked: ${prunePlan.guard}`);
-    if (prunePlan.removable.length === 0) io.words('nothing to prune');
+    if (blocker) io.log(formatFault(io.stderrPainter, blocker));
+    else if (prunePlan.guard) io.log(`prune is blocked: ${prunePlan.guard}`);
+    if (prunePlan.removable.length === 0) io.log('nothing to prune');
     else if (!blocker)
-      io.words(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${prunePlan.digest}\``);
+      io.log(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${prunePlan.digest}\``);
     return EXIT.done;
   },
 };

@@ -7,20 +7,20 @@ import { plural } from '../views/diagnostic.ts';
 import { oneLine } from '../views/table.ts';
 
 export const replicate: Command = {
-  words: ['backups', 'replicate'],
+  path: ['backups', 'replicate'],
   summary: 'copy archives to the replica stores now',
   details: 'By default, copies all missing archives to every replica in windlass.yaml.',
   usage: '[ID…]',
   example: 'windlass backups replicate --to offsite',
   arity: [0, 100],
   flags: { to: { type: 'string', value: 'NAME', help: 'copy only to this replica' } },
-  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
+  async run({ io, json, flags, args, openApp, forceStop }) {
     const app = await openApp('state');
     const ids = [];
     for (const idPrefix of args) ids.push(await app.archives.find(idPrefix));
     const results = await app.replicate({
       signal: forceStop,
-      note: (line) => io.words(oneLine(line)),
+      note: (line) => io.log(oneLine(line)),
       ...(ids.length > 0 ? { ids } : {}),
       ...(textFlag(flags, 'to') === undefined ? {} : { to: textFlag(flags, 'to') as string }),
     });
@@ -32,18 +32,18 @@ export const replicate: Command = {
     else
       for (const { name, done, fault } of results) {
         if (done)
-          io.data(
+          io.print(
             `${name}: ${plural(done.archives.length, 'archive')}, ${plural(done.blobs, 'blob')}, ${formatSize(done.sizeBytes)} copied`,
           );
         for (const failure of done?.failures ?? [])
-          io.data(`  ${failure.id.slice(0, 12)}: ${failure.code}: ${oneLine(failure.message)}`);
+          io.print(`  ${failure.id.slice(0, 12)}: ${failure.code}: ${oneLine(failure.message)}`);
         if (fault && !done?.failures.length)
-          io.data(`${name}: failed: ${fault.code}: ${oneLine(fault.message)}\n  help     ${fault.help}`);
+          io.print(`${name}: failed: ${fault.code}: ${oneLine(fault.message)}\n  help     ${fault.help}`);
       }
     const [first] = results.flatMap(({ name, done }) => (done?.archives ?? []).map((id) => ({ name, id })));
     if (first) {
       const { signedBy } = await app.archives.show(first.id);
-      io.words(
+      io.log(
         `to fetch an archive on another machine: windlass backups fetch ${first.id.slice(0, 12)} --from ${first.name} --trust-key ${signedBy}`,
       );
     }
@@ -51,8 +51,8 @@ export const replicate: Command = {
   },
 };
 
-export const fetchOne: Command = {
-  words: ['backups', 'fetch'],
+export const fetchArchive: Command = {
+  path: ['backups', 'fetch'],
   summary: 'copy an archive from a replica to the main store',
   details: "The archive's signature and every digest are verified.",
   usage: 'ID',
@@ -66,14 +66,14 @@ export const fetchOne: Command = {
       help: 'the signing key, if another controller created the archive',
     },
   },
-  async run({ io, json, flags, args, surface: openApp, now: forceStop }) {
+  async run({ io, json, flags, args, openApp, forceStop }) {
     const from = textFlag(flags, 'from');
     if (from === undefined) throw new UsageError('specify the replica with --from NAME');
     const app = await openApp('state');
-    const id = await app.archivesOf(from).find(args[0] ?? '');
-    const result = await app.bringBack(from, id, textFlag(flags, 'trust-key'), forceStop);
+    const id = await app.openArchives(from).find(args[0] ?? '');
+    const result = await app.fetchFromReplica(from, id, textFlag(flags, 'trust-key'), forceStop);
     if (json) io.json({ id, ...result });
-    else io.data(`${id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
+    else io.print(`${id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
     return EXIT.done;
   },
 };

@@ -1,6 +1,12 @@
 // `windlass request purge|restore|recover|clone|move`: the commands that create requests, and their flags.
 import type { Command, Flag } from '../command.ts';
-import { cloneOf, moveOf, purgeOf, recoverOf, restoreOf } from '../request-words.ts';
+import {
+  buildCloneDocument,
+  buildMoveDocument,
+  buildPurgeDocument,
+  buildRecoverDocument,
+  buildRestoreDocument,
+} from '../request-words.ts';
 import { createRequest } from './create-request.ts';
 
 const commonFlags: Readonly<Record<string, Flag>> = {
@@ -65,7 +71,7 @@ const overrideFlags: Readonly<Record<string, Flag>> = {
 };
 
 export const purge: Command = {
-  words: ['request', 'purge'],
+  path: ['request', 'purge'],
   summary: "request the deletion of a stack's volumes",
   details:
     'Creates a signed commit in your clone. Once approved, the controller permanently deletes the volumes and their data.',
@@ -76,22 +82,22 @@ export const purge: Command = {
     volumes: { type: 'string', value: 'all|NAME,…', help: 'volume keys in the Compose file, or Docker volume names' },
     ...commonFlags,
   },
-  run: (context) => createRequest(context, purgeOf),
+  run: (context) => createRequest(context, buildPurgeDocument),
 };
 
 export const restore: Command = {
-  words: ['request', 'restore'],
+  path: ['request', 'restore'],
   summary: 'request the restore of a stack from an archive',
   details: 'Creates a signed commit in your clone. The controller restores the stack once the request is approved.',
   usage: 'STACK --archive HEX64 --reason TEXT',
   example: `windlass request restore shop --archive ${'4be1c2d0'.repeat(8)} --reason "undo the broken import"`,
   arity: [1, 1],
   flags: { archive, target, ...overrideFlags, ...restoreFlags, ...commonFlags },
-  run: (context) => createRequest(context, restoreOf),
+  run: (context) => createRequest(context, buildRestoreDocument),
 };
 
 export const recover: Command = {
-  words: ['request', 'recover'],
+  path: ['request', 'recover'],
   summary: 'request the recovery of stacks from an archive',
   details: 'Creates a signed commit in your clone. Accepts a group archive or the archive of a single stack.',
   usage: '--archive HEX64 --stacks NAME,… --reason TEXT',
@@ -116,11 +122,11 @@ export const recover: Command = {
     ...restoreFlags,
     ...commonFlags,
   },
-  run: (context) => createRequest(context, recoverOf),
+  run: (context) => createRequest(context, buildRecoverDocument),
 };
 
 export const clone: Command = {
-  words: ['request', 'clone'],
+  path: ['request', 'clone'],
   summary: 'request a copy of a stack under another name',
   details: 'Creates a signed commit in your clone. The controller copies the stack once the request is approved.',
   usage: 'STACK --target NAME --reason TEXT',
@@ -134,11 +140,11 @@ export const clone: Command = {
     ...overrideFlags,
     ...commonFlags,
   },
-  run: (context) => createRequest(context, cloneOf),
+  run: (context) => createRequest(context, buildCloneDocument),
 };
 
 export const move: Command = {
-  words: ['request', 'move'],
+  path: ['request', 'move'],
   summary: 'request moving a stack to another name or node',
   details: 'Creates a signed commit in your clone. The controller moves the stack once the request is approved.',
   usage: 'STACK --node NAME|--target NAME --reason TEXT',
@@ -151,5 +157,5 @@ export const move: Command = {
     ...overrideFlags,
     ...commonFlags,
   },
-  run: (context) => createRequest(context, moveOf),
+  run: (context) => createRequest(context, buildMoveDocument),
 };

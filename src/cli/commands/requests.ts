@@ -1,11 +1,11 @@
 // `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
 import { type Command, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
-import { deniedInWords } from '../views/denied-tip.ts';
+import { describeDeniedTip } from '../views/denied-tip.ts';
 import { formatRequest, formatRequestTable } from '../views/request.ts';
 
 export const command: Command = {
-  words: ['requests'],
+  path: ['requests'],
   summary: 'list requests or show the state of one',
   details: 'With an ID, shows who has signed and why the request is pending.',
   usage: '[ID]',
@@ -17,7 +17,7 @@ export const command: Command = {
       help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
     },
   },
-  async run({ io, json, flags, args, surface: openApp }) {
+  async run({ io, json, flags, args, openApp }) {
     const [id] = args;
     if (flags['receipt'] === true) {
       if (id === undefined) throw new UsageError('--receipt requires a request ID');
@@ -27,18 +27,18 @@ export const command: Command = {
     const app = await openApp();
     const requests = await app.requests(id);
     if (id !== undefined && requests.length === 0) {
-      io.words(`request ${id} not found`);
+      io.log(`request ${id} not found`);
       return EXIT.usage;
     }
-    const denied = requests.length === 0 ? null : await app.deniedTip();
+    const denied = requests.length === 0 ? null : await app.checkTip();
     if (denied !== null) {
-      const { why, help } = deniedInWords(denied, app.house.trust?.deploy ?? 'none');
-      io.words(`${io.inWords.paint('red', why)}\n  help     ${help}`);
+      const { why, help } = describeDeniedTip(denied, app.deps.trust?.deploy ?? 'none');
+      io.log(`${io.stderrPainter.paint('red', why)}\n  help     ${help}`);
     }
     if (json) io.json(id === undefined ? requests : requests[0]);
-    else if (requests.length === 0) io.words('no requests found');
-    else if (id === undefined) io.data(formatRequestTable(requests, io.width));
-    else for (const view of requests) io.data(formatRequest(io, view));
+    else if (requests.length === 0) io.log('no requests found');
+    else if (id === undefined) io.print(formatRequestTable(requests, io.width));
+    else for (const view of requests) io.print(formatRequest(io, view));
     return EXIT.done;
   },
 };

@@ -3,7 +3,7 @@ import { type Command, UsageError } from '../command.ts';
 import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
-  words: ['resolve'],
+  path: ['resolve'],
   summary: 'resolve file conflicts between a service and git',
   usage: 'STACK [FILE...] --keep service|git',
   example: 'windlass resolve proxy acme.json --keep service',
@@ -15,7 +15,7 @@ export const command: Command = {
       help: "the version to use; the service's version is saved either way",
     },
   },
-  async run({ io, json, flags, args, surface: openApp, stop }) {
+  async run({ io, json, flags, args, openApp, stop }) {
     const [stack = '', ...paths] = args;
     const side = flags['keep'];
     if (side !== 'service' && side !== 'git')
@@ -25,12 +25,12 @@ export const command: Command = {
     if (json) io.json({ stack, files });
     else
       for (const { path, copy } of files)
-        io.data(
+        io.print(
           oneLine(`${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`),
         );
-    if (files.length === 0) io.words(`${stack} has no file conflicts`);
+    if (files.length === 0) io.log(`${stack} has no file conflicts`);
     else
-      io.words(
+      io.log(
         app.controller() ? `the controller reconciles ${stack} next` : `run \`windlass apply ${stack}\` to deploy`,
       );
     return 0;

@@ -2,20 +2,20 @@
 import type { Command } from '../command.ts';
 
 export const command: Command = {
-  words: ['resume'],
+  path: ['resume'],
   summary: 'let a stack follow git again',
   details: 'Clears a suspension, stop, hold or rollback.',
   usage: 'STACK',
   example: 'windlass resume shop',
   arity: [1, 1],
-  async run({ io, json, args, surface: openApp }) {
+  async run({ io, json, args, openApp }) {
     const app = await openApp('state');
     const stack = args[0] ?? '';
-    await app.statusOf(stack);
-    const lifted = app.release(stack);
-    await app.tell(stack);
+    await app.getStackStatus(stack);
+    const lifted = app.liftHolds(stack);
+    await app.notifyController(stack);
     if (json) io.json({ stack, lifted });
-    io.words(
+    io.log(
       lifted.length > 0
         ? `${stack} is no longer ${lifted.map((hold) => hold.kind).join(', ')}`
         : `${stack} follows git`,

@@ -1,14 +1,14 @@
 // `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
 import { formatStackDiff } from '../../core/plan/format.ts';
 import { type Command, textFlag, UsageError } from '../command.ts';
-import { EXIT, exitOf } from '../exit.ts';
-import { progressOf } from '../progress.ts';
+import { EXIT, toExitCode } from '../exit.ts';
+import { createProgressObserver } from '../progress.ts';
 import { formatFault } from '../views/fault.ts';
-import { formatPhases, paintMarks } from '../views/plan.ts';
+import { formatPhases, paintDiff } from '../views/plan.ts';
 import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
-  words: ['rollback'],
+  path: ['rollback'],
   summary: 'roll a stack back to its previous revision',
   details:
     'Returns to the last deployed revision, or to the one before it if the latest commit is deployed. The rollback lasts until the stack changes in git.',
@@ -20,23 +20,26 @@ export const command: Command = {
     to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
   },
-  async run({ io, json, flags, args, surface: openApp, stop, now: forceStop }) {
+  async run({ io, json, flags, args, openApp, stop, forceStop }) {
     const stack = args[0] ?? '';
     const target = textFlag(flags, 'to');
     if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
       throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
     const app = await openApp('state');
-    const { from, isUndeployed, at: snapshot, one: evaluation, hooks } = await app.previewRollback(stack, target);
+    const { from, isUndeployed, snapshot, evaluation, hooks } = await app.previewRollback(stack, target);
     const { commit, subject } = snapshot.revision;
     const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
-    io.words(
+    io.log(
       `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
     );
-    io.words(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
+    io.log(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
     if (evaluation.kind === 'refused') throw evaluation.fault;
     if (evaluation.kind === 'judged')
-      io.words(
-        [...paintMarks(io.inWords, formatStackDiff(evaluation.diff)), ...formatPhases(io.inWords, hooks)].join('\n'),
+      io.log(
+        [
+          ...paintDiff(io.stderrPainter, formatStackDiff(evaluation.diff)),
+          ...formatPhases(io.stderrPainter, hooks),
+        ].join('\n'),
       );
     if (!flags['yes']) {
       if (!io.interactive)
@@ -50,27 +53,27 @@ export const command: Command = {
     }
     await app.rollback(stack, commit);
     const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\``;
-    if (await app.tell(stack)) {
+    if (await app.notifyController(stack)) {
       if (json) io.json({ stack, to: commit, by: 'controller' });
-      io.words(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
+      io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
       return EXIT.done;
     }
     const view = await app.plan([stack]);
-    const progress = await progressOf(io, 'text');
+    const progress = await createProgressObserver(io, 'text');
     const { outcome, failures } = await app.apply(view, {
       signal: forceStop,
       stop,
       progress,
       trigger: 'rollback',
       prune: false,
-      note: (line) => io.words(oneLine(line)),
+      note: (line) => io.log(oneLine(line)),
     });
-    for (const [name, fault] of failures) io.words(formatFault(io.inWords, fault, { stack: name }));
+    for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
     if (json) io.json({ stack, to: commit, by: 'this process', runs: outcome?.runs ?? [] });
     const [first] = failures.values();
-    if (first) return exitOf(first);
+    if (first) return toExitCode(first);
     const hold = view.held.get(stack);
-    io.words(
+    io.log(
       hold
         ? `${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``
         : `${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`,

@@ -9,7 +9,7 @@ const INTERVAL_MS = 5 * 60_000;
 const MIN_INTERVAL_MS = 1_000;
 
 export const command: Command = {
-  words: ['run'],
+  path: ['run'],
   summary: 'run the controller',
   details: 'Watches the source and the Docker engine, and keeps every stack in sync with the latest commit.',
   usage: '',
@@ -21,17 +21,17 @@ export const command: Command = {
     poll: { type: 'string', value: '60s', help: 'how often to fetch the source' },
     interval: { type: 'string', value: '5m', help: 'how often to resync all stacks' },
   },
-  async run({ io, flags, open, stop, now: forceStop }) {
+  async run({ io, flags, open, stop, forceStop }) {
     for (const name of ['poll', 'interval'])
       if (durationFlag(flags, name, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
         throw new UsageError(`--${name} must be at least 1s`);
     keepHeapSmall();
-    const { surface: app, pollMs = POLL_MS, intervalMs = INTERVAL_MS } = await open();
+    const { app, pollMs = POLL_MS, intervalMs = INTERVAL_MS } = await open();
     const running = app.controller();
     if (running)
       throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
-    const log = (line: string): void => io.words(`${new Date(app.house.clock.nowMs()).toISOString()} ${line}`);
-    const controller = app.newController({
+    const log = (line: string): void => io.log(`${new Date(app.deps.clock.nowMs()).toISOString()} ${line}`);
+    const controller = app.createController({
       pollMs: durationFlag(flags, 'poll', pollMs),
       intervalMs: durationFlag(flags, 'interval', intervalMs),
       log,
@@ -44,9 +44,9 @@ export const command: Command = {
     });
     await controller.start();
     // The first fetch may choose the ref.
-    log(`watching ${app.house.source.spec.url} ${app.house.source.spec.ref}`);
+    log(`watching ${app.deps.source.spec.url} ${app.deps.source.spec.ref}`);
     log('ready');
-    const abortWork = (): void => controller.hurry();
+    const abortWork = (): void => controller.abort();
     forceStop.addEventListener('abort', abortWork, { once: true });
     if (forceStop.aborted) abortWork();
     if (!stop.aborted)

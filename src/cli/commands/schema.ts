@@ -3,13 +3,13 @@ import type { Kind } from '../../core/spec/kind.ts';
 import { type Command, UsageError } from '../command.ts';
 
 export const command: Command = {
-  words: ['schema'],
+  path: ['schema'],
   summary: 'print the JSON Schema of a document kind',
   usage: 'KIND',
   example: 'windlass schema Stack > stack.schema.json',
   arity: [1, 1],
   async run({ io, args }) {
-    const [{ KINDS, schemaOf }, { nearest }] = await Promise.all([
+    const [{ KINDS, getJsonSchema }, { findClosestMatch }] = await Promise.all([
       import('../../core/spec/kind.ts'),
       import('../../core/spec/suggest.ts'),
     ]);
@@ -17,12 +17,12 @@ export const command: Command = {
     const kinds = Object.keys(KINDS);
     const kind = kinds.find((name) => name.toLowerCase() === input.toLowerCase());
     if (!kind) {
-      const suggestion = nearest(input, kinds);
+      const suggestion = findClosestMatch(input, kinds);
       throw new UsageError(
         `unknown kind ${input}${suggestion ? `; did you mean ${suggestion}?` : ''}\n  known    ${kinds.join(', ')}`,
       );
     }
-    io.json(schemaOf(kind as Kind));
+    io.json(getJsonSchema(kind as Kind));
     return 0;
   },
 };

@@ -3,15 +3,15 @@ import { type Command, UsageError } from '../command.ts';
 import { plural } from '../views/diagnostic.ts';
 
 const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: string): Command => ({
-  words: ['stack', action],
+  path: ['stack', action],
   summary,
   usage: 'STACK',
   example: `windlass stack ${action} shop`,
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, surface: openApp, now: forceStop }) {
+  async run({ io, json, args, openApp, forceStop }) {
     const stack = args[0] ?? '';
-    const { containers, unhooked: skippedHooksReason } = await (await openApp('state')).byHand(
+    const { containers, unhooked: skippedHooksReason } = await (await openApp('state')).runLifecycleAction(
       stack,
       action,
       forceStop,
@@ -23,12 +23,12 @@ const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: s
         containers,
         ...(skippedHooksReason === null ? {} : { unhooked: skippedHooksReason }),
       });
-    else for (const name of containers) io.data(name);
+    else for (const name of containers) io.print(name);
     if (skippedHooksReason !== null)
-      io.words(
-        `${io.inWords.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
+      io.log(
+        `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
       );
-    io.words(containers.length === 0 ? 'nothing to do' : plural(containers.length, 'container'));
+    io.log(containers.length === 0 ? 'nothing to do' : plural(containers.length, 'container'));
     return 0;
   },
 });
@@ -40,14 +40,14 @@ export const restart = defineLifecycleCommand('restart', "restart a stack's runn
 const MAX_REPLICAS = 1_000;
 
 export const scale: Command = {
-  words: ['stack', 'scale'],
+  path: ['stack', 'scale'],
   summary: 'scale the services of a suspended stack',
   details: '`windlass resume` restores the declared replica counts.',
   usage: 'STACK SERVICE=N…',
   example: 'windlass stack scale shop web=3',
   arity: [2, 100],
   drains: true,
-  async run({ io, json, args, surface: openApp, now: forceStop }) {
+  async run({ io, json, args, openApp, forceStop }) {
     const [stack = '', ...pairs] = args;
     const replicas = new Map<string, number>();
     for (const pair of pairs) {
@@ -58,7 +58,7 @@ export const scale: Command = {
     }
     const scaled = await (await openApp('state')).scale(stack, replicas, forceStop);
     if (json) io.json({ stack, scaled });
-    else for (const change of scaled) io.data(`${change.service}: ${change.before} → ${change.after}`);
+    else for (const change of scaled) io.print(`${change.service}: ${change.before} → ${change.after}`);
     return 0;
   },
 };

@@ -5,7 +5,7 @@ import { type Command, textFlag, UsageError } from '../command.ts';
 const MAX_REASON_LENGTH = 500;
 
 export const command: Command = {
-  words: ['suspend'],
+  path: ['suspend'],
   summary: 'pause deploys and drift repair for a stack',
   usage: 'STACK',
   example: 'windlass suspend shop --reason "moving house" --until 2h',
@@ -18,21 +18,21 @@ export const command: Command = {
       help: 'an ISO time or a duration from now; default: until `windlass resume`',
     },
   },
-  async run({ io, json, flags, args, surface: openApp }) {
+  async run({ io, json, flags, args, openApp }) {
     const reason = textFlag(flags, 'reason') ?? '';
     if (reason.length > MAX_REASON_LENGTH)
       throw new UsageError(`--reason takes at most ${MAX_REASON_LENGTH} characters`);
     const app = await openApp('state');
     const stack = args[0] ?? '';
-    const untilMs = parseUntil(textFlag(flags, 'until'), app.house.clock.nowMs());
-    await app.statusOf(stack);
+    const untilMs = parseUntil(textFlag(flags, 'until'), app.deps.clock.nowMs());
+    await app.getStackStatus(stack);
     app.hold(stack, { kind: 'suspended', reason, untilMs });
-    await app.tell(stack);
+    await app.notifyController(stack);
     if (json) io.json({ stack, reason, untilMs });
-    io.words(`${stack} is suspended${untilMs > 0 ? ` until ${new Date(untilMs).toISOString()}` : ''}`);
-    const activeRun = app.underWay(stack);
+    io.log(`${stack} is suspended${untilMs > 0 ? ` until ${new Date(untilMs).toISOString()}` : ''}`);
+    const activeRun = app.findActiveRun(stack);
     if (activeRun)
-      io.words(
+      io.log(
         `  a ${activeRun.operation} is in progress. If it is still in its pre hooks, it stops after the current action, restores scaled services and changes nothing. Otherwise it runs to completion.`,
       );
     return 0;

@@ -3,16 +3,16 @@ import type { Command } from '../command.ts';
 import { formatTable } from '../views/table.ts';
 
 export const command: Command = {
-  words: ['trace'],
+  path: ['trace'],
   summary: 'trace a container to its stack, commit and signer',
   usage: 'STACK|CONTAINER',
   example: 'windlass trace shop-web-1',
   arity: [1, 1],
-  async run({ io, json, args, surface: openApp }) {
+  async run({ io, json, args, openApp }) {
     const traced = await (await openApp('state')).trace(args[0] ?? '');
     if (json) io.json(traced);
     else
-      io.data(
+      io.print(
         formatTable(
           ['CONTAINER', 'SERVICE', 'STACK', 'IMAGE', 'COMMIT', 'SIGNER', 'AUTHOR', 'SUBJECT'],
           traced.map((entry) => [

@@ -1,29 +1,29 @@
 // `windlass trust init`: creates a fleet's first policy and trust anchor in the user's clone.
 import { readFile } from 'node:fs/promises';
 import {
-  ANCHOR_FORM,
   ANCHOR_PATH,
+  ANCHOR_PATTERNS,
   type AnchorHint,
   formatAnchorBlock,
   formatAnchorHint,
 } from '../../core/state/trust/anchor-hint.ts';
 import { policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
 import {
-  mustApproveOwn,
-  publicKeyOf,
+  generateStarterPolicy,
+  needsSelfApproval,
+  parsePublicKeyFile,
   type StarterAdmin,
-  starterPolicy,
 } from '../../core/state/trust/starter-policy.ts';
 import { type Command, countFlag, type Flags, listFlag, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
-import { currentBranch, deskOf } from '../own-clone.ts';
-import { row } from '../views/approval.ts';
+import { openCloneService, requireBranch } from '../own-clone.ts';
+import { formatDetailRow } from '../views/approval.ts';
 
 const MAX_KEY_BYTES = 256 * 1024;
 const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
 
 export const init: Command = {
-  words: ['trust', 'init'],
+  path: ['trust', 'init'],
   summary: 'create the first trust policy and the trust anchor',
   details: "Commits the policy in your clone and prints the anchor for the controller's windlass.yaml.",
   usage: '--admin NAME=KEY-FILE…',
@@ -51,13 +51,13 @@ export const init: Command = {
     const environment = textFlag(flags, 'environment') ?? 'production';
     const refName = textFlag(flags, 'ref') ?? 'main';
     let ref = refName.startsWith('refs/') ? refName : `refs/heads/${refName}`;
-    if (!ANCHOR_FORM.ref.test(ref)) throw new UsageError(`--ref ${refName} is not a valid branch`);
-    if (!ANCHOR_FORM.environment.test(environment))
+    if (!ANCHOR_PATTERNS.ref.test(ref)) throw new UsageError(`--ref ${refName} is not a valid branch`);
+    if (!ANCHOR_PATTERNS.environment.test(environment))
       throw new UsageError('--environment takes 1 to 100 printable characters');
 
-    const service = await deskOf({ ...(clone ? { clone } : {}) });
-    const head = await service.settledHead();
-    currentBranch(head, 'git switch -c BRANCH');
+    const service = await openCloneService({ ...(clone ? { clone } : {}) });
+    const head = await service.requireHead();
+    requireBranch(head, 'git switch -c BRANCH');
     const hasBranch = async (name: string): Promise<boolean> => !(await service.clone.canBranch(name));
     if (flags['ref'] === undefined && !(await hasBranch('main')) && (await hasBranch('master')))
       ref = 'refs/heads/master';
@@ -68,12 +68,12 @@ export const init: Command = {
       throw new UsageError(
         `the fleet already has a policy: ${first}\n  help     change it with: windlass trust policy new`,
       );
-    const uncommitted = await service.clone.changed(['trust']);
+    const uncommitted = await service.clone.listDirtyPaths(['trust']);
     if (uncommitted.length > 0)
       throw new UsageError(`${uncommitted.join(', ')} differs from HEAD\n  help     commit or remove it first`);
 
-    const fleet = (await import('../../surface/clone-desk.ts')).CloneDesk.fleetId();
-    const text = Buffer.from(starterPolicy({ fleet, admins, threshold }));
+    const fleet = (await import('../../surface/clone-desk.ts')).CloneService.generateFleetId();
+    const text = Buffer.from(generateStarterPolicy({ fleet, admins, threshold }));
     const { version, diagnostics } = readPolicy({ path, bytes: text });
     if (version === null) throw Object.assign(new Error('the policy would not be valid'), { diagnostics });
     const hint: AnchorHint = { fleet, ref, environment, genesis: head.commit, policy: version.sha256 };
@@ -89,19 +89,22 @@ export const init: Command = {
     });
 
     if (json) io.json({ commit, signed: sign, files: [path, ANCHOR_PATH], trust: { deploy: 'none', anchor: hint } });
-    else io.data(formatAnchorBlock(hint).trimEnd());
-    io.words(`${path} and ${ANCHOR_PATH} are committed as ${commit.slice(0, 12)}${sign ? ', signed' : ', not signed'}`);
-    if (mustApproveOwn(admins.length, threshold))
-      io.words('with this few admins, requesters may approve their own requests; add more admins to prevent that');
-    io.words(
+    else io.print(formatAnchorBlock(hint).trimEnd());
+    io.log(`${path} and ${ANCHOR_PATH} are committed as ${commit.slice(0, 12)}${sign ? ', signed' : ', not signed'}`);
+    if (needsSelfApproval(admins.length, threshold))
+      io.log('with this few admins, requesters may approve their own requests; add more admins to prevent that');
+    io.log(
       [
-        row('next', `review ${path}, then push`),
-        row('then', "add the block above to windlass.yaml on the controller's host, never to this repository"),
-        row(
+        formatDetailRow('next', `review ${path}, then push`),
+        formatDetailRow(
+          'then',
+          "add the block above to windlass.yaml on the controller's host, never to this repository",
+        ),
+        formatDetailRow(
           '',
           'start the controller before the first request: signatures made before it accepts a commit do not count',
         ),
-        row(
+        formatDetailRow(
           'why',
           'the controller trusts only the anchor in its own configuration; trust/anchor.yaml is a hint for the CLI',
         ),
@@ -126,7 +129,7 @@ async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
       if (error instanceof UsageError) throw error;
       throw new UsageError(`${file} cannot be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`);
     }
-    const parsed = publicKeyOf(text);
+    const parsed = parsePublicKeyFile(text);
     if ('error' in parsed)
       throw new UsageError(
         `${file} is not a public key: ${parsed.error}\n  help     SSH: the .pub file; OpenPGP: gpg --armor --export FINGERPRINT > ${name}.asc`,

@@ -1,21 +1,21 @@
 // `windlass trust policy`: drafts the next policy version, or signs it as an admin.
-import { nextPolicy } from '../../core/state/trust/next-policy.ts';
+import { draftNextPolicy } from '../../core/state/trust/next-policy.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
-import { signersOf } from '../../core/state/trust/policy-signers.ts';
-import { type PolicyChange, policyChanges, ruleInWords } from '../../core/state/trust/policy-words.ts';
+import { loadPolicySigners } from '../../core/state/trust/policy-signers.ts';
+import { describePolicyRule, diffPolicies, type PolicyChange } from '../../core/state/trust/policy-words.ts';
 import type { CloneAuthority } from '../../surface/clone-authority.ts';
-import type { CloneDesk } from '../../surface/clone-desk.ts';
+import type { CloneService } from '../../surface/clone-desk.ts';
 import { type Command, type CommandContext, UsageError } from '../command.ts';
-import { consent } from '../consent.ts';
+import { requireConfirmation } from '../consent.ts';
 import { EXIT } from '../exit.ts';
 import type { Painter } from '../io.ts';
-import { currentBranch, deskOf, instantFlag, signerInWords, signerOf } from '../own-clone.ts';
-import { formatMade, row } from '../views/approval.ts';
+import { formatSigner, instantFlag, openCloneService, requireBranch, requireSigner } from '../own-clone.ts';
+import { formatDetailRow, formatStatementResult } from '../views/approval.ts';
 
 const DEFAULT_LIFETIME_MS = 90 * 24 * 3_600_000;
 
 export const policy: Command = {
-  words: ['trust', 'policy'],
+  path: ['trust', 'policy'],
   summary: 'draft or sign the next policy version',
   details: '`new` writes a draft of the next version in your clone. `sign` signs it as an admin.',
   usage: 'new | sign [VERSION]',
@@ -40,22 +40,22 @@ export const policy: Command = {
 
 async function draftPolicy(context: CommandContext): Promise<number> {
   const { io, json } = context;
-  const service = await deskOf(context);
-  const authority = await service.authority();
+  const service = await openCloneService(context);
+  const authority = await service.readAuthority();
   const newest = await findNewestVersion(authority);
   if (newest.version > authority.policy.version)
     throw new UsageError(
       `version ${newest.version} already exists and is not in effect yet\n  help     edit ${policyPath(newest.version)} if nobody has signed it, then: windlass trust policy sign ${newest.version}`,
     );
   const path = policyPath(newest.version + 1);
-  const text = nextPolicy(newest);
+  const text = draftNextPolicy(newest);
   await service.clone.write(path, Buffer.from(text));
   if (json) io.json({ path, version: newest.version + 1, previous: newest.sha256 });
-  else io.data(path);
-  io.words(
+  else io.print(path);
+  io.log(
     [
-      row('next', `edit ${path}: principals, admins, rules; leave version, previous and fleet as they are`),
-      row(
+      formatDetailRow('next', `edit ${path}: principals, admins, rules; leave version, previous and fleet as they are`),
+      formatDetailRow(
         'then',
         `windlass trust policy sign ${newest.version + 1}, by ${authority.policy.policy.admins.threshold} of ${authority.policy.policy.admins.members.join(', ')}`,
       ),
@@ -78,8 +78,8 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
   const { io, json, flags } = context;
   if (versionArg !== undefined && !/^[1-9][0-9]{0,5}$/.test(versionArg))
     throw new UsageError(`the policy version must be a positive whole number, not ${versionArg}`);
-  const service = await deskOf(context);
-  const authority = await service.authority();
+  const service = await openCloneService(context);
+  const authority = await service.readAuthority();
   const current = authority.policy;
   const number = versionArg === undefined ? current.version + 1 : Number(versionArg);
   if (number <= current.version)
@@ -99,42 +99,45 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
     );
   const tag = flags['tag'] === true;
   if (tag && !isCommitted) throw new UsageError('--tag needs the policy file to be committed; sign without --tag');
-  if (!tag) currentBranch(authority, 'pass --tag');
-  const signer = await signerOf(service, authority);
+  if (!tag) requireBranch(authority, 'pass --tag');
+  const signer = await requireSigner(service, authority);
 
-  const changes = policyChanges(current.policy, version.policy);
-  io.words(
+  const changes = diffPolicies(current.policy, version.policy);
+  io.log(
     [
       `${policyPath(number)}  sha256:${version.sha256}`,
-      row('after', `version ${current.version}, sha256:${current.sha256}`),
-      row('for', `environment ${authority.hint.environment}, fleet ${authority.hint.fleet}, ${authority.hint.ref}`),
-      row('signer', signerInWords(signer)),
+      formatDetailRow('after', `version ${current.version}, sha256:${current.sha256}`),
+      formatDetailRow(
+        'for',
+        `environment ${authority.hint.environment}, fleet ${authority.hint.fleet}, ${authority.hint.ref}`,
+      ),
+      formatDetailRow('signer', formatSigner(signer)),
       'what it changes:',
       ...(changes.length === 0
         ? ['  no functional changes']
-        : changes.map((change) => formatChange(io.inWords, change))),
+        : changes.map((change) => formatChange(io.stderrPainter, change))),
       'resulting rules (the first match applies):',
-      ...version.policy.rules.map((rule, index) => row(`rule ${index + 1}`, ruleInWords(rule))),
+      ...version.policy.rules.map((rule, index) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule))),
     ].join('\n'),
   );
-  warnIfNotAdmin(context, authority, version, signer.setUp.fingerprint, signer.principal);
-  const { fingerprint } = signer.setUp;
+  warnIfNotAdmin(context, authority, version, signer.signing.fingerprint, signer.principal);
+  const { fingerprint } = signer.signing;
   if (!tag && signer.principal !== null && fingerprint !== null) {
-    const { principals } = await signersOf(version, new Uint8Array());
+    const { principals } = await loadPolicySigners(version, new Uint8Array());
     // The statement would count, but the new policy would then refuse to deploy the commit that carries it.
     if (principals.get(fingerprint) !== signer.principal)
-      io.words(
-        `${io.inWords.paint('yellow', 'warning')}: version ${number} removes your key, so this commit will not be deployed if \`trust.deploy\` is head or all; pass --tag, or sign with a key that remains`,
+      io.log(
+        `${io.stderrPainter.paint('yellow', 'warning')}: version ${number} removes your key, so this commit will not be deployed if \`trust.deploy\` is head or all; pass --tag, or sign with a key that remains`,
       );
   }
-  await consent(context, `Sign version ${number}?`);
+  await requireConfirmation(context, `Sign version ${number}?`);
 
   const nowMs = service.nowMs();
-  const name = `windlass/policy/${number}/${(await import('../../surface/clone-desk.ts')).CloneDesk.shortMark()}`;
+  const name = `windlass/policy/${number}/${(await import('../../surface/clone-desk.ts')).CloneService.generateSuffix()}`;
   const policyCommit = tag
-    ? ((await service.clone.changes(policyPath(number)))[0] ?? authority.commit)
+    ? ((await service.clone.listFileCommits(policyPath(number)))[0] ?? authority.commit)
     : authority.commit;
-  const { oid } = await service.state(authority, {
+  const { oid } = await service.signStatement(authority, {
     type: 'policy',
     subject: version.sha256,
     policy: current.sha256,
@@ -144,7 +147,7 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
     ...(tag ? { tag: { name, commit: policyCommit } } : {}),
   });
 
-  const after = await service.authority();
+  const after = await service.readAuthority();
   const isInEffect = after.policy.sha256 === version.sha256;
   const statement = await verifySignature(service, authority, version, oid, tag ? name : null);
   if (json)
@@ -156,21 +159,21 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
       missing: isInEffect ? 0 : (after.drift?.missing ?? 0),
       mayStillSign: isInEffect ? [] : (after.drift?.mayStillSign ?? []),
     });
-  else io.data(oid);
-  io.words(formatMade(io.inWords, statement).join('\n'));
+  else io.print(oid);
+  io.log(formatStatementResult(io.stderrPainter, statement).join('\n'));
   if (isInEffect)
-    io.words(`version ${number} has all signatures; it takes effect once merged into ${authority.hint.ref}`);
+    io.log(`version ${number} has all signatures; it takes effect once merged into ${authority.hint.ref}`);
   else if (after.drift?.reason === 'policy-unsigned')
-    io.words(`version ${number} needs ${after.drift.missing} more of ${after.drift.mayStillSign.join(', ')} to sign`);
-  if (statement.lacks === null) io.words(row('next', tag ? `git push origin refs/tags/${name}` : 'git push'));
+    io.log(`version ${number} needs ${after.drift.missing} more of ${after.drift.mayStillSign.join(', ')} to sign`);
+  if (statement.lacks === null) io.log(formatDetailRow('next', tag ? `git push origin refs/tags/${name}` : 'git push'));
   return statement.lacks === null ? EXIT.done : EXIT.refused;
 }
 
 /** Reads the policy version from HEAD, or else from the work tree. A draft is committed with the signature. */
-async function findVersion(service: CloneDesk, authority: CloneAuthority, number: number): Promise<PolicyToSign> {
+async function findVersion(service: CloneService, authority: CloneAuthority, number: number): Promise<PolicyToSign> {
   const path = policyPath(number);
   const committed = authority.policyFiles.find((file) => file.path === path);
-  const drafted = await service.clone.draft(path);
+  const drafted = await service.clone.readWorktreeFile(path);
   if (committed === undefined && drafted === null)
     throw new UsageError(
       `nothing to sign: version ${number - 1} is in effect and ${path} does not exist\n  help     windlass trust policy new`,
@@ -196,22 +199,22 @@ function warnIfNotAdmin(
   if (principal !== null && adminLists.some((members) => members.includes(principal))) return;
   // A new admin signs with a key that only the new version lists.
   if (principal === null && next.policy.admins.members.length > 0) {
-    io.words(
-      `${io.inWords.paint('yellow', 'warning')}: your key is not in version ${current.version}; the signature counts only if version ${next.version} adds you as an admin`,
+    io.log(
+      `${io.stderrPainter.paint('yellow', 'warning')}: your key is not in version ${current.version}; the signature counts only if version ${next.version} adds you as an admin`,
     );
     return;
   }
-  io.words(`${io.inWords.paint('yellow', 'warning')}: ${principal} is not an admin; this signature will not count`);
+  io.log(`${io.stderrPainter.paint('yellow', 'warning')}: ${principal} is not an admin; this signature will not count`);
 }
 
 async function verifySignature(
-  service: CloneDesk,
+  service: CloneService,
   authority: CloneAuthority,
   next: PolicyVersion,
   oid: string,
   tag: string | null,
 ) {
-  const statement = await service.judgePolicySignature(authority, next, oid);
+  const statement = await service.verifyPolicySignature(authority, next, oid);
   return { ...statement, tag };
 }
 

@@ -1,16 +1,16 @@
 // `windlass trust status`: shows the controller's trust anchor, effective policy and policy drift.
-import { helpOf } from '../../core/state/trust/authority.ts';
+import { getTrustHelp } from '../../core/state/trust/authority.ts';
 import type { Command } from '../command.ts';
 import { EXIT } from '../exit.ts';
 
 export const status: Command = {
-  words: ['trust', 'status'],
+  path: ['trust', 'status'],
   summary: 'show the trust anchor and the policy in effect',
   details: 'If a newer policy version exists, also shows why it is not in effect yet.',
   usage: '',
   example: 'windlass trust status',
   arity: [0, 0],
-  async run({ io, json, surface: openApp }) {
+  async run({ io, json, openApp }) {
     const app = await openApp();
     const { anchor, chain, ledger, tip, requests } = await app.trustStatus();
     const { revoked, ...anchorFields } = anchor;
@@ -18,7 +18,7 @@ export const status: Command = {
     if (json) {
       io.json({
         anchor: anchorFields,
-        deploy: app.house.trust?.deploy ?? 'none',
+        deploy: app.deps.trust?.deploy ?? 'none',
         tip,
         acceptedTip: ledger.acceptedTip(),
         policy: effective && { version: effective.version, sha256: effective.sha256, admins: effective.policy.admins },
@@ -29,13 +29,13 @@ export const status: Command = {
       });
       return effective ? EXIT.done : EXIT.refused;
     }
-    io.data(
+    io.print(
       [
         `fleet        ${anchor.fleetId}`,
         `environment  ${anchor.environment}`,
         `ref          ${anchor.ref}`,
         `genesis      ${anchor.genesis}`,
-        `deploys      trust.deploy: ${app.house.trust?.deploy ?? 'none'}`,
+        `deploys      trust.deploy: ${app.deps.trust?.deploy ?? 'none'}`,
         `accepted     ${ledger.acceptedTip() ?? 'no commit yet'}`,
         effective
           ? `policy       version ${effective.version}, sha256:${effective.sha256}\nadmins       ${effective.policy.admins.threshold} of ${effective.policy.admins.members.join(', ')}`
@@ -49,7 +49,7 @@ export const status: Command = {
                     `             signed by ${drift.signed.join(', ') || 'nobody'}; ${drift.missing} of ${drift.mayStillSign.join(', ')} must still sign`,
                   ]
                 : []),
-              `             ${helpOf(drift.reason)}`,
+              `             ${getTrustHelp(drift.reason)}`,
             ]
           : []),
         `requests     ${requests.length} in git, ${ledger.claims().length} claimed in total`,

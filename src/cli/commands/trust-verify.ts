@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
-import type { RevJudgement } from '../../core/state/trust/verify-revs.ts';
+import type { RevVerification } from '../../core/state/trust/verify-revs.ts';
 import { type Command, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
@@ -10,7 +10,7 @@ import type { Io } from '../io.ts';
 const MAX_KEY_FILE_BYTES = 64 * 1024 * 1024;
 
 export const verify: Command = {
-  words: ['trust', 'verify'],
+  path: ['trust', 'verify'],
   summary: 'verify the signatures of commits and tags',
   details: 'Works offline, in any git repository.',
   usage: 'REV...',
@@ -40,8 +40,8 @@ export const verify: Command = {
   async run({ io, flags, args, json, rawObjects, stop }) {
     if (!rawObjects) throw new Error('trust verify needs a git object reader');
     const time = parseTime(textFlag(flags, 'at'));
-    const { formatRevJudgement, verifyRevs } = await import('../../core/state/trust/verify-revs.ts');
-    const { REASONS } = await import('../../core/state/trust/reason.ts');
+    const { formatRevVerification, verifyRevs } = await import('../../core/state/trust/verify-revs.ts');
+    const { SIGNATURE_REASONS } = await import('../../core/state/trust/reason.ts');
     const signersFile = textFlag(flags, 'allowed-signers');
     const keyringFile = textFlag(flags, 'keyring');
     const revokedFile = textFlag(flags, 'revoked');
@@ -65,7 +65,7 @@ export const verify: Command = {
       readObject: await rawObjects(),
       onRoots: ({ problems }) => {
         for (const { place, message } of problems)
-          io.words(`${io.inWords.paint('yellow', 'warning')}: ${place}: ${message}`);
+          io.log(`${io.stderrPainter.paint('yellow', 'warning')}: ${place}: ${message}`);
       },
     });
     for await (const result of results) {
@@ -73,10 +73,10 @@ export const verify: Command = {
       await setImmediate();
       stop.throwIfAborted();
       allValid &&= result.verdict === 'valid';
-      io.data(
+      io.print(
         json || flags['json'] === true
-          ? formatRevJudgement(result)
-          : formatLine(io, result, REASONS[result.reason].help),
+          ? formatRevVerification(result)
+          : formatLine(io, result, SIGNATURE_REASONS[result.reason].help),
       );
     }
     return allValid ? EXIT.done : EXIT.refused;
@@ -119,7 +119,7 @@ async function readRevoked(io: Io, file: string | undefined): Promise<Buffer | n
   try {
     return await readKeyFile('revoked', file);
   } catch (error) {
-    io.words(`${io.inWords.paint('red', 'error')}: ${(error as Error).message}; every signature is refused`);
+    io.log(`${io.stderrPainter.paint('red', 'error')}: ${(error as Error).message}; every signature is refused`);
     return null;
   }
 }
@@ -153,7 +153,7 @@ function getLocalOffset(wallMs: number): number {
 
 function formatLine(
   io: Io,
-  { rev, oid, verdict, format, principal, fingerprint, reason, detail }: RevJudgement,
+  { rev, oid, verdict, format, principal, fingerprint, reason, detail }: RevVerification,
   help: string,
 ): string {
   const style = verdict === 'valid' ? 'green' : verdict === 'invalid' ? 'red' : 'yellow';

@@ -1,17 +1,17 @@
 // `windlass validate`: reports every validation error in the latest commit, without touching a controller's state.
 import { Fault } from '../../core/fault.ts';
-import type { Surface } from '../../surface.ts';
+import type { App } from '../../surface.ts';
 import { type Command, textFlag, UsageError } from '../command.ts';
-import { EXIT, exitOf } from '../exit.ts';
+import { EXIT, toExitCode } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { countDiagnostics, formatDiagnostic, inReadingOrder, plural } from '../views/diagnostic.ts';
+import { formatDiagnostic, formatDiagnosticCounts, plural, sortDiagnosticsByPosition } from '../views/diagnostic.ts';
 import { formatFault } from '../views/fault.ts';
 import { oneLine } from '../views/table.ts';
 
 const MAX_PATHS_SHOWN = 3;
 
 export const command: Command = {
-  words: ['validate'],
+  path: ['validate'],
   summary: 'check every document and Compose file',
   usage: '[PATH]',
   example: 'windlass validate .',
@@ -26,11 +26,11 @@ export const command: Command = {
     const worktree = flags['worktree'] === true;
     if (worktree && flags['ref'] !== undefined) throw new UsageError('specify either --worktree or --ref, not both');
     const overrides = path === undefined ? {} : { source: path, ref: textFlag(flags, 'ref') ?? 'HEAD' };
-    const { surface: app } = await open('snapshot', overrides);
+    const { app } = await open('snapshot', overrides);
     // Before validating, so that the hint also appears in a repository that has no commit yet.
     const ignored = worktree ? [] : await warnAboutUncommitted(io, app);
-    const { at: snapshot, diagnostics, faults } = await app.validate();
-    const sorted = inReadingOrder(diagnostics);
+    const { snapshot, diagnostics, faults } = await app.validate();
+    const sorted = sortDiagnosticsByPosition(diagnostics);
     if (json)
       io.json({
         revision: snapshot.revision.commit,
@@ -40,31 +40,31 @@ export const command: Command = {
         diagnostics: sorted,
         faults: faults.map(({ code, message, help }) => ({ code, message, help })),
       });
-    else for (const diagnostic of sorted) io.data(`${formatDiagnostic(io, diagnostic)}\n`);
+    else for (const diagnostic of sorted) io.print(`${formatDiagnostic(io, diagnostic)}\n`);
     // Print a fault that affects every stack, such as a missing Compose plugin, only once.
     const uniqueFaults = new Map(faults.map((fault) => [`${fault.code} ${fault.message}`, fault]));
-    for (const fault of uniqueFaults.values()) io.words(formatFault(io.inWords, fault));
-    io.words(
-      `${plural(snapshot.fleet.stacks.size + snapshot.fleet.broken.size, 'stack')}: ${countDiagnostics(diagnostics)}${faults.length > 0 ? `, ${faults.length} could not be checked` : ''}`,
+    for (const fault of uniqueFaults.values()) io.log(formatFault(io.stderrPainter, fault));
+    io.log(
+      `${plural(snapshot.fleet.stacks.size + snapshot.fleet.broken.size, 'stack')}: ${formatDiagnosticCounts(diagnostics)}${faults.length > 0 ? `, ${faults.length} could not be checked` : ''}`,
     );
     if (diagnostics.some((diagnostic) => diagnostic.severity === 'error')) return EXIT.usage;
     const [first] = faults;
-    return first ? exitOf(first) : EXIT.done;
+    return first ? toExitCode(first) : EXIT.done;
   },
 };
 
-async function warnAboutUncommitted(io: Io, app: Surface): Promise<readonly string[]> {
+async function warnAboutUncommitted(io: Io, app: App): Promise<readonly string[]> {
   try {
-    const paths = (await app.house.source.listUncommitted?.()) ?? [];
+    const paths = (await app.deps.source.listUncommitted?.()) ?? [];
     const shown = oneLine(paths.slice(0, MAX_PATHS_SHOWN).join(', ')) + (paths.length > MAX_PATHS_SHOWN ? ', …' : '');
     if (paths.length > 0)
-      io.words(
+      io.log(
         `warning: ignored ${plural(paths.length, 'uncommitted change')} (${shown}); use --worktree to check the working tree`,
       );
     return paths;
   } catch (error) {
     if (!(error instanceof Fault)) throw error;
-    io.words(`warning: ignored any uncommitted changes: ${error.message}`);
+    io.log(`warning: ignored any uncommitted changes: ${error.message}`);
     return [];
   }
 }

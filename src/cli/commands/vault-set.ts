@@ -2,12 +2,12 @@
 import { type Command, textFlag, UsageError } from '../command.ts';
 import { EXIT } from '../exit.ts';
 import { readBounded } from '../read-bounded.ts';
-import { SCOPE_FLAG, scopeOf } from './vault.ts';
+import { readScopeFlag, SCOPE_FLAG } from './vault.ts';
 
 const MAX_VALUE_BYTES = 64 * 1024;
 
 export const set: Command = {
-  words: ['vault', 'set'],
+  path: ['vault', 'set'],
   summary: 'store a secret in the vault',
   details: 'Reads the value from stdin, a file or a hidden prompt.',
   usage: 'KEY',
@@ -22,16 +22,16 @@ export const set: Command = {
       help: 'read the value from a file; one trailing newline is removed',
     },
   },
-  async run({ io, json, flags, args, surface: openApp, stop }) {
+  async run({ io, json, flags, args, openApp, stop }) {
     if (args.length > 1)
       throw new UsageError(
         'cannot take a secret from the command line, where other users of this host can read it\n  help     rotate that secret, then pipe the value in, use --from-file, or omit it to be prompted',
       );
-    const name = { key: args[0] ?? '', scope: scopeOf(flags, 'fleet') };
+    const name = { key: args[0] ?? '', scope: readScopeFlag(flags, 'fleet') };
     const file = textFlag(flags, 'from-file');
     const bytes =
       file === undefined
-        ? await io.hidden({
+        ? await io.readSecret({
             question: `Value of ${name.key} (not shown): `,
             maxBytes: MAX_VALUE_BYTES + 2,
             signal: stop,
@@ -41,12 +41,13 @@ export const set: Command = {
     const app = await openApp('state');
     const result = await app.vault.set(name, value);
     if (json) io.json({ ...name, result });
-    io.words(
+    io.log(
       result === 'same'
         ? `secret ${name.key} in ${name.scope} already has this value`
         : `${result === 'made' ? 'created' : 'updated'} secret ${name.key} in ${name.scope}; stacks that use it are redeployed at the next reconcile`,
     );
-    if (result !== 'same') await app.tell(name.scope.startsWith('stack/') ? name.scope.slice('stack/'.length) : '');
+    if (result !== 'same')
+      await app.notifyController(name.scope.startsWith('stack/') ? name.scope.slice('stack/'.length) : '');
     return EXIT.done;
   },
 };

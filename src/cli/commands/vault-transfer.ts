@@ -8,8 +8,8 @@ import { plural } from '../views/diagnostic.ts';
 const MAX_EXPORT_BYTES = 64 * 1024 * 1024;
 const MAX_IDENTITY_BYTES = 64 * 1024;
 
-export const exportAll: Command = {
-  words: ['vault', 'export'],
+export const exportVault: Command = {
+  path: ['vault', 'export'],
   summary: 'export all secrets to an age-encrypted file',
   usage: '',
   example:
@@ -24,7 +24,7 @@ export const exportAll: Command = {
     },
     out: { type: 'string', value: 'FILE', help: 'the file to create; default: stdout' },
   },
-  async run({ io, json, flags, surface: openApp }) {
+  async run({ io, json, flags, openApp }) {
     const recipients = listFlag(flags, 'recipient');
     if (recipients.length === 0)
       throw new UsageError(
@@ -46,17 +46,18 @@ export const exportAll: Command = {
         const { code } = error as NodeJS.ErrnoException;
         throw new UsageError(`cannot write ${file}: ${code === 'EEXIST' ? 'the file already exists' : code}`);
       }
-    if (json) io.reveal(JSON.stringify({ secrets: count, recipients, ...(file ? { file } : { sealed }) }, null, 2));
-    else if (file === undefined) io.reveal(sealed.trimEnd());
-    io.words(
+    if (json)
+      io.printUnredacted(JSON.stringify({ secrets: count, recipients, ...(file ? { file } : { sealed }) }, null, 2));
+    else if (file === undefined) io.printUnredacted(sealed.trimEnd());
+    io.log(
       `${plural(count, 'secret')} exported for ${plural(recipients.length, 'recipient')}${file ? ` to ${file}` : ''}`,
     );
     return EXIT.done;
   },
 };
 
-export const importAll: Command = {
-  words: ['vault', 'import'],
+export const importVault: Command = {
+  path: ['vault', 'import'],
   summary: 'import secrets from a vault export',
   details: 'Existing secrets keep their values unless --overwrite is given.',
   usage: 'FILE',
@@ -70,7 +71,7 @@ export const importAll: Command = {
     },
     overwrite: { type: 'boolean', help: 'replace existing secrets that have a different value' },
   },
-  async run({ io, json, flags, args, surface: openApp }) {
+  async run({ io, json, flags, args, openApp }) {
     const sealed = (await readBounded(args[0] ?? '', MAX_EXPORT_BYTES, 'an export')).toString('latin1');
     const keyFile = textFlag(flags, 'identity');
     const identity = keyFile === undefined ? null : await readBounded(keyFile, MAX_IDENTITY_BYTES, 'an age key');
@@ -85,8 +86,8 @@ export const importAll: Command = {
       overwrite: flags['overwrite'] === true,
     });
     if (json) io.json({ made: created, same: unchanged, changed, kept });
-    for (const { key, scope } of kept) io.words(`kept secret ${key} in ${scope}: the export has a different value`);
-    io.words(
+    for (const { key, scope } of kept) io.log(`kept secret ${key} in ${scope}: the export has a different value`);
+    io.log(
       [
         `${created.length} created`,
         `${unchanged.length} unchanged`,
@@ -94,7 +95,7 @@ export const importAll: Command = {
         ...(kept.length > 0 ? [`${kept.length} kept with a different value; \`--overwrite\` replaces them`] : []),
       ].join(', '),
     );
-    if (created.length + changed.length > 0) await app.tell('');
+    if (created.length + changed.length > 0) await app.notifyController('');
     return kept.length > 0 ? EXIT.failed : EXIT.done;
   },
 };

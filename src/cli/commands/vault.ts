@@ -10,7 +10,7 @@ type Scope = SecretName['scope'];
 export const SCOPE_FLAG: Flag = { type: 'string', value: 'SCOPE', help: 'stack/NAME, group/NAME or fleet' };
 
 /** Reads --scope, which is required if `fallback` is null. Throws UsageError. */
-export function scopeOf(flags: Flags, fallback: Scope | null): Scope {
+export function readScopeFlag(flags: Flags, fallback: Scope | null): Scope {
   const scope = textFlag(flags, 'scope');
   if (scope === undefined) {
     if (fallback === null)
@@ -25,7 +25,7 @@ export function scopeOf(flags: Flags, fallback: Scope | null): Scope {
 }
 
 export const get: Command = {
-  words: ['vault', 'get'],
+  path: ['vault', 'get'],
   summary: "show a secret's metadata, or its value with --reveal",
   usage: 'KEY',
   example: 'windlass vault get smtp-password --scope fleet --reveal',
@@ -34,40 +34,40 @@ export const get: Command = {
     scope: { ...SCOPE_FLAG, help: `${SCOPE_FLAG.help}; default: fleet` },
     reveal: { type: 'boolean', help: "print only the secret's value to stdout" },
   },
-  async run({ io, json, flags, args, surface: openApp }) {
-    const name = { key: args[0] ?? '', scope: scopeOf(flags, 'fleet') };
+  async run({ io, json, flags, args, openApp }) {
+    const name = { key: args[0] ?? '', scope: readScopeFlag(flags, 'fleet') };
     const app = await openApp('state');
     if (flags['reveal']) {
       const value = await app.vault.reveal(name);
-      io.reveal(json ? JSON.stringify({ ...name, value }, null, 2) : value);
+      io.printUnredacted(json ? JSON.stringify({ ...name, value }, null, 2) : value);
       return EXIT.done;
     }
-    const metadata = await app.vault.about(name);
+    const metadata = await app.vault.describe(name);
     if (json) io.json(metadata);
     else {
-      const age = formatAge(app.house.clock.nowMs() - metadata.updatedAtMs);
-      io.data(`secret ${name.key} in ${name.scope}: set ${age} ago, ${metadata.length}`);
+      const age = formatAge(app.deps.clock.nowMs() - metadata.updatedAtMs);
+      io.print(`secret ${name.key} in ${name.scope}: set ${age} ago, ${metadata.length}`);
     }
     return EXIT.done;
   },
 };
 
 export const list: Command = {
-  words: ['vault', 'list'],
+  path: ['vault', 'list'],
   summary: 'list the names of the secrets',
   usage: '',
   example: 'windlass vault list',
   arity: [0, 0],
   flags: { scope: { ...SCOPE_FLAG, help: `list only this scope: ${SCOPE_FLAG.help}` } },
-  async run({ io, json, flags, surface: openApp }) {
-    const scope = flags['scope'] === undefined ? null : scopeOf(flags, null);
+  async run({ io, json, flags, openApp }) {
+    const scope = flags['scope'] === undefined ? null : readScopeFlag(flags, null);
     const app = await openApp('state');
     const secrets = (await app.vault.list()).filter((secret) => scope === null || secret.scope === scope);
-    const now = app.house.clock.nowMs();
+    const now = app.deps.clock.nowMs();
     if (json) io.json(secrets);
-    else if (secrets.length === 0) io.words('no secrets found');
+    else if (secrets.length === 0) io.log('no secrets found');
     else
-      io.data(
+      io.print(
         formatTable(
           ['SCOPE', 'KEY', 'SET'],
           secrets.map((secret) => [secret.scope, secret.key, `${formatAge(now - secret.updatedAtMs)} ago`]),
@@ -79,17 +79,17 @@ export const list: Command = {
 };
 
 export const rm: Command = {
-  words: ['vault', 'rm'],
+  path: ['vault', 'rm'],
   summary: 'permanently remove a secret',
   usage: 'KEY',
   example: 'windlass vault rm smtp-password --scope fleet --yes',
   arity: [1, 1],
   flags: { scope: SCOPE_FLAG, yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' } },
-  async run({ io, json, flags, args, surface: openApp, stop }) {
-    const name = { key: args[0] ?? '', scope: scopeOf(flags, null) };
+  async run({ io, json, flags, args, openApp, stop }) {
+    const name = { key: args[0] ?? '', scope: readScopeFlag(flags, null) };
     const app = await openApp('state');
     if (!flags['yes']) {
-      await app.vault.about(name);
+      await app.vault.describe(name);
       if (!io.interactive)
         throw new UsageError(
           'cannot ask for confirmation: not running in a terminal\n  help     pass --yes to remove the secret permanently',
@@ -101,23 +101,21 @@ export const rm: Command = {
     }
     await app.vault.remove(name);
     if (json) io.json({ ...name, removed: true });
-    io.words(
-      `removed secret ${name.key} in ${name.scope}; if a stack generates it, the next deploy creates a new value`,
-    );
+    io.log(`removed secret ${name.key} in ${name.scope}; if a stack generates it, the next deploy creates a new value`);
     return EXIT.done;
   },
 };
 
 export const key: Command = {
-  words: ['vault', 'key'],
+  path: ['vault', 'key'],
   summary: "print this controller's age recipient (public key)",
   usage: '',
   example: 'windlass vault key',
   arity: [0, 0],
-  async run({ io, json, surface: openApp }) {
+  async run({ io, json, openApp }) {
     const recipient = await (await openApp('state')).vault.recipient();
     if (json) io.json({ recipient });
-    else io.data(recipient);
+    else io.print(recipient);
     return EXIT.done;
   },
 };

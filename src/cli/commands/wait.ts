@@ -6,7 +6,7 @@ import { formatStatus } from '../views/status.ts';
 import { oneLine } from '../views/table.ts';
 
 export const command: Command = {
-  words: ['wait'],
+  path: ['wait'],
   summary: 'wait until a condition of a stack is true',
   details: 'Exits with 1 on timeout.',
   usage: 'STACK',
@@ -21,7 +21,7 @@ export const command: Command = {
       help: 'require the condition at this commit; `head` is the latest commit',
     },
   },
-  async run({ io, json, flags, args, surface: openApp, stop }) {
+  async run({ io, json, flags, args, openApp, stop }) {
     const input = textFlag(flags, 'for') ?? 'Ready';
     const type = CONDITION_TYPES.find((candidate) => candidate.toLowerCase() === input.toLowerCase());
     if (!type) throw new UsageError(`--for takes one of ${CONDITION_TYPES.join(', ')}, not ${input}`);
@@ -32,19 +32,19 @@ export const command: Command = {
     const stack = args[0] ?? '';
     const app = await openApp('state');
     // Fail now on an unknown stack instead of waiting for the timeout.
-    await app.statusOf(stack);
-    if (!app.controller()) io.words('no controller is running on this state directory yet');
+    await app.getStackStatus(stack);
+    if (!app.controller()) io.log('no controller is running on this state directory yet');
     const revision = revisionFlag === 'head' ? (await app.fleet()).revision.commit : (revisionFlag ?? null);
-    const condition = await app.wait(stack, type, timeoutMs, revision, stop, (line) => io.words(oneLine(line)));
+    const condition = await app.wait(stack, type, timeoutMs, revision, stop, (line) => io.log(oneLine(line)));
     if (condition) {
       if (json) io.json(condition);
-      else io.data(`${stack}: ${type} ${condition.reason}`);
+      else io.print(`${stack}: ${type} ${condition.reason}`);
       return EXIT.done;
     }
-    const status = await app.statusOf(stack);
+    const status = await app.getStackStatus(stack);
     if (json) io.json(status.conditions.find((candidate) => candidate.type === type) ?? null);
-    io.words(`${stack} is not ${type}`);
-    io.words(formatStatus(io.inWords, status, app.history(stack, 1)[0], app.house.clock.nowMs()));
+    io.log(`${stack} is not ${type}`);
+    io.log(formatStatus(io.stderrPainter, status, app.history(stack, 1)[0], app.deps.clock.nowMs()));
     return EXIT.failed;
   },
 };

@@ -1,20 +1,20 @@
 // Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
 import { formatInstant, type Request } from '../../core/spec/request.ts';
-import { ruleInWords } from '../../core/state/trust/policy-words.ts';
+import { describePolicyRule } from '../../core/state/trust/policy-words.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import type { RequestRules } from '../../core/state/trust/request-rules.ts';
-import { writtenOut } from '../../core/state/trust/unseen.ts';
+import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 import type { CloneAuthority } from '../../surface/clone-authority.ts';
-import type { Made } from '../../surface/clone-desk.ts';
+import type { StatementResult } from '../../surface/clone-desk.ts';
 import type { Painter } from '../io.ts';
-import { KEY } from './fault.ts';
+import { LABEL_WIDTH } from './fault.ts';
 
-export const row = (key: string, text: string): string => `  ${key.padEnd(KEY)} ${text}`;
+export const formatDetailRow = (key: string, text: string): string => `  ${key.padEnd(LABEL_WIDTH)} ${text}`;
 
 const shortenId = (archive: string): string => archive.slice(0, 12);
 
 /** Describes what the operation would permanently delete or replace. */
-export function lossInWords(request: Request): readonly string[] {
+export function describeDataLoss(request: Request): readonly string[] {
   switch (request.kind) {
     case 'Purge':
       return [
@@ -60,40 +60,43 @@ export function lossInWords(request: Request): readonly string[] {
   }
 }
 
-export function formatDeciders(
+export function formatApprovalRules(
   { hint, hintChangedBy, policy, drift }: Pick<CloneAuthority, 'hint' | 'hintChangedBy' | 'policy' | 'drift'>,
   rules: RequestRules,
 ): readonly string[] {
   return [
-    row('for', `environment ${hint.environment}, fleet ${hint.fleet}, ${hint.ref}`),
+    formatDetailRow('for', `environment ${hint.environment}, fleet ${hint.fleet}, ${hint.ref}`),
     ...(hintChangedBy === null
       ? []
       : [
-          row(
+          formatDetailRow(
             '',
             `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}; compare it with the controller's trust.anchor`,
           ),
         ]),
-    row('policy', `version ${policy.version}, sha256:${policy.sha256}`),
+    formatDetailRow('policy', `version ${policy.version}, sha256:${policy.sha256}`),
     ...(drift === null
       ? []
-      : [row('', `version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd())]),
-    ...rules.holding.map(({ index, rule }) => row(`rule ${index + 1}`, ruleInWords(rule))),
+      : [formatDetailRow('', `version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd())]),
+    ...rules.matching.map(({ index, rule }) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule))),
   ];
 }
 
 /** Formats the requester and the approvals that this clone can see. */
-export function formatStanding(evaluation: RequestEvaluation): readonly string[] {
+export function formatApprovals(evaluation: RequestEvaluation): readonly string[] {
   const { requester, approvals, missing, mayStillSign } = evaluation;
   return [
-    row('from', requester?.principal ?? 'no requester with a valid signature'),
-    row('approved', approvals.map(({ principal }) => principal).join(', ') || 'by nobody yet'),
-    ...(missing === 0 ? [] : [row('missing', `${missing} of ${mayStillSign.join(', ') || 'nobody'}`)]),
+    formatDetailRow('from', requester?.principal ?? 'no requester with a valid signature'),
+    formatDetailRow('approved', approvals.map(({ principal }) => principal).join(', ') || 'by nobody yet'),
+    ...(missing === 0 ? [] : [formatDetailRow('missing', `${missing} of ${mayStillSign.join(', ') || 'nobody'}`)]),
   ];
 }
 
 /** Reports whether a newly signed statement counts and, if not, how to fix or undo it. */
-export function formatMade(io: Painter, { oid, tag, principal, lacks, again: note }: Made): readonly string[] {
+export function formatStatementResult(
+  io: Painter,
+  { oid, tag, principal, lacks, again: note }: StatementResult,
+): readonly string[] {
   const label = tag === null ? `commit ${oid.slice(0, 12)}` : `tag ${tag}`;
   if (lacks === null && note !== undefined) return [`${label} is signed by ${principal}: ${note}`];
   if (lacks === null) return [`${label} is signed by ${principal} and counts`];
@@ -101,21 +104,24 @@ export function formatMade(io: Painter, { oid, tag, principal, lacks, again: not
     const until = formatInstant(lacks.untilMs);
     return [
       `${io.paint('yellow', `${label} is signed by ${principal} and does not count yet`)}: ${lacks.reason}`,
-      row('help', `it counts once the requester signs, provided that signature is dated ${until} at the latest;`),
-      row('', `if the request is signed later, approve it again. ${lacks.help}`),
+      formatDetailRow(
+        'help',
+        `it counts once the requester signs, provided that signature is dated ${until} at the latest;`,
+      ),
+      formatDetailRow('', `if the request is signed later, approve it again. ${lacks.help}`),
     ];
   }
   return [
     `${io.paint('red', `${label} will not count`)}: ${lacks.reason}${lacks.detail === '' ? '' : ` (${lacks.detail})`}`,
-    row('help', lacks.help),
-    row('undo', tag === null ? 'git reset --keep HEAD~1' : `git tag -d ${tag}`),
+    formatDetailRow('help', lacks.help),
+    formatDetailRow('undo', tag === null ? 'git reset --keep HEAD~1' : `git tag -d ${tag}`),
   ];
 }
 
 /** Quotes the text of a file, escaping invisible and bidirectional control characters. */
-export const indented = (text: string): string =>
+export const quoteFileText = (text: string): string =>
   text
     .trimEnd()
     .split('\n')
-    .map((line) => `  | ${writtenOut(line)}`)
+    .map((line) => `  | ${escapeInvisible(line)}`)
     .join('\n');

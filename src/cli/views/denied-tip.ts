@@ -1,16 +1,16 @@
 // Explains why the latest commit was not accepted, what that blocks and how to fix it.
 import type { Fault } from '../../core/fault.ts';
-import { AUTHORITY, helpOf } from '../../core/state/trust/authority.ts';
-import { inOneLine } from '../../core/state/trust/unseen.ts';
+import { AUTHORISATION_CODES, getTrustHelp } from '../../core/state/trust/authority.ts';
+import { toSafeLine } from '../../core/state/trust/unseen.ts';
 
 const CONDITION_REASONS: Readonly<Record<string, string>> = {
   HISTORY_REWRITTEN: 'HistoryRewritten',
   NOT_VERIFIED: 'NotVerified',
 };
 
-export function deniedInWords(denied: Fault, deploy: string): { readonly why: string; readonly help: string } {
+export function describeDeniedTip(denied: Fault, deploy: string): { readonly why: string; readonly help: string } {
   return {
-    why: `the latest commit is not accepted (${CONDITION_REASONS[denied.code] ?? denied.code}: ${inOneLine(denied.message)}); it is not deployed and no request runs until it is accepted`,
+    why: `the latest commit is not accepted (${CONDITION_REASONS[denied.code] ?? denied.code}: ${toSafeLine(denied.message)}); it is not deployed and no request runs until it is accepted`,
     help: chooseHelp(denied, deploy),
   };
 }
@@ -19,7 +19,8 @@ function chooseHelp({ code, help, data }: Fault, deploy: string): string {
   if (code !== 'NOT_VERIFIED') return help;
   const reason = String(data['reason'] ?? '');
   // Signing the commit cannot fix a problem with the policy or the repository.
-  if (Object.hasOwn(AUTHORITY, reason) && reason !== 'not-a-deployer') return helpOf(reason as keyof typeof AUTHORITY);
+  if (Object.hasOwn(AUTHORISATION_CODES, reason) && reason !== 'not-a-deployer')
+    return getTrustHelp(reason as keyof typeof AUTHORISATION_CODES);
   const deployer = 'a signer listed in a `deploy` rule of the policy';
   return deploy === 'all'
     ? `every commit must be signed by ${deployer}: reset the branch to the last accepted commit and push signed commits`

@@ -1,21 +1,21 @@
 // Formats diagnostics like compiler errors. They quote untrusted text, so invisible characters are escaped.
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
-import { writtenOut } from '../../core/state/trust/unseen.ts';
+import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 import type { Painter } from '../io.ts';
-import { KEY } from './fault.ts';
+import { LABEL_WIDTH } from './fault.ts';
 
 export const formatPlace = ({ file, line, column }: Place): string =>
-  line > 0 ? `${writtenOut(file)}:${line}:${column}` : writtenOut(file);
+  line > 0 ? `${escapeInvisible(file)}:${line}:${column}` : escapeInvisible(file);
 
 export function formatDiagnostic(io: Painter, diagnostic: Diagnostic): string {
   const formatLines = (text: string): string =>
     text
       .trimEnd()
       .split('\n')
-      .map((line) => writtenOut(line.replaceAll('\t', '  ')))
-      .join(`\n${' '.repeat(KEY + 3)}`);
+      .map((line) => escapeInvisible(line.replaceAll('\t', '  ')))
+      .join(`\n${' '.repeat(LABEL_WIDTH + 3)}`);
   const row = (key: string, text: string | undefined): string[] =>
-    text ? [`  ${key.padEnd(KEY)} ${formatLines(text)}`] : [];
+    text ? [`  ${key.padEnd(LABEL_WIDTH)} ${formatLines(text)}`] : [];
   return [
     `${io.paint(diagnostic.severity === 'error' ? 'red' : 'yellow', `${diagnostic.severity}[${diagnostic.code}]`)}: ${formatLines(diagnostic.summary)}`,
     ...row('at', diagnostic.place && formatPlace(diagnostic.place)),
@@ -26,7 +26,7 @@ export function formatDiagnostic(io: Painter, diagnostic: Diagnostic): string {
 }
 
 /** Sorts by file, line and column. Diagnostics without a position come first. */
-export function inReadingOrder(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
+export function sortDiagnosticsByPosition(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   return [...diagnostics].sort(
     (a, b) =>
       compare(a.place?.file ?? '', b.place?.file ?? '') ||
@@ -38,7 +38,7 @@ export function inReadingOrder(diagnostics: readonly Diagnostic[]): readonly Dia
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Returns a summary such as `2 errors, 1 warning`. */
-export function countDiagnostics(diagnostics: readonly Diagnostic[]): string {
+export function formatDiagnosticCounts(diagnostics: readonly Diagnostic[]): string {
   const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error').length;
   return `${plural(errors, 'error')}, ${plural(diagnostics.length - errors, 'warning')}`;
 }

@@ -3,15 +3,17 @@ import type { Fault } from '../../core/fault.ts';
 import type { Painter } from '../io.ts';
 
 /** The width of the label column in an error's detail rows. */
-export const KEY = 8;
+export const LABEL_WIDTH = 8;
 
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {
   const { log, ...data } = fault.data;
   const rows = Object.entries({ ...extraFields, ...data }).filter(([, value]) => value !== '' && value !== null);
   return [
     `${io.paint('red', `error[${fault.code}]`)}: ${fault.message.trimEnd()}`,
-    ...rows.map(([key, value]) => `  ${key.padEnd(KEY)} ${Array.isArray(value) ? value.join(', ') : String(value)}`),
+    ...rows.map(
+      ([key, value]) => `  ${key.padEnd(LABEL_WIDTH)} ${Array.isArray(value) ? value.join(', ') : String(value)}`,
+    ),
     ...(Array.isArray(log) ? log.map((line) => `  ${io.paint('dim', '|')} ${line}`) : []),
-    `  ${'help'.padEnd(KEY)} ${fault.help}`,
+    `  ${'help'.padEnd(LABEL_WIDTH)} ${fault.help}`,
   ].join('\n');
 }

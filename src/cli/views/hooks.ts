@@ -1,5 +1,5 @@
 // Formats hook sequences and the results of hook runs. Secrets appear as their references.
-import { describe, flattened, type HookAction } from '../../core/hook/action.ts';
+import { describeAction, flattenActions, type HookAction } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { replaceTokens } from '../../core/render/token.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
@@ -7,23 +7,23 @@ import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
 import { formatTable, oneLine } from './table.ts';
 
-export interface Sequence {
+export interface PhaseActions {
   readonly phase: HookPhase;
   readonly actions: readonly HookAction[];
 }
 
 /** Returns a deep copy in which every secret placeholder is replaced by its reference. */
-export function told<T>(value: T): T {
+export function showSecretRefs<T>(value: T): T {
   if (typeof value === 'string') return replaceTokens(value, (ref) => ref) as T;
-  if (Array.isArray(value)) return value.map(told) as T;
+  if (Array.isArray(value)) return value.map(showSecretRefs) as T;
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, told(item)])) as T;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, showSecretRefs(item)])) as T;
 }
 
-export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly Sequence[]): string {
+export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly PhaseActions[]): string {
   return sequences
     .map(({ phase, actions }) => {
-      const rows = flattened(told(actions)).map((action) => [
+      const rows = flattenActions(showSecretRefs(actions)).map((action) => [
         action.id,
         formatActionName(action),
         formatDuration(action.timeoutMs),
@@ -68,7 +68,7 @@ export function formatFailedHooks(io: Painter, stack: string, runs: readonly Run
 
 /** Describes the action, prefixed with its custom name if it has one. */
 function formatActionName(action: HookAction): string {
-  const description = describe(action);
+  const description = describeAction(action);
   return action.name === description ? description : `${action.name}: ${description}`;
 }
 

@@ -1,7 +1,7 @@
 // Formats the report of `windlass init` and the commands that follow it.
 import type { InitReport } from '../../core/init/plan-init.ts';
 import type { SkippedFile } from '../../core/init/project.ts';
-import { writtenOut } from '../../core/state/trust/unseen.ts';
+import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 import { formatPlace, plural } from './diagnostic.ts';
 
 function explainSkip({ reason, related }: SkippedFile): string {
@@ -24,7 +24,7 @@ function explainSkip({ reason, related }: SkippedFile): string {
 function formatSection(title: string, rows: readonly (readonly [string, string])[], help?: string): string[] {
   if (rows.length === 0) return [];
   const width = Math.min(40, Math.max(...rows.map(([key]) => key.length)));
-  const lines = rows.map(([key, text]) => writtenOut(`  ${key.padEnd(width)}  ${text}`));
+  const lines = rows.map(([key, text]) => escapeInvisible(`  ${key.padEnd(width)}  ${text}`));
   return [[`${title}:`, ...lines, ...(help ? [`  help: ${help}`] : [])].join('\n')];
 }
 
@@ -78,7 +78,7 @@ export function formatInitReport({ stacks, skipped, duplicates, missing, unsuppo
 
 function quotePath(path: string): string {
   const safe = /^[-:]/.test(path) ? `./${path}` : path;
-  return /^[\w./-]+$/.test(safe) ? safe : `'${writtenOut(safe).replaceAll("'", "'\\''")}'`;
+  return /^[\w./-]+$/.test(safe) ? safe : `'${escapeInvisible(safe).replaceAll("'", "'\\''")}'`;
 }
 
 /** Names each file, because `git add .` could commit secrets and data. `-f` is for a .gitignore that lists what to keep. */

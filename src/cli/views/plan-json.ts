@@ -3,9 +3,9 @@ import type { PlanView } from '../../surface.ts';
 import { countChanges } from './plan.ts';
 
 /** Maps each stack that an apply skipped to the error that caused it. */
-export function leftOutJson(view: PlanView): Record<string, unknown> {
+export function skippedStacksToJson(view: PlanView): Record<string, unknown> {
   return Object.fromEntries(
-    view.surveyed.flatMap((stack): [string, unknown][] =>
+    view.evaluations.flatMap((stack): [string, unknown][] =>
       stack.kind === 'invalid'
         ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
         : stack.kind === 'refused'
@@ -16,15 +16,15 @@ export function leftOutJson(view: PlanView): Record<string, unknown> {
 }
 
 /** Builds the output of `plan -o json`. Its field names are a stable interface, and it contains no secrets. */
-export function planJson(view: PlanView): unknown {
-  const names = new Set(view.gone.removable.map((candidate) => candidate.stack));
+export function planToJson(view: PlanView): unknown {
+  const names = new Set(view.prunePlan.removable.map((candidate) => candidate.stack));
   return {
     windlass: 'plan-view',
     version: 1,
-    revision: view.at.revision.commit,
+    revision: view.snapshot.revision.commit,
     digest: view.digest,
     counts: Object.fromEntries(countChanges(view)),
-    stacks: view.surveyed.map((stack) => {
+    stacks: view.evaluations.map((stack) => {
       if (stack.kind === 'invalid') return { stack: stack.name, state: 'invalid', diagnostics: stack.diagnostics };
       if (stack.kind === 'refused')
         return {
@@ -32,7 +32,7 @@ export function planJson(view: PlanView): unknown {
           state: 'refused',
           code: stack.fault.code,
           message: stack.fault.message,
-          changes: stack.judged?.diff.changes ?? [],
+          changes: stack.evaluated?.diff.changes ?? [],
         };
       const { situation, changes, untouched, warnings } = stack.diff;
       const hold = view.held.get(stack.name);
@@ -47,21 +47,21 @@ export function planJson(view: PlanView): unknown {
         ...(hold ? { held: hold } : {}),
       };
     }),
-    interrupted: Object.fromEntries(view.left),
+    interrupted: Object.fromEntries(view.interrupted),
     uninstall: [...names],
     uninstallBefore: Object.fromEntries(
-      view.successions.map(({ leaver: outgoing, by: successor, what: resource }) => [
+      view.handovers.map(({ predecessor: outgoing, successor, resource }) => [
         outgoing.stack,
         { stack: successor, takes: resource },
       ]),
     ),
     uninstallHooks: Object.fromEntries([...names].map((stack) => [stack, view.hooks.get(stack) ?? []])),
     lostHooks: Object.fromEntries([...view.lostHooks].filter(([stack]) => names.has(stack))),
-    kept: view.gone.kept.map((candidate) => candidate.stack),
+    kept: view.prunePlan.kept.map((candidate) => candidate.stack),
     byRequest: view.byRequest,
-    guard: view.gone.guard,
-    pruneDigest: view.gone.digest,
-    refused: view.denied ? { code: view.denied.code, message: view.denied.message } : null,
-    diagnostics: view.at.fleet.diagnostics,
+    guard: view.prunePlan.guard,
+    pruneDigest: view.prunePlan.digest,
+    refused: view.rejection ? { code: view.rejection.code, message: view.rejection.message } : null,
+    diagnostics: view.snapshot.fleet.diagnostics,
   };
 }

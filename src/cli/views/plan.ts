@@ -4,9 +4,9 @@ import { formatStackDiff } from '../../core/plan/format.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import type { PlanView, Succession } from '../../surface.ts';
+import type { Handover, PlanView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
-import { formatDiagnostic, inReadingOrder, plural } from './diagnostic.ts';
+import { formatDiagnostic, plural, sortDiagnosticsByPosition } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
 import { oneLine } from './table.ts';
 
@@ -38,8 +38,8 @@ export function countChanges(view: PlanView): ReadonlyMap<string, number> {
     if (count > 0) counts.set(verb, (counts.get(verb) ?? 0) + count);
   };
   for (const stack of view.work) for (const change of stack.diff.changes) add(toChangeVerb(change), 1);
-  const postponed = view.successions.filter(({ by: successor }) => !willDeploy(view, successor)).length;
-  add('uninstall', view.gone.guard === null ? view.gone.removable.length - postponed : 0);
+  const postponed = view.handovers.filter(({ successor }) => !willDeploy(view, successor)).length;
+  add('uninstall', view.prunePlan.guard === null ? view.prunePlan.removable.length - postponed : 0);
   return new Map([...counts].sort(([a], [b]) => CHANGE_VERBS.indexOf(a) - CHANGE_VERBS.indexOf(b)));
 }
 
@@ -47,19 +47,24 @@ const willDeploy = ({ work }: PlanView, stack: string): boolean => work.some(({ 
 
 /** Returns true if the plan changes anything on the engine, as opposed to only recording deploys. */
 export function hasChanges(view: PlanView): boolean {
-  return countChanges(view).size > 0 || view.left.size > 0;
+  return countChanges(view).size > 0 || view.interrupted.size > 0;
 }
 
 export function formatPlan(io: Painter, view: PlanView): string {
-  const lines: string[] = [`revision ${formatRevision(view.at.revision)}  ${oneLine(view.at.revision.subject)}`, ''];
-  for (const diagnostic of inReadingOrder(view.at.fleet.diagnostics)) lines.push(formatDiagnostic(io, diagnostic), '');
+  const lines: string[] = [
+    `revision ${formatRevision(view.snapshot.revision)}  ${oneLine(view.snapshot.revision.subject)}`,
+    '',
+  ];
+  for (const diagnostic of sortDiagnosticsByPosition(view.snapshot.fleet.diagnostics))
+    lines.push(formatDiagnostic(io, diagnostic), '');
   let inSync = 0;
-  for (const stack of [...view.surveyed].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+  for (const stack of [...view.evaluations].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const hold = view.held.get(stack.name);
     if (stack.kind === 'invalid')
-      for (const diagnostic of inReadingOrder(stack.diagnostics)) lines.push(formatDiagnostic(io, diagnostic), '');
+      for (const diagnostic of sortDiagnosticsByPosition(stack.diagnostics))
+        lines.push(formatDiagnostic(io, diagnostic), '');
     else if (stack.kind === 'refused') {
-      if (stack.judged) lines.push(...paintMarks(io, formatStackDiff(stack.judged.diff)));
+      if (stack.evaluated) lines.push(...paintDiff(io, formatStackDiff(stack.evaluated.diff)));
       lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
     } else if (stack.diff.changes.length === 0 && stack.diff.warnings.length === 0) {
       inSync++;
@@ -71,36 +76,39 @@ export function formatPlan(io: Painter, view: PlanView): string {
         );
     } else
       lines.push(
-        ...paintMarks(io, formatStackDiff(stack.diff)),
+        ...paintDiff(io, formatStackDiff(stack.diff)),
         ...formatHooks(io, view, stack.name),
         ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; these changes are not applied`] : []),
         '',
       );
   }
-  for (const [stack, interrupted] of view.left)
+  for (const [stack, interrupted] of view.interrupted)
     lines.push(
       `${io.paint('bold', stack)}: ${interrupted.join(', ')}`,
       `    ${io.paint('cyan', 'first')} finish this interrupted work and restore the replica count of every service`,
       '',
     );
-  for (const candidate of view.gone.removable)
+  for (const candidate of view.prunePlan.removable)
     lines.push(
       `${io.paint('bold', candidate.stack)}: removed from git`,
-      view.gone.guard === null
+      view.prunePlan.guard === null
         ? `  ${io.paint('red', '-')} uninstall: containers and networks; volumes are kept${formatHandover(view, candidate.stack)}`
         : '    needs confirmation: see below',
       ...formatHooks(io, view, candidate.stack),
-      ...formatLost(io, view.lostHooks.get(candidate.stack)),
+      ...formatLostHooks(io, view.lostHooks.get(candidate.stack)),
       '',
     );
-  for (const candidate of view.gone.kept) lines.push(formatStays(candidate.stack, view.byRequest), '');
-  if (view.gone.guard)
+  for (const candidate of view.prunePlan.kept) lines.push(formatRetainedStack(candidate.stack, view.byRequest), '');
+  if (view.prunePlan.guard)
     lines.push(
-      io.paint('yellow', `prune is blocked: ${view.gone.guard}; \`windlass prune --confirm ${view.gone.digest}\``),
+      io.paint(
+        'yellow',
+        `prune is blocked: ${view.prunePlan.guard}; \`windlass prune --confirm ${view.prunePlan.digest}\``,
+      ),
       '',
     );
-  if (view.denied) lines.push(formatFault(io, view.denied), '');
-  if (view.surveyed.length === 0 && view.gone.removable.length === 0)
+  if (view.rejection) lines.push(formatFault(io, view.rejection), '');
+  if (view.evaluations.length === 0 && view.prunePlan.removable.length === 0)
     lines.push(
       'no stacks found: expected a Compose file in the repository root, a top-level folder, stacks/*, services/* or apps/*',
       '',
@@ -112,19 +120,19 @@ export function formatPlan(io: Painter, view: PlanView): string {
 
 /** States when a stack is uninstalled if another stack takes over from it. Other uninstalls run last. */
 function formatHandover(view: PlanView, stack: string): string {
-  const handover = view.successions.find(({ leaver: outgoing }) => outgoing.stack === stack);
+  const handover = view.handovers.find(({ predecessor: outgoing }) => outgoing.stack === stack);
   if (handover === undefined) return '';
-  return willDeploy(view, handover.by)
-    ? `; right before deploying ${handover.by}, which takes over its ${handover.what}`
-    : `; postponed until ${handover.by}, which takes over its ${handover.what}, can be deployed`;
+  return willDeploy(view, handover.successor)
+    ? `; right before deploying ${handover.successor}, which takes over its ${handover.resource}`
+    : `; postponed until ${handover.successor}, which takes over its ${handover.resource}, can be deployed`;
 }
 
-export const formatStays = (stack: string, byRequest: readonly string[]): string =>
+export const formatRetainedStack = (stack: string, byRequest: readonly string[]): string =>
   byRequest.includes(stack)
     ? `${stack}: created by a request and not declared in git; kept until you run \`windlass prune ${stack}\``
     : `${stack}: removed from git; kept because of prune: false until you run \`windlass prune ${stack}\``;
 
-export const formatKept = ({ leaver: outgoing, by: successor, what: resource }: Succession): string =>
+export const formatPostponedHandover = ({ predecessor: outgoing, successor, resource }: Handover): string =>
   `left ${outgoing.stack} running: ${successor}, which takes over its ${resource}, was not deployed`;
 
 /** Lists the hook phases before and after a change, in execution order. */
@@ -137,7 +145,7 @@ export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanView
 const formatHooks = (io: Painter, view: PlanView, stack: string): string[] =>
   formatPhases(io, view.hooks.get(stack) ?? []);
 
-export const formatLost = (io: Painter, lost: string | undefined): string[] =>
+export const formatLostHooks = (io: Painter, lost: string | undefined): string[] =>
   lost === undefined ? [] : [`    ${io.paint('yellow', oneLine(lost))}`];
 
 export const formatRemoved = ({ stack, message }: RunRecord): string =>
@@ -145,14 +153,14 @@ export const formatRemoved = ({ stack, message }: RunRecord): string =>
 
 function formatSummary(view: PlanView): string {
   const parts = [...countChanges(view)].map(([verb, count]) => `${count} to ${verb}`);
-  if (view.left.size > 0) parts.push(`${plural(view.left.size, 'interrupted stack')} to finish`);
+  if (view.interrupted.size > 0) parts.push(`${plural(view.interrupted.size, 'interrupted stack')} to finish`);
   const unchanged = view.work.filter((stack) => stack.diff.changes.length === 0);
   const toFinish = unchanged.filter((stack) => stack.attempt !== null).length;
   if (toFinish > 0) parts.push(`${plural(toFinish, 'deploy')} to finish`);
   if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);
-  const held = view.surveyed.filter((stack) => stack.kind === 'judged' && view.held.has(stack.name)).length;
+  const held = view.evaluations.filter((stack) => stack.kind === 'judged' && view.held.has(stack.name)).length;
   if (held > 0) parts.push(`${held} held`);
-  const withErrors = view.surveyed.filter((stack) => stack.kind !== 'judged').length;
+  const withErrors = view.evaluations.filter((stack) => stack.kind !== 'judged').length;
   if (withErrors > 0) parts.push(`${withErrors} with errors`);
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }
@@ -163,7 +171,7 @@ export function formatHold(hold: Hold): string {
 }
 
 /** Makes the stack name in a diff bold and colours the change markers. */
-export function paintMarks(io: Painter, lines: readonly string[]): string[] {
+export function paintDiff(io: Painter, lines: readonly string[]): string[] {
   return lines.map((line, index) => {
     const text = line.replaceAll(/[\u0000-\u0008\u000a-\u001f\u007f-\u009f]/g, ' ');
     if (index === 0) return text.replace(/^[^:]+/, (name) => io.paint('bold', name));

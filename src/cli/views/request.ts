@@ -1,6 +1,6 @@
 // Formats a request's state, its signatures, and how to fix the signatures that do not count.
-import { LEFT_BRANCH } from '../../core/request/life.ts';
-import { helpOf, type IgnoredCode } from '../../core/state/trust/authority.ts';
+import { REMOVED_FROM_BRANCH } from '../../core/request/life.ts';
+import { getTrustHelp, type IgnoredCode } from '../../core/state/trust/authority.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
@@ -14,9 +14,9 @@ const UNFINISHED_CLAIM_STATES = new Set<string>(['claimed', 'executing', 'indete
 const resolveStatus = ({ snapshot, evaluation }: RequestView): { state: string; reason: string; detail: string } => {
   const isPastPending = snapshot !== null && !PENDING_STATES.has(snapshot.state);
   if (!isPastPending && evaluation === null && snapshot !== null) {
-    const isRecorded = snapshot.reason === LEFT_BRANCH;
+    const isRecorded = snapshot.reason === REMOVED_FROM_BRANCH;
     const detail = isRecorded ? snapshot.detail : 'the request file is not in the latest commit';
-    return { state: 'gone', reason: LEFT_BRANCH, detail };
+    return { state: 'gone', reason: REMOVED_FROM_BRANCH, detail };
   }
   if (isPastPending || evaluation === null) return snapshot ?? { state: 'unknown', reason: '', detail: '' };
   if (snapshot?.reason === 'waits' && evaluation.state === 'ready') return snapshot;
@@ -162,12 +162,12 @@ export function formatRequest(io: Painter, view: RequestView): string {
     for (const statement of ignored)
       lines.push(
         `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
-        `             ${helpOf(statement.reason)}`,
+        `             ${getTrustHelp(statement.reason)}`,
       );
     // Omit the generic help for an unsigned request if a specific cause was printed above.
     const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
     if (status === evaluation && evaluation.state === 'refused' && !isExplained)
-      lines.push(`  help       ${helpOf(evaluation.reason)}`);
+      lines.push(`  help       ${getTrustHelp(evaluation.reason)}`);
   }
   for (const { type, principal, oid, reason } of view.said)
     if (type !== 'request' || reason !== request?.reason)

@@ -76,7 +76,7 @@ export function formatStatus(io: Painter, status: StackStatus, lastRun: RunRecor
   ].join('\n');
 }
 
-export const formatTook = (ms: number): string => (ms < 10_000 ? `${(ms / 1000).toFixed(1)}s` : formatAge(ms));
+export const formatElapsed = (ms: number): string => (ms < 10_000 ? `${(ms / 1000).toFixed(1)}s` : formatAge(ms));
 
 function formatDrill(
   io: Painter,
@@ -85,7 +85,7 @@ function formatDrill(
 ): [string, string][] {
   const rows: [string, string][] = [];
   if (last) {
-    const text = `${last.archive.slice(0, 12) || 'no archive'}, ${last.outcome} ${formatAge(nowMs - last.atMs)} ago, took ${formatTook(last.durationMs)}: ${oneLine(last.message)}`;
+    const text = `${last.archive.slice(0, 12) || 'no archive'}, ${last.outcome} ${formatAge(nowMs - last.atMs)} ago, took ${formatElapsed(last.durationMs)}: ${oneLine(last.message)}`;
     rows.push(['drill', last.outcome === 'verified' ? text : io.paint('red', text)]);
   } else rows.push(['drill', io.paint('yellow', 'none yet')]);
   if (verified && verified.archive !== last?.archive)
@@ -107,7 +107,7 @@ function formatBackup(
   if (last)
     rows.push([
       'backup',
-      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)}, took ${formatTook(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
+      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)}, took ${formatElapsed(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
     ]);
   else rows.push(['backup', io.paint('yellow', 'none yet')]);
   if (schedule !== null)

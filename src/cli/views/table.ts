@@ -1,5 +1,5 @@
 // Formats tables: pads columns to their widest cell and truncates rows to the terminal width.
-import { writtenOut } from '../../core/state/trust/unseen.ts';
+import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 
 /** Colours a cell after it has been padded. */
 export type PaintCell = (cell: string, column: number, row: readonly string[]) => string;
@@ -33,4 +33,4 @@ export function formatTable(
 }
 
 /** Makes untrusted text safe for one line: line breaks and tabs become spaces, invisible characters are escaped. */
-export const oneLine = (text: string): string => writtenOut(text.replace(/[\t-\r\u0085]+/g, ' ')).trimEnd();
+export const oneLine = (text: string): string => escapeInvisible(text.replace(/[\t-\r\u0085]+/g, ' ')).trimEnd();

@@ -7,7 +7,7 @@ import { watch } from 'chokidar';
 const DEBOUNCE_MS = 25;
 
 /** Returns the git directory of a bare or non-bare repository, or null if `path` is not a repository. */
-export function gitDirOf(path: string): string | null {
+export function findGitDirectory(path: string): string | null {
   const dotGit = join(path, '.git');
   for (const candidate of [dotGit, path])
     if (

@@ -2,23 +2,23 @@
 // were missed.
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Runtime } from '../../ports/runtime.ts';
+import type { ContainerEngine } from '../../ports/runtime.ts';
 
-export interface RuntimeWatch {
+export interface EngineListener {
   /** For a network, volume or image event, `project` is '' and `container` is null. */
-  readonly look: (project: string, eventType: string, container: Pick<EngineEvent, 'id' | 'names'> | null) => void;
-  readonly lost: (error: unknown) => void;
-  readonly connected: () => void;
+  readonly onEvent: (project: string, eventType: string, container: Pick<EngineEvent, 'id' | 'names'> | null) => void;
+  readonly onDisconnect: (error: unknown) => void;
+  readonly onConnect: () => void;
 }
 
 const RETRY_MS = 1_000;
 const MAX_RETRY_MS = 15_000;
 
-export async function watchRuntime(
-  engine: Runtime,
+export async function watchEngine(
+  engine: ContainerEngine,
   clock: Clock,
   signal: AbortSignal,
-  listener: RuntimeWatch,
+  listener: EngineListener,
 ): Promise<void> {
   let failures = 0;
   while (!signal.aborted) {
@@ -29,14 +29,14 @@ export async function watchRuntime(
         const pending = stream.next();
         if (first) {
           first = false;
-          listener.connected();
+          listener.onConnect();
         }
         const { done, value } = await pending;
         if (done) break;
         failures = 0;
         // Network, volume and image events name no project. A resync finds the stacks that they affect.
         const isContainerEvent = value.kind === 'container';
-        listener.look(
+        listener.onEvent(
           isContainerEvent ? value.project : '',
           `${value.kind} ${value.action}`,
           isContainerEvent ? value : null,
@@ -44,7 +44,7 @@ export async function watchRuntime(
       }
     } catch (error) {
       if (signal.aborted) return;
-      listener.lost(error);
+      listener.onDisconnect(error);
     }
     if (signal.aborted) return;
     failures++;

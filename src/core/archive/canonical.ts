@@ -46,7 +46,7 @@ export const canonicalBytes = (value: unknown): Uint8Array => Buffer.from(canoni
 export const sha256Hex = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 /** Returns the maximum nesting depth of a JSON text without parsing it. */
-export function depthOf(text: string): number {
+export function measureJsonDepth(text: string): number {
   let depth = 0;
   let deepest = 0;
   for (let index = 0; index < text.length; index++) {

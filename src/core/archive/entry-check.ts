@@ -1,5 +1,5 @@
 // Validates the names, types, links and sizes of untrusted tar entries before anything is extracted.
-import { pathMistake, plainPath } from './safe-path.ts';
+import { checkArchivePath, normalizeArchivePath } from './safe-path.ts';
 
 const EXTRACTABLE_TYPES = ['file', 'directory', 'symlink', 'hardlink', 'fifo'] as const;
 type ExtractableType = (typeof EXTRACTABLE_TYPES)[number];
@@ -55,7 +55,7 @@ export const ENTRY_CODES = {
 } as const;
 export type EntryCode = keyof typeof ENTRY_CODES;
 
-export interface EntryMistake {
+export interface EntryError {
   readonly code: EntryCode;
   /** The path for display: it is truncated, and control characters are escaped. */
   readonly path: string;
@@ -71,7 +71,7 @@ const PATH_ERROR_CODES = {
 } as const;
 
 /** Checks a stream entry by entry. Memory grows with the number of names, never with their content. */
-export class EntryCheck {
+export class EntryValidator {
   readonly #limits: EntryLimits;
   /** The type of every path seen so far. Implied parent directories are included. */
   readonly #kinds = new Map<string, ExtractableType>();
@@ -85,7 +85,7 @@ export class EntryCheck {
   }
 
   /** Returns null if the entry is safe to extract. The caller must stop at the first error. */
-  add(entry: ArchiveEntry): EntryMistake | null {
+  add(entry: ArchiveEntry): EntryError | null {
     const code = this.#findError(entry);
     if (code === null) return null;
     const path = formatPath(entry.path);
@@ -104,9 +104,9 @@ export class EntryCheck {
     const kind = EXTRACTABLE_TYPES.find((allowed) => allowed === type);
     if (kind === undefined) return 'ENTRY_TYPE_UNKNOWN';
     const isRoot = kind === 'directory' && /^\.(\/+\.?)*$/.test(path);
-    const pathError = isRoot ? null : pathMistake(path);
+    const pathError = isRoot ? null : checkArchivePath(path);
     if (pathError !== null) return PATH_ERROR_CODES[pathError];
-    const normalized = plainPath(path);
+    const normalized = normalizeArchivePath(path);
     if (this.#explicitPaths.has(normalized)) return 'ENTRY_DUPLICATE';
     const parentError = this.#checkParents(normalized);
     if (parentError !== null) return parentError;
@@ -140,11 +140,11 @@ export class EntryCheck {
 
   #checkLink(normalized: string, kind: ExtractableType, target: string | null): EntryCode | null {
     if (kind === 'hardlink') {
-      const pathError = pathMistake(target ?? '');
+      const pathError = checkArchivePath(target ?? '');
       if (pathError === 'absolute' || pathError === 'parent') return 'ENTRY_LINK_ESCAPE';
       if (pathError !== null) return 'ENTRY_LINK_DANGLING';
       // The target must be an earlier entry. A path through a symlink could reach a file on the host.
-      const linked = plainPath(target!);
+      const linked = normalizeArchivePath(target!);
       const targetType = this.#explicitPaths.has(linked) ? this.#kinds.get(linked) : undefined;
       return targetType === undefined || targetType === 'directory' ? 'ENTRY_LINK_DANGLING' : null;
     }
@@ -156,8 +156,8 @@ export class EntryCheck {
 }
 
 /** Returns true for a symlink that the `inside` policy rejects. */
-export const leavesTree = ({ path, type, linkTarget }: ArchiveEntry): boolean =>
-  type === 'symlink' && linkTarget !== null && escapesRoot(plainPath(path), linkTarget);
+export const isEscapingSymlink = ({ path, type, linkTarget }: ArchiveEntry): boolean =>
+  type === 'symlink' && linkTarget !== null && escapesRoot(normalizeArchivePath(path), linkTarget);
 
 /** Checks the target lexically by counting `..` segments. Other links are not resolved. */
 function escapesRoot(link: string, target: string): boolean {
@@ -178,8 +178,8 @@ const formatPath = (path: string): string => {
 };
 
 /** Returns the first validation error, or null if all entries are safe. */
-export function checkEntries(entries: Iterable<ArchiveEntry>, limits: EntryLimits = ENTRY_LIMITS): EntryMistake | null {
-  const check = new EntryCheck(limits);
+export function checkEntries(entries: Iterable<ArchiveEntry>, limits: EntryLimits = ENTRY_LIMITS): EntryError | null {
+  const check = new EntryValidator(limits);
   for (const entry of entries) {
     const error = check.add(entry);
     if (error !== null) return error;

@@ -4,10 +4,10 @@ import { Fault } from '../fault.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/scalar.ts';
 import { QUIESCE } from '../spec/stack.ts';
-import { canonicalBytes, depthOf, MAX_DEPTH, sha256Hex } from './canonical.ts';
-import type { InRepository, PayloadRecord } from './payload.ts';
-import { pathMistake } from './safe-path.ts';
-import { mistakeOf } from './schema-check.ts';
+import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical.ts';
+import type { PayloadRecord, ResticLocation } from './payload.ts';
+import { checkArchivePath } from './safe-path.ts';
+import { findSchemaError } from './schema-check.ts';
 
 export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
@@ -239,7 +239,7 @@ const StoredManifest = Type.Object(
   strict,
 );
 
-export interface ReadArchive {
+export interface ParsedArchive {
   readonly kind: 'archive';
   readonly id: string;
   readonly manifest: Manifest;
@@ -247,42 +247,42 @@ export interface ReadArchive {
   readonly derived: readonly DerivedField[];
 }
 
-export interface ReadGroup {
+export interface ParsedGroup {
   readonly kind: 'group';
   readonly id: string;
   readonly manifest: GroupManifest;
 }
 
-export interface Encoded {
+export interface EncodedManifest {
   /** The SHA-256 of `bytes` in hex. Requests refer to an archive by this ID. */
   readonly id: string;
   readonly bytes: Uint8Array;
 }
 
-export const archiveIdOf = (bytes: Uint8Array): string => sha256Hex(bytes);
+export const computeArchiveId = (bytes: Uint8Array): string => sha256Hex(bytes);
 
 /** Throws a plain Error if the manifest is invalid, because that is a bug in Windlass. */
-export function encodeManifest(manifest: Manifest): Encoded {
+export function encodeManifest(manifest: Manifest): EncodedManifest {
   return encode(manifest, Manifest, findArchiveError);
 }
 
-export function encodeGroup(manifest: GroupManifest): Encoded {
+export function encodeGroup(manifest: GroupManifest): EncodedManifest {
   return encode(manifest, Group, findGroupError);
 }
 
-function encode<T>(manifest: T, schema: TSchema, findError: (manifest: T) => string | null): Encoded {
-  const error = mistakeOf(schema, manifest) ?? findError(manifest);
+function encode<T>(manifest: T, schema: TSchema, findError: (manifest: T) => string | null): EncodedManifest {
+  const error = findSchemaError(schema, manifest) ?? findError(manifest);
   if (error !== null) throw new Error(`cannot encode an invalid manifest: ${error}`);
   const bytes = canonicalBytes(manifest);
   if (bytes.length > MAX_MANIFEST_BYTES) throw new Error(`the manifest is too large: ${bytes.length} bytes`);
-  return { id: archiveIdOf(bytes), bytes };
+  return { id: computeArchiveId(bytes), bytes };
 }
 
 /**
  * Parses a stack or group manifest. Throws ARCHIVE_INVALID if it is malformed, ARCHIVE_TOO_NEW if its version is
  * unsupported, and ARCHIVE_HOSTILE if it is unsafe or inconsistent.
  */
-export function readManifest(bytes: Uint8Array): ReadArchive | ReadGroup {
+export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
   const value = parseCanonicalJson(bytes);
   const { format, version } = value as { format?: unknown; version?: unknown };
   if (format !== ARCHIVE_FORMAT && format !== GROUP_FORMAT)
@@ -292,8 +292,8 @@ export function readManifest(bytes: Uint8Array): ReadArchive | ReadGroup {
       'ARCHIVE_TOO_NEW',
       `the archive has format version ${version}, but this Windlass supports only versions up to ${MANIFEST_VERSION}`,
     );
-  const id = archiveIdOf(bytes);
-  const error = mistakeOf(format === GROUP_FORMAT ? Group : StoredManifest, value);
+  const id = computeArchiveId(bytes);
+  const error = findSchemaError(format === GROUP_FORMAT ? Group : StoredManifest, value);
   if (error !== null)
     throw new Fault('ARCHIVE_INVALID', `the manifest is malformed: ${error}`, { data: { archive: id } });
   if (format === GROUP_FORMAT) {
@@ -345,7 +345,7 @@ function parseCanonicalJson(bytes: Uint8Array): object {
   let value: unknown;
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-    if (depthOf(text) > MAX_DEPTH) throw new Error('nested too deep');
+    if (measureJsonDepth(text) > MAX_DEPTH) throw new Error('nested too deep');
     value = JSON.parse(text);
     // Duplicate keys or alternative encodings would let two parsers read different content from one archive ID.
     if (!Buffer.from(canonicalBytes(value)).equals(bytes)) throw new Error('not in canonical form');
@@ -358,14 +358,14 @@ function parseCanonicalJson(bytes: Uint8Array): object {
 }
 
 /** Returns the distinct blobs that a manifest references, sorted by digest. */
-export function blobsOf(parsed: ReadArchive | ReadGroup): readonly BlobRef[] {
+export function listManifestBlobs(parsed: ParsedArchive | ParsedGroup): readonly BlobRef[] {
   if (parsed.kind === 'group') return [];
   const byDigest = new Map(listBlobRefs(parsed.manifest).map((blob) => [blob.digest, blob]));
   return [...byDigest.values()].sort((a, b) => (a.digest < b.digest ? -1 : 1));
 }
 
 /** Returns the blob's restic snapshot, or null if the blob must be in the archive store itself. */
-export function placeOf(parsed: ReadArchive | ReadGroup, digest: string): InRepository | null {
+export function findResticLocation(parsed: ParsedArchive | ParsedGroup, digest: string): ResticLocation | null {
   if (parsed.kind === 'group') return null;
   const { payloads, files, app, vault } = parsed.manifest;
   const fileDigests = [...files, ...(app?.source ?? [])].map(({ blob }) => blob.digest);
@@ -394,7 +394,7 @@ function findArchiveError(manifest: Manifest): string | null {
     if (names.has(`${kind} ${name}`)) return `lists payload ${JSON.stringify(name)} twice`;
     names.add(`${kind} ${name}`);
     // `.` is the project folder itself.
-    if (kind !== 'volume' && name !== '.' && pathMistake(name) !== null)
+    if (kind !== 'volume' && name !== '.' && checkArchivePath(name) !== null)
       return `has a payload with an unsafe path: ${JSON.stringify(name)}`;
     if (format === 'tar' && manifest.version < 2)
       return `has a payload format that its version does not support: ${JSON.stringify(name)}`;
@@ -415,7 +415,7 @@ function findArchiveError(manifest: Manifest): string | null {
   }
   if (manifest.layout.kind === 'compose')
     for (const path of manifest.layout.files)
-      if (pathMistake(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
+      if (checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
   if (manifest.vault.keys.length > 0 && manifest.vault.sealed === null) return 'lists vault keys without their values';
   return null;
 }
@@ -425,7 +425,7 @@ function findFileError(files: readonly FileRecord[]): string | null {
   for (const { path } of files) {
     // Accept only normalized paths, so that a file cannot appear under two names.
     const isNormalized = path.split('/').every((part) => part !== '' && part !== '.');
-    if (!isNormalized || pathMistake(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
+    if (!isNormalized || checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
     if (paths.has(path)) return `lists file ${JSON.stringify(path)} twice`;
     paths.add(path);
   }

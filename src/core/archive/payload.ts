@@ -1,7 +1,7 @@
 // The manifest record of one backed-up volume, directory or file.
 
 /** The restic snapshot that holds one blob. Integrity is checked against the blob's own digest. */
-export interface InRepository {
+export interface ResticLocation {
   /** All three IDs have the full 64 hex digits, because a short ID can become ambiguous. */
   readonly repository: string;
   readonly snapshot: string;
@@ -19,7 +19,7 @@ export interface PayloadRecord {
   /** The SHA-256 and size of the stored bytes. */
   readonly blob: { readonly digest: string; readonly sizeBytes: number };
   /** Set if a `tar` blob is in a restic repository. A store that has its own copy does not need the repository. */
-  readonly restic?: InRepository;
+  readonly restic?: ResticLocation;
   /** The length and SHA-256 of the canonical entry list. */
   readonly entries: { readonly count: number; readonly digest: string };
   /** The owner and mode of the root directory, or null if the payload has no root entry. */

@@ -1,6 +1,6 @@
 // Orders the stacks of a group recovery, providers first. The planner handles providers outside the group.
 import { Fault } from '../fault.ts';
-import { formatCycle, layersOf } from '../render/integrate.ts';
+import { formatCycle, sortIntoLayers } from '../render/integrate.ts';
 
 export interface RecoverEdge {
   readonly consumer: string;
@@ -32,7 +32,7 @@ export interface RecoverNode {
 /**
  * Returns layers in dependency order, each sorted by target. Throws NOT_FOUND, USAGE, or ARCHIVE_INVALID on a cycle.
  */
-export function recoverOrder(input: RecoverInput): readonly (readonly RecoverNode[])[] {
+export function orderRecovery(input: RecoverInput): readonly (readonly RecoverNode[])[] {
   const { rename = {}, skipIntegration = [], stacks } = input;
   const archives = new Map(input.members.map(({ stack, archive }) => [stack, archive]));
   const wanted = new Set(stacks);
@@ -64,7 +64,7 @@ export function recoverOrder(input: RecoverInput): readonly (readonly RecoverNod
       needs: [...new Set(internalEdges.map(({ provider }) => target(provider)))].sort(),
     });
   }
-  const { layers, cycles } = layersOf(new Map([...nodes].map(([name, { needs }]) => [name, needs])));
+  const { layers, cycles } = sortIntoLayers(new Map([...nodes].map(([name, { needs }]) => [name, needs])));
   const [cycle] = [...cycles.values()];
   if (cycle)
     throw new Fault(

@@ -1,13 +1,13 @@
 // Decides which archives of a stack the retention policy keeps, and why. Doubtful cases are kept.
 
-export interface Keep {
+export interface RetentionPolicy {
   readonly last?: number;
   readonly daily?: number;
   readonly weekly?: number;
   readonly monthly?: number;
 }
 
-export interface Retained {
+export interface RetentionCandidate {
   readonly id: string;
   readonly madeAtMs: number;
   /** A `safety` archive is taken before a restore. It has its own retention period and does not count toward `keep`. */
@@ -21,9 +21,9 @@ export interface Retained {
 }
 
 export interface RetentionInput {
-  readonly archives: readonly Retained[];
+  readonly archives: readonly RetentionCandidate[];
   /** Null keeps every backup. */
-  readonly keep: Keep | null;
+  readonly keep: RetentionPolicy | null;
   /** Maps archive IDs to the request, drill or group archive that needs them. Pinned archives are always kept. */
   readonly pins: ReadonlyMap<string, string>;
   readonly nowMs: number;
@@ -31,7 +31,7 @@ export interface RetentionInput {
   readonly safetyMs?: number;
 }
 
-export interface Verdict {
+export interface RetentionDecision {
   readonly id: string;
   readonly isKept: boolean;
   /** Every reason to keep the archive, or the single reason to remove it. */
@@ -39,7 +39,7 @@ export interface Verdict {
 }
 
 const DAY_MS = 86_400_000;
-export const SAFETY_MS = 7 * DAY_MS;
+export const SAFETY_RETENTION_MS = 7 * DAY_MS;
 
 /** Buckets use UTC, so that retention does not depend on the local time zone. */
 const BUCKETS = {
@@ -49,11 +49,11 @@ const BUCKETS = {
   monthly: (ms: number) => new Date(ms).toISOString().slice(0, 7),
 } as const;
 
-const newestFirst = (a: Retained, b: Retained): number =>
+const newestFirst = (a: RetentionCandidate, b: RetentionCandidate): number =>
   b.madeAtMs - a.madeAtMs || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 
 /** Returns one decision per archive, newest first. */
-export function retain(input: RetentionInput): readonly Verdict[] {
+export function decideRetention(input: RetentionInput): readonly RetentionDecision[] {
   const { keep, pins, nowMs } = input;
   const archives = [...input.archives].sort(newestFirst);
   const reasons = new Map<string, string[]>(archives.map(({ id }) => [id, []]));
@@ -87,7 +87,7 @@ export function retain(input: RetentionInput): readonly Verdict[] {
   for (const archive of archives) {
     const pin = pins.get(archive.id);
     if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
-    if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < (input.safetyMs ?? SAFETY_MS))
+    if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < (input.safetyMs ?? SAFETY_RETENTION_MS))
       addReason(archive.id, 'recent safety archive');
   }
   return archives.map(({ id, purpose }) => {

@@ -1,19 +1,19 @@
 // Checks that a path from an archive stays inside the directory that it is extracted to.
 
-export type PathMistake = 'empty' | 'nul' | 'absolute' | 'parent' | 'too-long';
+export type UnsafePathReason = 'empty' | 'nul' | 'absolute' | 'parent' | 'too-long';
 
 const MAX_PATH_BYTES = 4_096;
 const MAX_NAME_BYTES = 255;
 
 /** Drops `.` segments and extra slashes, which have no meaning in a tar stream. */
-export const plainPath = (path: string): string =>
+export const normalizeArchivePath = (path: string): string =>
   path
     .split('/')
     .filter((part) => part !== '' && part !== '.')
     .join('/');
 
 /** Returns null for a safe path. Backslashes are ordinary characters, because Windlass never extracts on Windows. */
-export function pathMistake(path: string): PathMistake | null {
+export function checkArchivePath(path: string): UnsafePathReason | null {
   if (path.includes('\0')) return 'nul';
   if (path.startsWith('/')) return 'absolute';
   const parts = path.split('/').filter((part) => part !== '' && part !== '.');

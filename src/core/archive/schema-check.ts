@@ -6,7 +6,7 @@ import { compileValidator } from '../spec/validator.ts';
 const compiled = new WeakMap<TSchema, ValidateFunction>();
 
 /** Returns the first error as `/path must be …`, or null. The message never includes a field's value. */
-export function mistakeOf(schema: TSchema, value: unknown): string | null {
+export function findSchemaError(schema: TSchema, value: unknown): string | null {
   let validate = compiled.get(schema);
   if (!validate) {
     validate = compileValidator(schema);

@@ -1,7 +1,7 @@
 // Validates the archive store settings of windlass.yaml. It reads no files and resolves no secret references.
 
 /** The settings of the primary store or of a replica, as written in windlass.yaml. */
-export interface SaidStore {
+export interface ArchiveStoreConfig {
   readonly kind?: 'dir' | 's3' | 'sftp';
   readonly directory?: string;
   readonly url?: string;
@@ -20,7 +20,7 @@ export interface SaidStore {
   readonly hostKey?: string;
 }
 
-export interface S3Store {
+export interface S3StoreLocation {
   readonly kind: 's3';
   /** Null selects AWS. */
   readonly endpoint: string | null;
@@ -36,7 +36,7 @@ export interface S3Store {
     | { readonly kind: 'env' };
 }
 
-export interface SftpStore {
+export interface SftpStoreLocation {
   readonly kind: 'sftp';
   readonly host: string;
   readonly port: number;
@@ -50,18 +50,24 @@ export interface SftpStore {
     | { readonly kind: 'file'; readonly path: string };
 }
 
-export type StorePlace = { readonly kind: 'dir'; readonly directory: string | null } | S3Store | SftpStore;
+export type StoreLocation =
+  | { readonly kind: 'dir'; readonly directory: string | null }
+  | S3StoreLocation
+  | SftpStoreLocation;
 
 const KEYS_BY_KIND = {
   dir: ['directory'],
   s3: ['url', 'bucket', 'prefix', 'region', 'pathStyle', 'caFile', 'credentialsFile', 'accessKey', 'secretKey'],
   sftp: ['url', 'sshKeyFile', 'passphrase', 'password', 'knownHostsFile', 'hostKey'],
-} as const satisfies Record<NonNullable<SaidStore['kind']>, readonly (keyof SaidStore)[]>;
+} as const satisfies Record<NonNullable<ArchiveStoreConfig['kind']>, readonly (keyof ArchiveStoreConfig)[]>;
 
 const ALL_KEYS = [...new Set(Object.values(KEYS_BY_KIND).flat())];
 
 /** `field` is the settings path used in error messages. Errors never include a URL, which may contain a password. */
-export function storePlaceOf(config: SaidStore, field: string): StorePlace | { readonly error: string } {
+export function parseStoreLocation(
+  config: ArchiveStoreConfig,
+  field: string,
+): StoreLocation | { readonly error: string } {
   const kind = config.kind ?? 'dir';
   const known: readonly string[] = KEYS_BY_KIND[kind];
   const unsupported = ALL_KEYS.find((key) => config[key] !== undefined && !known.includes(key));
@@ -70,7 +76,7 @@ export function storePlaceOf(config: SaidStore, field: string): StorePlace | { r
   return kind === 's3' ? parseS3Config(config, field) : parseSftpConfig(config, field);
 }
 
-function parseS3Config(config: SaidStore, field: string): S3Store | { readonly error: string } {
+function parseS3Config(config: ArchiveStoreConfig, field: string): S3StoreLocation | { readonly error: string } {
   const { url, bucket, region, prefix = '', credentialsFile, accessKey, secretKey } = config;
   if (prefix.split('/').some((part) => part === '.' || part === '..'))
     return { error: `${field}.prefix must not contain "." or ".." segments` };
@@ -103,7 +109,7 @@ function parseS3Config(config: SaidStore, field: string): S3Store | { readonly e
   };
 }
 
-function parseSftpConfig(config: SaidStore, field: string): SftpStore | { readonly error: string } {
+function parseSftpConfig(config: ArchiveStoreConfig, field: string): SftpStoreLocation | { readonly error: string } {
   const parsed = config.url === undefined ? null : parseUrl(config.url, ['sftp:'], true);
   if (parsed === null || parsed.hostname === '' || parsed.username === '')
     return { error: `${field}.url must have the form sftp://USER@HOST[:PORT]/PATH, without a password` };

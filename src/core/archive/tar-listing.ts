@@ -74,7 +74,7 @@ const formatEntryLine = (entry: TarEntry, name: string): string =>
   `${JSON.stringify([name, entry.type, entry.mode.toString(8), entry.uid, entry.gid, entry.size, entry.linkTarget, entry.mtime, entry.attributes])}\n`;
 
 /** Turns `./a/b/` into `a/b` and the root into `.`. It does not check that the name is safe. */
-export function plainName(path: string): string {
+export function normalizeEntryName(path: string): string {
   const name = path.replace(/^(?:\.\/+)+/, '').replace(/\/+$/, '');
   return name === '' && !path.startsWith('/') ? '.' : name;
 }
@@ -272,7 +272,7 @@ export class TarListing {
 
   #endEntry(): void {
     const entry = this.#current!;
-    const name = plainName(entry.path);
+    const name = normalizeEntryName(entry.path);
     this.#current = null;
     this.#count += 1;
     this.#sizeBytes += entry.size;
@@ -293,7 +293,7 @@ export class TarListing {
       ...entry,
       mode: entry.type === 'directory' ? entry.mode : entry.mode & 0o1777,
       mtime: isRoot ? '' : entry.mtime.replace(/\..*/, ''),
-      linkTarget: entry.type === 'hardlink' ? plainName(entry.linkTarget ?? '') : entry.linkTarget,
+      linkTarget: entry.type === 'hardlink' ? normalizeEntryName(entry.linkTarget ?? '') : entry.linkTarget,
       attributes: [],
     };
     this.#portable?.update(formatEntryLine(portable, name)).update(`${content}\n`);

@@ -8,14 +8,14 @@ import type { ObservedIndex } from './index-observed.ts';
 export const RUNNING = new Set(['running', 'restarting', 'paused']);
 
 /** Lists the containers of a project, except one-off runs and containers that are being removed. */
-export function projectContainers(index: ObservedIndex, project: string): readonly ObservedContainer[] {
+export function listProjectContainers(index: ObservedIndex, project: string): readonly ObservedContainer[] {
   return (index.containers.get(project) ?? []).filter(
     (container) => !container.oneOff && container.state !== 'removing',
   );
 }
 
 /** Lists the targets of anonymous volumes, which come from `- /path` in the Compose file or VOLUME in the image. */
-export const anonymousMounts = ({ mounts }: ObservedContainer): readonly string[] =>
+export const listAnonymousMounts = ({ mounts }: ObservedContainer): readonly string[] =>
   mounts.filter(({ kind, name }) => kind === 'volume' && /^[0-9a-f]{64}$/.test(name)).map((mount) => mount.destination);
 
 export const identifyContainer = (container: ObservedContainer) => ({
@@ -28,7 +28,7 @@ export const identifyContainer = (container: ObservedContainer) => ({
 export const hasComposeHooks = (service: DesiredService): boolean =>
   Object.keys(service.fields).some((path) => /^(post_start|pre_stop)\./.test(path));
 
-export function containerName(desired: Desired, service: DesiredService, number: number): string {
+export function getContainerName(desired: Desired, service: DesiredService, number: number): string {
   return service.containerName ?? `${desired.project}-${service.name}-${number}`;
 }
 

@@ -3,12 +3,12 @@
 import { createHash } from 'node:crypto';
 import { type Desired, formatUnset } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import { inParentOrder } from '../state/start-order.ts';
+import { sortParentsFirst } from '../state/start-order.ts';
 import type { Cause, Change, Repair, Situation, StackDiff } from './change.ts';
-import { identifyContainer, projectContainers } from './containers.ts';
+import { identifyContainer, listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { isOnlyRehashed } from './fields.ts';
-import { imageNamed, type ObservedIndex } from './index-observed.ts';
+import { findObservedImage, type ObservedIndex } from './index-observed.ts';
 import { findEditedMounts } from './mounts.ts';
 import { diffNetworks } from './networks.ts';
 import { diffService, restartDependents } from './services.ts';
@@ -17,16 +17,16 @@ import { diffVolumes, findReplacedVolumes } from './volumes.ts';
 /**
  * Windlass manages a project if it has stored state for it, or if all containers were created from its project folder.
  */
-export function isOurs(input: Pick<DiffInput, 'desired' | 'applied' | 'attempted' | 'index'>): boolean {
+export function isManagedProject(input: Pick<DiffInput, 'desired' | 'applied' | 'attempted' | 'index'>): boolean {
   if (input.applied || input.attempted) return true;
-  return projectContainers(input.index, input.desired.project).every(
+  return listProjectContainers(input.index, input.desired.project).every(
     (container) => container.workingDir === input.desired.projectDir,
   );
 }
 
 export function diffStack(input: DiffInput): StackDiff {
   const { desired, index } = input;
-  const containers = projectContainers(index, desired.project);
+  const containers = listProjectContainers(index, desired.project);
   const changes: Change[] = [];
   const warnings: string[] = [];
   const add = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }): void => {
@@ -43,7 +43,7 @@ export function diffStack(input: DiffInput): StackDiff {
     });
   };
 
-  if (!isOurs(input)) {
+  if (!isManagedProject(input)) {
     const foreign = containers.find((container) => container.workingDir !== desired.projectDir);
     if (!input.adopt)
       add('refuse', 'foreign-project', {
@@ -67,7 +67,7 @@ export function diffStack(input: DiffInput): StackDiff {
     started: new Set(),
     kept: new Map(),
   };
-  for (const service of inParentOrder(desired.services)) diffService(context, service);
+  for (const service of sortParentsFirst(desired.services)) diffService(context, service);
   restartDependents(context, changes);
 
   const wanted = new Set(desired.services.map((service) => service.name));
@@ -137,7 +137,7 @@ function digestObserved(desired: Desired, index: ObservedIndex, containers: read
       container.networks.map((net) => net.id),
     ])
     .sort();
-  const images = desired.services.map((service) => imageNamed(index, service.image)?.id ?? '');
+  const images = desired.services.map((service) => findObservedImage(index, service.image)?.id ?? '');
   return createHash('sha256')
     .update(JSON.stringify([seen, images]))
     .digest('hex');

@@ -11,11 +11,11 @@ export function isOnlyRehashed(before: Desired, after: Desired): boolean {
   if (before.services.length !== after.services.length) return false;
   return after.services.every((service) => {
     const old = before.services.find((candidate) => candidate.name === service.name);
-    return old !== undefined && old.replicas === service.replicas && fieldChanges(old, service).length === 0;
+    return old !== undefined && old.replicas === service.replicas && diffFields(old, service).length === 0;
   });
 }
 
-export function fieldChanges(before: DesiredService, after: DesiredService): FieldChange[] {
+export function diffFields(before: DesiredService, after: DesiredService): FieldChange[] {
   const changes: FieldChange[] = [];
   const display = (value: string | undefined): string | null =>
     value === undefined ? null : value.startsWith('~') ? '(secret)' : value;

@@ -24,7 +24,7 @@ function group<T>(items: readonly T[], key: (item: T) => string): Map<string, T[
 /**
  * The engine treats `busybox` and `docker.io/library/busybox:latest` as one image, and ignores a tag next to a digest.
  */
-export function normalTag(image: string): string {
+export function normalizeImageTag(image: string): string {
   const name = image.replace(/^(?:index\.)?docker\.io\//, '').replace(/^library\//, '');
   if (name.includes('@')) return name.replace(/:[^:/@]+@/, '@');
   return /:[^/]*$/.test(name) ? name : `${name}:latest`;
@@ -34,8 +34,8 @@ export function indexObserved(observed: Observed): ObservedIndex {
   const images = new Map<string, ObservedImage>();
   for (const image of observed.images) {
     images.set(image.id, image);
-    for (const tag of image.tags) images.set(normalTag(tag), image);
-    for (const digest of image.digests) images.set(normalTag(digest), image);
+    for (const tag of image.tags) images.set(normalizeImageTag(tag), image);
+    for (const digest of image.digests) images.set(normalizeImageTag(digest), image);
   }
   return {
     observed,
@@ -48,8 +48,10 @@ export function indexObserved(observed: Observed): ObservedIndex {
 }
 
 /** Finds a local image by tag, digest or ID. */
-export function imageNamed(index: ObservedIndex, reference: string): ObservedImage | undefined {
+export function findObservedImage(index: ObservedIndex, reference: string): ObservedImage | undefined {
   return (
-    index.images.get(normalTag(reference)) ?? index.images.get(reference) ?? index.images.get(`sha256:${reference}`)
+    index.images.get(normalizeImageTag(reference)) ??
+    index.images.get(reference) ??
+    index.images.get(`sha256:${reference}`)
   );
 }

@@ -6,7 +6,7 @@ export const triggersReload = ({ onChange }: MountedContent): boolean =>
   onChange.kind === 'restart' || onChange.kind === 'signal';
 
 /** Returns null if the stack has no mount that restarts or signals a service. */
-export function reloadedOf({ services }: Desired): Reloaded | null {
+export function listReloadMounts({ services }: Desired): Reloaded | null {
   const reloading = services.filter(({ mounts }) => mounts.some(triggersReload));
   return reloading.length === 0
     ? null

@@ -12,12 +12,12 @@ export function hasLostParent({ kept }: ServiceContext, { detail }: ObservedCont
 }
 
 /** A Compose file may refer to a container by its full or short ID instead of its name. */
-export const isIdOf = (name: string, id: string): boolean => name.length >= 12 && id.startsWith(name);
+export const matchesContainerId = (name: string, id: string): boolean => name.length >= 12 && id.startsWith(name);
 
 /** Finds a container outside the stack by name or ID. */
 export const findExternalContainer = ({ observed }: ObservedIndex, name: string): ObservedContainer | undefined =>
   observed.containers.find((container) => container.name === name) ??
-  observed.containers.find((container) => isIdOf(name, container.id));
+  observed.containers.find((container) => matchesContainerId(name, container.id));
 
 /**
  * Whether `name` now refers to a different container than the one that was joined. False while no container has the

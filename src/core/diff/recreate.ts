@@ -4,8 +4,8 @@ import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, FieldChange } from './change.ts';
 import { hashEquals, isFinished } from './containers.ts';
 import type { ServiceContext } from './context.ts';
-import { fieldChanges, isOnlyRehashed } from './fields.ts';
-import { imageNamed } from './index-observed.ts';
+import { diffFields, isOnlyRehashed } from './fields.ts';
+import { findObservedImage } from './index-observed.ts';
 import { findChangedMounts, findEditedMounts } from './mounts.ts';
 import { hasLostParent, isExternalReplaced } from './namespaces.ts';
 
@@ -17,7 +17,7 @@ export function findRecreateReason(
 ): { cause: Cause; detail?: string; fields?: readonly FieldChange[] } | null {
   const { applied, desired, index, network: networkDiff, recreated, edited } = context;
   if (!hashEquals(service, container)) {
-    const fields = before ? fieldChanges(before, service) : [];
+    const fields = before ? diffFields(before, service) : [];
     // If only the hash recipe or Compose version changed, a container that matches the applied hash is still current.
     const isRehashed =
       applied !== null &&
@@ -37,7 +37,7 @@ export function findRecreateReason(
   }
   const touched = findEditedMounts(service, edited);
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
-  const image = imageNamed(index, service.image);
+  const image = findObservedImage(index, service.image);
   if (image && image.id !== container.imageId)
     return { cause: 'image-moved', detail: `${shortId(container.imageId)} → ${shortId(image.id)}` };
   if (service.parents.length > 0 && !isFinished(context, service, container, before)) {

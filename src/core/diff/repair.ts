@@ -1,7 +1,7 @@
 // Finds the repairs that keep a container: start, restart, signal, rename, reconnect and update.
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import { containerName, identifyContainer, isFinished, RUNNING } from './containers.ts';
+import { getContainerName, identifyContainer, isFinished, RUNNING } from './containers.ts';
 import type { AddChange, ServiceContext } from './context.ts';
 import { triggersReload } from './mounts.ts';
 import { findExternalContainer, findLostNamespace } from './namespaces.ts';
@@ -24,7 +24,7 @@ export function repairContainer(
     context.add(kind, cause, rest);
   };
   const subject = identifyContainer(container);
-  const name = containerName(desired, service, container.number);
+  const name = getContainerName(desired, service, container.number);
   if (container.name !== name)
     add('rename', 'renamed', { ...subject, detail: `${container.name} → ${name}`, argument: name });
 

@@ -2,7 +2,7 @@
 import type { DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, Change } from './change.ts';
-import { containerName, hashEquals, identifyContainer, RUNNING } from './containers.ts';
+import { getContainerName, hashEquals, identifyContainer, RUNNING } from './containers.ts';
 import type { ServiceContext } from './context.ts';
 import { findExternalContainer } from './namespaces.ts';
 import { findRecreateReason } from './recreate.ts';
@@ -52,7 +52,7 @@ export function diffService(context: ServiceContext, service: DesiredService): v
     // Compose numbers new replicas after the highest existing one.
     const last = Math.max(0, ...kept.map((container) => container.number));
     for (let added = 1; added <= missing; added++)
-      add('create', cause, { service: service.name, name: containerName(desired, service, last + added) });
+      add('create', cause, { service: service.name, name: getContainerName(desired, service, last + added) });
   }
   if (isRecreated) context.recreated.add(service.name);
 }
@@ -61,7 +61,7 @@ function chooseReplicas(context: ServiceContext, service: DesiredService, known:
   const score = (container: ObservedContainer): number =>
     (RUNNING.has(container.state) ? 4 : 0) +
     (hashEquals(service, container) ? 2 : 0) +
-    (container.name === containerName(context.desired, service, container.number) ? 1 : 0);
+    (container.name === getContainerName(context.desired, service, container.number) ? 1 : 0);
   const byNumber = new Map<number, ObservedContainer>();
   const leftovers: ObservedContainer[] = [];
   for (const container of [...known].sort((a, b) => score(b) - score(a))) {

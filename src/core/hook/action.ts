@@ -70,9 +70,9 @@ export const ACTION_KINDS = [
 ] as const satisfies readonly ActionKind[];
 
 /** Lists all actions depth-first, including those in the branches of an `if`. */
-export function flattened(actions: readonly HookAction[]): readonly HookAction[] {
+export function flattenActions(actions: readonly HookAction[]): readonly HookAction[] {
   return actions.flatMap((action) =>
-    action.kind === 'if' ? [action, ...flattened(action.yes), ...flattened(action.no)] : [action],
+    action.kind === 'if' ? [action, ...flattenActions(action.yes), ...flattenActions(action.no)] : [action],
   );
 }
 
@@ -80,7 +80,7 @@ export function flattened(actions: readonly HookAction[]): readonly HookAction[]
  * Describes an action in one line, showing secrets as their refs. The text is the action's default name, which
  * `actionKey` hashes: rewording it would make `once: revision` actions run again after an upgrade.
  */
-export const describe = (action: HookAction): string => replaceTokens(formatAction(action), (ref) => ref);
+export const describeAction = (action: HookAction): string => replaceTokens(formatAction(action), (ref) => ref);
 
 function formatAction(action: HookAction): string {
   switch (action.kind) {

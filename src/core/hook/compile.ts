@@ -1,5 +1,5 @@
 // Compiles hook actions into a statechart with one state per action, in which every exit goes through `restoring`.
-import { flattened, type HookAction } from './action.ts';
+import { flattenActions, type HookAction } from './action.ts';
 import {
   type ChartNames,
   type ChartState,
@@ -23,10 +23,10 @@ export interface CompileInput {
   readonly actors: readonly string[];
 }
 
-export const stateOf = (id: string): string => `a${id.replaceAll('/', '_')}`;
+export const toStateName = (id: string): string => `a${id.replaceAll('/', '_')}`;
 
 /** Throws if an action's kind is not registered. */
-export function compile(input: CompileInput): Statechart {
+export function compileHookChart(input: CompileInput): Statechart {
   const states: Record<string, ChartState> = {};
   addActionStates(states, input.actions, enterRestoring('succeeded'));
   states['restoring'] = {
@@ -48,7 +48,7 @@ export function compile(input: CompileInput): Statechart {
   const chart: Statechart = {
     id: `${input.stack}:${input.phase}`,
     description: `${input.phase} of ${input.stack}`,
-    initial: first ? stateOf(first.id) : 'restoring',
+    initial: first ? toStateName(first.id) : 'restoring',
     context: { ending: 'succeeded', stop: '' },
     on: {
       CANCEL: [{ actions: [{ type: 'setStop', params: { as: 'cancelled' } }] }],
@@ -56,8 +56,8 @@ export function compile(input: CompileInput): Statechart {
     },
     states,
   };
-  const stateNames = new Set(flattened(input.actions).map((action) => stateOf(action.id)));
-  if (stateNames.size !== flattened(input.actions).length) throw new Error('two hook actions have the same ID');
+  const stateNames = new Set(flattenActions(input.actions).map((action) => toStateName(action.id)));
+  if (stateNames.size !== flattenActions(input.actions).length) throw new Error('two hook actions have the same ID');
   checkChart(chart, { actors: [...input.actors, RESTORE_ACTOR], guards: CHART_GUARDS, actions: CHART_ACTIONS });
   return chart;
 }
@@ -79,12 +79,12 @@ function addActionStates(
 ): void {
   actions.forEach((action, index) => {
     const following = actions[index + 1];
-    const next: ChartTransition = following ? { target: stateOf(following.id) } : after;
-    states[stateOf(action.id)] = {
+    const next: ChartTransition = following ? { target: toStateName(following.id) } : after;
+    states[toStateName(action.id)] = {
       description: `${action.id} ${action.name}`,
       invoke: {
         src: action.kind,
-        id: stateOf(action.id),
+        id: toStateName(action.id),
         input: { id: action.id },
         // The first matching transition wins: the action's own result, then a stop request, then the next action.
         onDone: [
@@ -115,7 +115,7 @@ function buildBranchTransitions(action: HookAction, next: ChartTransition): read
   return (['yes', 'no'] as const).map((branch) => {
     const [first] = action[branch];
     return {
-      ...(first ? { target: stateOf(first.id) } : next),
+      ...(first ? { target: toStateName(first.id) } : next),
       guard: { type: 'branch', params: { is: branch } },
     };
   });

@@ -1,7 +1,7 @@
 // Applies defaults to a validated `<name>.job.yaml`. Secrets remain placeholders until the job runs.
 import { parseDuration } from '../spec/duration.ts';
 import type { Job as Declared } from '../spec/job.ts';
-import { wordsOf } from './words.ts';
+import { splitCommand } from './words.ts';
 
 export interface HttpCall {
   readonly url: string;
@@ -58,7 +58,7 @@ export type JobSpec = ContainerJob | ExecJob | HttpJob;
 /** Wraps a script in a shell that exits at the first failing command. */
 export const scriptCommand = (script: string): readonly string[] => ['/bin/sh', '-e', '-c', script];
 
-export function callOf(call: NonNullable<Declared['http']>): HttpCall {
+export function toHttpCall(call: NonNullable<Declared['http']>): HttpCall {
   return {
     url: call.url,
     method: call.method ?? 'GET',
@@ -68,7 +68,9 @@ export function callOf(call: NonNullable<Declared['http']>): HttpCall {
   };
 }
 
-export const environmentOf = (declared: Readonly<Record<string, unknown>> | undefined): Record<string, string> =>
+export const normalizeJobEnvironment = (
+  declared: Readonly<Record<string, unknown>> | undefined,
+): Record<string, string> =>
   Object.fromEntries(
     Object.entries(declared ?? {}).map(([name, value]) => [
       name,
@@ -77,23 +79,23 @@ export const environmentOf = (declared: Readonly<Record<string, unknown>> | unde
   );
 
 /** Expects a document that has passed schema and semantic validation. */
-export function jobOf(name: string, declared: Declared): JobSpec {
+export function toJobSpec(name: string, declared: Declared): JobSpec {
   const common: JobCommon = {
     name,
     timeoutMs: parseOptionalDuration(declared.timeout),
     retries: declared.retries ?? null,
-    environment: environmentOf(declared.environment),
+    environment: normalizeJobEnvironment(declared.environment),
   };
   const context = declared.context ?? 'container';
   if (context === 'http') {
     if (!declared.http) throw new Error(`job ${name} has the http context but no request`);
-    return { ...common, context, call: callOf(declared.http) };
+    return { ...common, context, call: toHttpCall(declared.http) };
   }
   const command =
     declared.script !== undefined
       ? scriptCommand(declared.script)
       : declared.command !== undefined
-        ? wordsOf(declared.command)
+        ? splitCommand(declared.command)
         : null;
   if (context === 'exec') {
     if (!declared.service || !command) throw new Error(`job ${name} has the exec context but no service or command`);
@@ -107,7 +109,7 @@ export function jobOf(name: string, declared: Declared): JobSpec {
     context,
     service: declared.service ?? null,
     image: declared.image ?? null,
-    entrypoint: clearsEntrypoint ? [] : declared.entrypoint === undefined ? null : wordsOf(declared.entrypoint),
+    entrypoint: clearsEntrypoint ? [] : declared.entrypoint === undefined ? null : splitCommand(declared.entrypoint),
     command,
     user: declared.user ?? null,
     workingDir: declared.working_dir ?? null,

@@ -1,7 +1,7 @@
 // Renders a compiled hook sequence as a Mermaid state diagram.
 import type { ChartTransition, Statechart } from './chart.ts';
 
-export function mermaidOf(chart: Statechart): string {
+export function renderMermaid(chart: Statechart): string {
   const lines = ['stateDiagram-v2', `  [*] --> ${chart.initial}`];
   for (const [name, state] of Object.entries(chart.states)) {
     if (state.description !== name) lines.push(`  ${name}: ${escapeDescription(state.description)}`);

@@ -9,7 +9,7 @@ export interface Mount {
 }
 
 /** Returns null if the text is not a valid mount. */
-export function mountOf(text: string): Mount | null {
+export function parseJobMount(text: string): Mount | null {
   const [first = '', second, mode, ...more] = text.split(':');
   if (text.includes('\0') || more.length > 0) return null;
   const target = second ?? first;

@@ -5,4 +5,4 @@ export type { HookPhase } from '../spec/hooks.ts';
 export { PHASES } from '../spec/hooks.ts';
 
 /** A pre phase runs before the operation changes anything, so a newer revision can still supersede it. */
-export const isPre = (phase: HookPhase): boolean => phase.startsWith('pre_');
+export const isPrePhase = (phase: HookPhase): boolean => phase.startsWith('pre_');

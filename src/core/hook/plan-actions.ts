@@ -1,9 +1,9 @@
 // Merges the app's and the stack's hook actions into one numbered sequence, sorted by weight, with defaults applied.
 import { parseDuration } from '../spec/duration.ts';
-import { type Action as Declared, type HookPhase, misplaced, verbOf } from '../spec/hooks.ts';
-import { type ConditionTest, DEFAULT_TIMEOUT_MS, describe, type HookAction, type ScaleTarget } from './action.ts';
-import { callOf, environmentOf, type JobSpec } from './job.ts';
-import { wordsOf } from './words.ts';
+import { checkActionPhase, type Action as Declared, getActionVerb, type HookPhase } from '../spec/hooks.ts';
+import { type ConditionTest, DEFAULT_TIMEOUT_MS, describeAction, type HookAction, type ScaleTarget } from './action.ts';
+import { type JobSpec, normalizeJobEnvironment, toHttpCall } from './job.ts';
+import { splitCommand } from './words.ts';
 
 /** The default timeout of a sleep exceeds its duration by at least this much. */
 const SLEEP_SLACK_MS = 10_000;
@@ -30,20 +30,20 @@ function sortByWeight(declared: readonly Declared[]): readonly Declared[] {
 }
 
 /** Maps an action ID to its path in the unsorted declaration, for example `2/then/1` to `[0, 'then', 0]`. */
-export function declaredPath(declared: readonly Declared[], id: string): readonly [number, ...(string | number)[]] {
+export function findDeclaredPath(declared: readonly Declared[], id: string): readonly [number, ...(string | number)[]] {
   const [number = '', branch, ...rest] = id.split('/');
   const action = sortByWeight(declared)[Number(number) - 1];
   if (!action) throw new Error(`hook action ${id} not found`);
   const index = declared.indexOf(action);
   if (branch === undefined) return [index];
   const branchActions = branch === 'then' && 'if' in action ? action.then : 'if' in action ? action.else : undefined;
-  return [index, branch, ...declaredPath(branchActions ?? [], rest.join('/'))];
+  return [index, branch, ...findDeclaredPath(branchActions ?? [], rest.join('/'))];
 }
 
 function buildAction(input: ActionLists, declared: Declared, id: string): HookAction {
   const body = buildActionBody(input, declared, id);
   const job = body.kind === 'job' ? body.job : null;
-  const phaseError = misplaced(input.phase, body.kind, job?.context ?? null);
+  const phaseError = checkActionPhase(input.phase, body.kind, job?.context ?? null);
   if (phaseError) throw new Error(`action ${id}: ${phaseError}`);
   const minTimeoutMs = body.kind === 'sleep' ? body.ms + SLEEP_SLACK_MS : 0;
   const common = {
@@ -58,7 +58,7 @@ function buildAction(input: ActionLists, declared: Declared, id: string): HookAc
     once: declared.once ?? null,
   } as const;
   const unnamed: HookAction = { ...body, ...common, name: '' };
-  return { ...unnamed, name: declared.name ?? describe(unnamed) };
+  return { ...unnamed, name: declared.name ?? describeAction(unnamed) };
 }
 
 /** Omits the common fields from each member of the union. */
@@ -84,12 +84,12 @@ function buildActionBody(input: ActionLists, declared: Declared, id: string): Bo
     return {
       kind: 'exec',
       service,
-      command: wordsOf(command),
+      command: splitCommand(command),
       user: user ?? null,
-      environment: environmentOf(environment),
+      environment: normalizeJobEnvironment(environment),
     };
   }
-  if ('http' in declared) return { kind: 'http', call: callOf(declared.http) };
+  if ('http' in declared) return { kind: 'http', call: toHttpCall(declared.http) };
   if ('backup' in declared) return { kind: 'backup', reason: declared.backup === true ? '' : declared.backup.reason };
   if ('sleep' in declared) return { kind: 'sleep', ms: parseDuration(declared.sleep) ?? 0 };
   if ('if' in declared)
@@ -100,7 +100,7 @@ function buildActionBody(input: ActionLists, declared: Declared, id: string): Bo
       yes: numberActions(input, declared.then, `${id}/then/`),
       no: numberActions(input, declared.else ?? [], `${id}/else/`),
     };
-  throw new Error(`action ${id}: unsupported action type ${verbOf(declared)}`);
+  throw new Error(`action ${id}: unsupported action type ${getActionVerb(declared)}`);
 }
 
 type DeclaredCondition = Extract<Declared, { readonly if: unknown }>['if'];

@@ -41,7 +41,7 @@ export interface ActionRecord {
 }
 
 /** Tracks the replica count of a service that the run scaled. */
-export interface Captured {
+export interface CapturedReplicas {
   /** The replica count before the run first scaled the service. */
   readonly count: number;
   /** The container numbers that existed before the run scaled up. The restore removes all other stopped containers. */
@@ -64,16 +64,16 @@ export interface ChangedCount {
   readonly isOverwritten: boolean;
 }
 
-export const describeChanged = ({ service, expected, found, isOverwritten }: ChangedCount): string =>
+export const describeChangedCount = ({ service, expected, found, isOverwritten }: ChangedCount): string =>
   `${service} has ${found} container${found === 1 ? '' : 's'}, but the hook expected ${expected}: ${isOverwritten ? 'overwritten' : 'left unchanged'}`;
 
-export interface Leftover {
+export interface LeftoverAttempt {
   readonly actionId: string;
   readonly attempt: number;
 }
 
 /** A service whose original replica count could not be restored. */
-export interface Unrestored {
+export interface UnrestoredService {
   readonly service: string;
   readonly captured: number;
   /** The current count, or null if it could not be read. */
@@ -98,15 +98,15 @@ export interface HookState {
   readonly stopWhy?: string;
   /** How the sequence ended. Once this is set, only the replica restore remains. */
   readonly ending: Ending | null;
-  readonly captured: Readonly<Record<string, Captured>>;
+  readonly captured: Readonly<Record<string, CapturedReplicas>>;
   readonly outputs: Readonly<Record<string, string>>;
   readonly records: readonly ActionRecord[];
   /** The running action. It is stored before the action starts and cleared when the result is stored. */
   readonly current: { readonly id: string; readonly attempt: number; readonly startedAtMs: number } | null;
   readonly changed: readonly ChangedCount[];
   /** Attempts that were asked to stop but may still be running. */
-  readonly leftovers: readonly Leftover[];
-  readonly unrestored: readonly Unrestored[];
+  readonly leftovers: readonly LeftoverAttempt[];
+  readonly unrestored: readonly UnrestoredService[];
   readonly ended: { readonly outcome: HookOutcome; readonly message: string; readonly atMs: number } | null;
 }
 

@@ -10,13 +10,13 @@ export interface DeployFacts {
   /** True while an older revision still has to be deployed in place of one that was rolled back. */
   readonly isRollback: boolean;
   /** The operation of an unfinished or failed attempt at the same digest, or null if there is none. */
-  readonly begun: DeployOperation | 'heal' | null;
+  readonly startedAs: DeployOperation | 'heal' | null;
   /** The phases that the earlier attempt completed. */
   readonly completedPhases: readonly HookPhase[];
 }
 
 /** Classifies a deploy for its hooks. Drift repair and no-op deploys are `heal`, which runs no hooks. */
-export function deployOperation({ situation, isRollback, begun }: DeployFacts): DeployOperation | 'heal' {
+export function classifyDeploy({ situation, isRollback, startedAs: begun }: DeployFacts): DeployOperation | 'heal' {
   // A retry keeps the original operation, because a partial install looks like an update and a converged one looks
   // unchanged.
   if (begun) return begun;
@@ -29,12 +29,12 @@ export interface DuePhases {
   readonly after: readonly HookPhase[];
 }
 
-export function deployPhases(facts: DeployFacts): DuePhases {
-  const operation = deployOperation(facts);
+export function selectDeployPhases(facts: DeployFacts): DuePhases {
+  const operation = classifyDeploy(facts);
   if (operation === 'heal') return { before: [], after: [] };
   const due = (phases: readonly HookPhase[]) => phases.filter((phase) => !facts.completedPhases.includes(phase));
   if (operation === 'restore') {
-    const { before, after } = operationPhases('restore');
+    const { before, after } = selectOperationPhases('restore');
     return { before: due(before), after: due(after) };
   }
   const deploys = operation === 'install' || operation === 'update';
@@ -45,7 +45,7 @@ export function deployPhases(facts: DeployFacts): DuePhases {
 }
 
 /** Operations other than a deploy. Clone and move run `before` on the source stack and `after` on the target. */
-export type OtherOperation =
+export type NonDeployOperation =
   | 'uninstall'
   | 'scale'
   | 'backup'
@@ -56,7 +56,7 @@ export type OtherOperation =
   | 'rollback'
   | 'test';
 
-export function operationPhases(operation: OtherOperation): DuePhases {
+export function selectOperationPhases(operation: NonDeployOperation): DuePhases {
   switch (operation) {
     case 'restore':
       // Install and update hooks do not run, because the restored data determines what needs setting up.

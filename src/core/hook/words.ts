@@ -1,7 +1,7 @@
 // Splits a command string into arguments as Compose does. Quotes and backslashes are the only shell syntax.
 
 /** Throws on an unclosed quote. */
-export function wordsOf(command: string | readonly string[]): readonly string[] {
+export function splitCommand(command: string | readonly string[]): readonly string[] {
   if (typeof command !== 'string') return command;
   const words: string[] = [];
   let word: string | null = null;

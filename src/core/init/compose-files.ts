@@ -3,7 +3,7 @@
 import { evaluateEnvFile } from '../render/interpolation.ts';
 import { isRemote, type Reference, scanCompose } from '../spec/compose-scan.ts';
 import { parseDocuments } from '../spec/document.ts';
-import { listOf } from '../spec/dotenv.ts';
+import { splitEnvList } from '../spec/dotenv.ts';
 import { COMPOSE_FILES, normaliseName, OVERRIDE_FILES } from '../spec/load/file-names.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import type { Checkout } from './checkout.ts';
@@ -98,7 +98,7 @@ export class ComposeFiles {
   /** The files that a bare `docker compose` uses in `folder`. */
   findDefaultFiles(folder: string): readonly string[] {
     const variables = this.readVariables([join(folder, '.env')]);
-    const listed = listOf(variables.get('COMPOSE_FILE'), variables.get('COMPOSE_PATH_SEPARATOR') || ':');
+    const listed = splitEnvList(variables.get('COMPOSE_FILE'), variables.get('COMPOSE_PATH_SEPARATOR') || ':');
     if (listed.length > 0) return listed.flatMap((path) => resolvePath(folder, path) ?? []);
     const main = DEFAULT_FILES.map((name) => join(folder, name)).find((path) => this.paths.has(path));
     // The overlay supplies an override file that git does not track.

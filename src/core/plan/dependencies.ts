@@ -1,7 +1,7 @@
 // Deploy order between stacks: declared dependencies, and those that follow from shared networks and volumes.
 import type { ObservedIndex } from '../diff/index-observed.ts';
-import { hashesOf } from '../render/config-hash.ts';
-import { cycleThrough, layersOf } from '../render/integrate.ts';
+import { hashProject } from '../render/config-hash.ts';
+import { findCycleThrough, sortIntoLayers } from '../render/integrate.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
 
@@ -17,12 +17,12 @@ export interface Dependency {
 
 type Declaration = Pick<LoadedStack, 'integrate' | 'dependsOn'>;
 
-export const declaredDependencies = (stack: Declaration): readonly string[] => [
+export const listDeclaredDependencies = (stack: Declaration): readonly string[] => [
   ...new Set([...Object.values(stack.integrate), ...stack.dependsOn]),
 ];
 
 /** The stacks without which a deploy cannot succeed. */
-export const requiredStacks = (dependencies: readonly Dependency[]): readonly string[] =>
+export const listRequiredStacks = (dependencies: readonly Dependency[]): readonly string[] =>
   dependencies.filter(({ kind }) => kind !== 'co-creator').map(({ stack }) => stack);
 
 interface ResourceUse {
@@ -52,7 +52,7 @@ export const hasMissingResources = (desired: Desired, index: ObservedIndex): boo
 
 /** Whether the definition has more than a name, such as a subnet or driver options. */
 function hasOptions({ kind, resource: { name, hash } }: ResourceUse): boolean {
-  const bare = hashesOf(JSON.stringify({ networks: { bare: { name, ipam: {} } }, volumes: { bare: { name } } }));
+  const bare = hashProject(JSON.stringify({ networks: { bare: { name, ipam: {} } }, volumes: { bare: { name } } }));
   return hash !== bare[`${kind}s`].get('bare');
 }
 
@@ -67,7 +67,7 @@ export function inferDependencies(
   index: ObservedIndex,
 ): ReadonlyMap<string, readonly Dependency[]> {
   const inferred = new Map<string, Dependency[]>();
-  const edges = new Map([...declarations].map(([name, stack]) => [name, [...declaredDependencies(stack)]]));
+  const edges = new Map([...declarations].map(([name, stack]) => [name, [...listDeclaredDependencies(stack)]]));
   const uses = projects
     .toSorted((a, b) => (a.stack < b.stack ? -1 : 1))
     .flatMap((desired) => listMissingResources(desired, index));
@@ -84,7 +84,7 @@ export function inferDependencies(
     if (!providers || stack === creator) continue;
     providers.push(creator);
     const dependency: Dependency = { stack: creator, kind: external ? 'creator' : 'co-creator' };
-    if (cycleThrough(stack, edges)) providers.pop();
+    if (findCycleThrough(stack, edges)) providers.pop();
     else inferred.set(stack, [...(inferred.get(stack) ?? []), dependency]);
   }
   return inferred;
@@ -95,10 +95,10 @@ export function orderStacks(
   declarations: ReadonlyMap<string, Declaration>,
   deploying: readonly { readonly name: string; readonly dependencies: readonly Dependency[] }[],
 ): readonly (readonly string[])[] {
-  const edges = new Map([...declarations].map(([name, stack]) => [name, [...declaredDependencies(stack)]]));
+  const edges = new Map([...declarations].map(([name, stack]) => [name, [...listDeclaredDependencies(stack)]]));
   for (const { name, dependencies } of deploying)
     for (const { stack, kind } of dependencies) if (kind !== 'declared') edges.get(name)?.push(stack);
-  const { layers, cycles } = layersOf(edges);
+  const { layers, cycles } = sortIntoLayers(edges);
   // A rolled-back stack is evaluated at an older commit, whose edges may contradict the current ones.
   return [...layers, ...[...cycles.keys()].map((name) => [name])];
 }

@@ -50,7 +50,7 @@ export function formatStackDiff(diff: StackDiff): string[] {
   return [
     `${diff.stack}: ${SITUATIONS[diff.situation]}`,
     ...diff.changes.flatMap((change) => [
-      `  ${markOf(change)} ${formatChange({ ...change, fields: [] })}`,
+      `  ${getChangeMark(change)} ${formatChange({ ...change, fields: [] })}`,
       ...change.fields.map((field) => `      ${formatField(field)}`),
     ]),
     ...diff.warnings.map((warning) => `  ! ${warning}`),
@@ -58,7 +58,7 @@ export function formatStackDiff(diff: StackDiff): string[] {
   ];
 }
 
-export function markOf(change: Change): string {
+export function getChangeMark(change: Change): string {
   switch (change.repair) {
     case 'create':
       return '+';

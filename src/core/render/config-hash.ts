@@ -1,7 +1,15 @@
 // Computes Compose's config-hash labels from the output of `docker compose config --format json`.
 import { createHash } from 'node:crypto';
 import { Fault } from '../fault.ts';
-import { entriesOf, fieldOf, type RawEntry, type RawValue, rawString, readRaw, writeRaw } from './raw-json.ts';
+import {
+  getRawEntries,
+  getRawField,
+  parseRawJson,
+  type RawEntry,
+  type RawValue,
+  rawString,
+  stringifyRawJson,
+} from './raw-json.ts';
 
 /** Increase this when the same text hashes differently. The applied state is then updated without a deploy. */
 export const HASH_RECIPE = 1;
@@ -29,20 +37,20 @@ const NO_IDS: ReadonlyMap<string, string> = new Map();
 const NAMESPACE_FIELDS = new Set(['network_mode', 'ipc', 'pid']);
 
 /** Throws COMPOSE_FAILED when `text` is not the JSON of a project. */
-export function hashesOf(text: string): Hashes {
-  return hashesOfRaw(readRaw(text));
+export function hashProject(text: string): Hashes {
+  return hashRawProject(parseRawJson(text));
 }
 
-export function hashesOfRaw(project: RawValue): Hashes {
+export function hashRawProject(project: RawValue): Hashes {
   if (project.kind !== 'object') {
     throw new Fault('COMPOSE_FAILED', 'the output of docker compose config is not a JSON object');
   }
   const services = new Map<string, ServiceHash>();
-  for (const { key, value } of entriesOf(fieldOf(project, 'services'))) services.set(key, hashService(value));
+  for (const { key, value } of getRawEntries(getRawField(project, 'services'))) services.set(key, hashService(value));
   const networks = new Map<string, string>();
-  for (const { key, value } of entriesOf(fieldOf(project, 'networks'))) networks.set(key, hashNetwork(value));
+  for (const { key, value } of getRawEntries(getRawField(project, 'networks'))) networks.set(key, hashNetwork(value));
   const volumes = new Map<string, string>();
-  for (const { key, value } of entriesOf(fieldOf(project, 'volumes'))) volumes.set(key, hashVolume(value));
+  for (const { key, value } of getRawEntries(getRawField(project, 'volumes'))) volumes.set(key, hashVolume(value));
   return { services, networks, volumes };
 }
 
@@ -58,7 +66,7 @@ export function hashWithIds(service: ServiceHash, ids: ReadonlyMap<string, strin
     if (id === undefined) complete = false;
     return id ?? '';
   };
-  const substituted = entriesOf(readRaw(service.text)).map((entry): RawEntry => {
+  const substituted = getRawEntries(parseRawJson(service.text)).map((entry): RawEntry => {
     if (NAMESPACE_FIELDS.has(entry.key)) {
       const parent = parseNamespaceParent(entry.value);
       return parent === null ? entry : { ...entry, value: rawString(`container:${getId(parent)}`) };
@@ -73,14 +81,14 @@ export function hashWithIds(service: ServiceHash, ids: ReadonlyMap<string, strin
     }
     return entry;
   });
-  return complete ? sha256(writeRaw({ kind: 'object', entries: substituted })) : null;
+  return complete ? sha256(stringifyRawJson({ kind: 'object', entries: substituted })) : null;
 }
 
 function hashService(service: RawValue): ServiceHash {
   const entries: RawEntry[] = [];
   const parents = new Set<string>();
   let needsIds = false;
-  for (const entry of entriesOf(service)) {
+  for (const entry of getRawEntries(service)) {
     if (UNHASHED_FIELDS.has(entry.key)) continue;
     if (entry.key === 'deploy' && entry.value.kind === 'object') {
       const kept = entry.value.entries.filter((inner) => inner.key !== 'replicas');
@@ -101,7 +109,7 @@ function hashService(service: RawValue): ServiceHash {
     }
     entries.push(entry);
   }
-  const text = unescapeDollars(writeRaw({ kind: 'object', entries }));
+  const text = unescapeDollars(stringifyRawJson({ kind: 'object', entries }));
   const found = { hash: sha256(text), text, needsIds: needsIds || parents.size > 0, parents: [...parents] };
   // Compose hashes an external container by name, so no IDs are needed.
   return needsIds && parents.size === 0
@@ -110,16 +118,16 @@ function hashService(service: RawValue): ServiceHash {
 }
 
 function hashNetwork(network: RawValue): string {
-  return isExternal(network) ? '' : sha256(unescapeDollars(writeRaw(network)));
+  return isExternal(network) ? '' : sha256(unescapeDollars(stringifyRawJson(network)));
 }
 
 // Compose fills in the default driver before it hashes, and the driver is written right after the name.
 function hashVolume(volume: RawValue): string {
   if (isExternal(volume)) return '';
-  const entries = entriesOf(volume);
-  const driver = fieldOf(volume, 'driver');
+  const entries = getRawEntries(volume);
+  const driver = getRawField(volume, 'driver');
   if (driver !== undefined && !(driver.kind === 'scalar' && driver.raw === '""')) {
-    return sha256(unescapeDollars(writeRaw(volume)));
+    return sha256(unescapeDollars(stringifyRawJson(volume)));
   }
   const rest = entries.filter((entry) => entry.key !== 'driver');
   const after = rest.findIndex((entry) => entry.key === 'name') + 1;
@@ -128,11 +136,11 @@ function hashVolume(volume: RawValue): string {
     { key: 'driver', rawKey: '"driver"', value: rawString('local') },
     ...rest.slice(after),
   ];
-  return sha256(unescapeDollars(writeRaw({ kind: 'object', entries: filled })));
+  return sha256(unescapeDollars(stringifyRawJson({ kind: 'object', entries: filled })));
 }
 
 function isExternal(value: RawValue): boolean {
-  const external = fieldOf(value, 'external');
+  const external = getRawField(value, 'external');
   return external?.kind === 'scalar' && external.raw === 'true';
 }
 

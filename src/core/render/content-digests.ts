@@ -10,7 +10,7 @@ export const digestParts = (...parts: readonly string[]): string => {
 };
 
 /** Digests the file or folder at an absolute host path. Returns null if Windlass does not track its content. */
-export function contentDigest(
+export function digestContent(
   context: Pick<ProjectContext, 'treeDir' | 'files' | 'salt' | 'decrypted' | 'overlayContent'>,
   path: string,
 ): string | null {
@@ -21,7 +21,7 @@ export function contentDigest(
   if (overlay)
     return 'version' in overlay
       ? digestParts(context.salt, overlay.version)
-      : contentDigest(context, root + overlay.trackedPath);
+      : digestContent(context, root + overlay.trackedPath);
   if (path !== context.treeDir && !path.startsWith(root)) return null;
   const inside = path === context.treeDir ? '' : path.slice(root.length).replace(/\/+$/, '');
   const under: string[] = [];
@@ -49,7 +49,7 @@ export function listMountedContent(context: ProjectContext, model: ComposeJson, 
   const mounts: MountedContent[] = [];
   for (const volume of service.volumes ?? []) {
     if (volume.type !== 'bind') continue;
-    const digest = contentDigest(context, volume.source);
+    const digest = digestContent(context, volume.source);
     if (digest) mounts.push({ kind: 'bind', source: volume.source, target: volume.target, digest, onChange });
   }
   for (const kind of ['config', 'secret'] as const) {
@@ -58,7 +58,7 @@ export function listMountedContent(context: ProjectContext, model: ComposeJson, 
       if (!definition || definition.external) continue;
       const target = use.target ?? (kind === 'config' ? `/${use.source}` : `/run/secrets/${use.source}`);
       const digest = definition.file
-        ? contentDigest(context, definition.file)
+        ? digestContent(context, definition.file)
         : digestParts(context.salt, JSON.stringify(getInjectedContent(context, definition)));
       // Content that Compose injects at creation cannot be refreshed in place, regardless of onFileChange.
       const injected = !definition.file;
@@ -78,9 +78,9 @@ export function listMountedContent(context: ProjectContext, model: ComposeJson, 
 export function digestBuild(context: ProjectContext, service: ComposeJson): DesiredService['build'] {
   const build = service.build;
   if (!build) return null;
-  const content = contentDigest(context, build.context) ?? '';
+  const content = digestContent(context, build.context) ?? '';
   const extra = Object.values(build.additional_contexts ?? {}).map(
-    (path) => contentDigest(context, String(path)) ?? '',
+    (path) => digestContent(context, String(path)) ?? '',
   );
   const { labels: _labels, ...inputs } = build;
   return { context: build.context, digest: digestParts(content, ...extra, JSON.stringify(inputs)) };

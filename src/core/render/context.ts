@@ -19,13 +19,13 @@ export interface SecretRef {
   readonly policy: MintPolicy | null;
 }
 
-export interface Closing {
+export interface SecretTokenizer {
   readonly secrets: Map<string, SecretRef>;
   /** Doubles `$` in values, for text that Compose interpolates. */
   readonly forCompose: boolean;
 }
 
-export type Fleet = ReadonlyMap<string, LoadedStack>;
+export type StacksByName = ReadonlyMap<string, LoadedStack>;
 
 /** A safety limit on chains of providers. The loader already rejects cycles. */
 const MAX_PROVIDER_DEPTH = 50;
@@ -34,12 +34,12 @@ const MAX_PROVIDER_DEPTH = 50;
  * Returns a token if the whole text is a secret reference, and null otherwise. `owner` declares the value and `reader`
  * is the stack being rendered.
  */
-export function closeText(
+export function tokenizeSecret(
   text: string,
   name: string,
   owner: LoadedStack,
   reader: LoadedStack,
-  tokenizer: Closing,
+  tokenizer: SecretTokenizer,
 ): string | null {
   const mint = parseMint(text);
   if (mint && !('error' in mint)) {
@@ -81,27 +81,31 @@ export function closeText(
 }
 
 /** Replaces the secret references in a value with tokens, recursively. */
-export function closeValue(
+export function tokenizeValue(
   value: unknown,
   name: string,
   owner: LoadedStack,
   reader: LoadedStack,
-  tokenizer: Closing,
+  tokenizer: SecretTokenizer,
 ): unknown {
   if (typeof value === 'string')
     return (
-      closeText(value, name, owner, reader, tokenizer) ?? (tokenizer.forCompose ? value.replaceAll('$', '$$$$') : value)
+      tokenizeSecret(value, name, owner, reader, tokenizer) ??
+      (tokenizer.forCompose ? value.replaceAll('$', '$$$$') : value)
     );
   if (Array.isArray(value))
-    return value.map((item, index) => closeValue(item, `${name}.${index}`, owner, reader, tokenizer));
+    return value.map((item, index) => tokenizeValue(item, `${name}.${index}`, owner, reader, tokenizer));
   if (typeof value === 'object' && value !== null)
     return Object.fromEntries(
-      Object.entries(value).map(([key, item]) => [key, closeValue(item, `${name}.${key}`, owner, reader, tokenizer)]),
+      Object.entries(value).map(([key, item]) => [
+        key,
+        tokenizeValue(item, `${name}.${key}`, owner, reader, tokenizer),
+      ]),
     );
   return value;
 }
 
-export interface ContextMistake {
+export interface TemplateContextError {
   readonly summary: string;
   readonly detail: string;
   readonly stack: string;
@@ -111,11 +115,11 @@ export interface ContextMistake {
  * Builds the template context of `stack`. `reader` is the stack being rendered, which differs when `stack` is its
  * provider.
  */
-export function contextOf(
+export function buildTemplateContext(
   stack: LoadedStack,
-  fleet: Fleet,
-  tokenizer: Closing,
-  errors: ContextMistake[],
+  fleet: StacksByName,
+  tokenizer: SecretTokenizer,
+  errors: TemplateContextError[],
   reader: LoadedStack = stack,
   depth = 0,
 ): Record<string, unknown> {
@@ -123,7 +127,7 @@ export function contextOf(
   const { app } = stack.layout;
   const spec = app.spec as unknown as App;
   const vars = Object.fromEntries(
-    Object.entries(stack.vars).map(([name, value]) => [name, closeValue(value, name, stack, reader, tokenizer)]),
+    Object.entries(stack.vars).map(([name, value]) => [name, tokenizeValue(value, name, stack, reader, tokenizer)]),
   );
   const plugs: Record<string, unknown> = {};
   for (const [plug, declaration] of Object.entries(spec.plugs ?? {})) {
@@ -147,9 +151,9 @@ function renderProvidedValues(
   name: string,
   interfaceName: string,
   consumer: LoadedStack,
-  fleet: Fleet,
-  tokenizer: Closing,
-  errors: ContextMistake[],
+  fleet: StacksByName,
+  tokenizer: SecretTokenizer,
+  errors: TemplateContextError[],
   reader: LoadedStack,
   depth: number,
 ): Record<string, unknown> | null {
@@ -166,7 +170,7 @@ function renderProvidedValues(
     });
     return null;
   }
-  const context = contextOf(provider, fleet, tokenizer, errors, reader, depth + 1);
+  const context = buildTemplateContext(provider, fleet, tokenizer, errors, reader, depth + 1);
   const result: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(values)) {
     if (typeof value !== 'string') {
@@ -185,7 +189,7 @@ function renderProvidedValues(
       continue;
     }
     result[key] =
-      closeText(rendered.text, `provides.${interfaceName}.${key}`, provider, reader, tokenizer) ?? rendered.text;
+      tokenizeSecret(rendered.text, `provides.${interfaceName}.${key}`, provider, reader, tokenizer) ?? rendered.text;
   }
   return { ...result, stack: provider.name, network: `${provider.name}_default` };
 }

@@ -2,17 +2,17 @@
 
 import type { ContainerJob } from '../hook/job.ts';
 import {
-  entriesOf,
-  fieldOf,
+  getRawEntries,
+  getRawField,
   mapEntries,
   mapField,
+  parseRawJson,
   type RawEntry,
   type RawValue,
-  readRaw,
+  stringifyRawJson,
   toJs,
-  writeRaw,
 } from './raw-json.ts';
-import { spelledByGo } from './token.ts';
+import { escapeGoJson } from './token.ts';
 
 export interface DecryptedBind {
   readonly service: string;
@@ -35,12 +35,12 @@ export const jobVolumesKey = ({ service, volumes }: ContainerJob): string => JSO
 /** Compose doubles `$` in its output. */
 export const unescapeDollars = (text: string): string => text.replaceAll('$$', '$');
 
-const string = (text: string): RawValue => ({ kind: 'scalar', raw: `"${spelledByGo(text).replaceAll('$', '$$$$')}"` });
+const string = (text: string): RawValue => ({ kind: 'scalar', raw: `"${escapeGoJson(text).replaceAll('$', '$$$$')}"` });
 const entry = (key: string, value: RawValue): RawEntry => ({ key, rawKey: JSON.stringify(key), value });
 
 export function withDecryptedMounts(model: string, mounts: DecryptedMounts): string {
   if (mounts.binds.length + mounts.secrets.size + mounts.configs.size === 0) return model;
-  let project = mapField(readRaw(model), 'services', (services) =>
+  let project = mapField(parseRawJson(model), 'services', (services) =>
     mapEntries(services, (service) => {
       const binds = mounts.binds.filter((bind) => bind.service === service.key);
       return { ...service, value: mapField(service.value, 'volumes', (volumes) => rewriteVolumes(volumes, binds)) };
@@ -53,14 +53,14 @@ export function withDecryptedMounts(model: string, mounts: DecryptedMounts): str
         return path ? { ...definition, value: mapField(definition.value, 'file', () => string(path)) } : definition;
       }),
     );
-  return writeRaw(project);
+  return stringifyRawJson(project);
 }
 
 function rewriteVolumes(volumes: RawValue, binds: readonly DecryptedBind[]): RawValue {
   if (volumes.kind !== 'array') return volumes;
   const items = [...volumes.items];
   for (const [index, declared] of volumes.items.entries()) {
-    const declaredTarget = unescapeDollars(String(toJs(fieldOf(declared, 'target') ?? string(''))));
+    const declaredTarget = unescapeDollars(String(toJs(getRawField(declared, 'target') ?? string(''))));
     for (const { source, target } of binds.filter((bind) => bind.declaredTarget === declaredTarget)) {
       const entries = [
         entry('type', string('bind')),
@@ -68,7 +68,7 @@ function rewriteVolumes(volumes: RawValue, binds: readonly DecryptedBind[]): Raw
         entry('target', string(target)),
         entry('read_only', { kind: 'scalar', raw: 'true' }),
         // This carries over SELinux labelling.
-        ...entriesOf(declared).filter(({ key }) => key === 'bind'),
+        ...getRawEntries(declared).filter(({ key }) => key === 'bind'),
       ];
       items[target === declaredTarget ? index : items.length] = { kind: 'object', entries };
     }

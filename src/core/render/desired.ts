@@ -8,10 +8,10 @@ import type {
   Resources,
 } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
-import { HASH_RECIPE, hashesOf } from './config-hash.ts';
+import { HASH_RECIPE, hashProject } from './config-hash.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
 import type { ComposeJson, ProjectContext, ServiceExtension } from './project-context.ts';
-import { secretValuesOf } from './secret-values.ts';
+import { findSecretValues } from './secret-values.ts';
 import { findTokens } from './token.ts';
 
 const toNumber = (value: unknown): number => Number(value ?? 0) || 0;
@@ -51,7 +51,7 @@ const SECRET_NAME = /pass|secret|token|key|credential|auth|private|dsn|_url$|^ur
  * Flattens a service to `path → value`, so that a plan can show which key changed. Possible secrets become salted
  * digests.
  */
-export function fieldsOf(
+export function flattenService(
   service: ComposeJson,
   salt: string,
   secretValues: readonly string[] = [],
@@ -125,11 +125,11 @@ function getImageName(project: string, name: string, service: ComposeJson): stri
  * `text` must be final: labels added, host paths in place and secrets resolved. Throws only if it is not Compose
  * output.
  */
-export function desiredOf(context: ProjectContext, text: string): Desired {
+export function buildDesired(context: ProjectContext, text: string): Desired {
   const model: ComposeJson = JSON.parse(text);
-  const hashes = hashesOf(text);
+  const hashes = hashProject(text);
   const project = context.project;
-  const secretValues = [...new Set([...secretValuesOf(model), ...(context.opened ?? [])])].filter(
+  const secretValues = [...new Set([...findSecretValues(model), ...(context.secretValues ?? [])])].filter(
     (value) => value.length >= 4,
   );
   const services: DesiredService[] = Object.keys(model.services ?? {})
@@ -172,7 +172,7 @@ export function desiredOf(context: ProjectContext, text: string): Desired {
           condition: rule?.condition ?? 'service_started',
           ...(rule?.restart === true ? { restart: true as const } : {}),
         })),
-        fields: fieldsOf(service, context.salt, secretValues),
+        fields: flattenService(service, context.salt, secretValues),
       } satisfies DesiredService;
     });
   const networks: DesiredNetwork[] = Object.entries<ComposeJson>(model.networks ?? {}).map(([key, network]) => ({

@@ -1,16 +1,23 @@
 // Renders the actions of a hook phase. Secrets become tokens, and runtime refs stay unresolved.
 // In an app, `environment`, `image` and `http` values are templates. Scripts and commands are used verbatim.
-import { flattened, type HookAction } from '../hook/action.ts';
-import { type HttpCall, type JobSpec, jobOf } from '../hook/job.ts';
+import { flattenActions, type HookAction } from '../hook/action.ts';
+import { type HttpCall, type JobSpec, toJobSpec } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
-import { type Diagnostic, type Place, sorted } from '../spec/diagnostic.ts';
-import { type Action, type HookPhase, urlMistake } from '../spec/hooks.ts';
+import { type Diagnostic, type Place, sortDiagnostics } from '../spec/diagnostic.ts';
+import { type Action, checkHookUrl, type HookPhase } from '../spec/hooks.ts';
 import type { Job } from '../spec/job.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import { join } from '../spec/repository-path.ts';
 import { WITHOUT_CONTROLS } from '../spec/scalar.ts';
-import { type Closing, type ContextMistake, closeText, contextOf, type Fleet, type SecretRef } from './context.ts';
-import { backupOf } from './render.ts';
+import {
+  buildTemplateContext,
+  type SecretRef,
+  type SecretTokenizer,
+  type StacksByName,
+  type TemplateContextError,
+  tokenizeSecret,
+} from './context.ts';
+import { readAppBackup } from './render.ts';
 import { renderTemplate } from './template.ts';
 import { replaceTokens } from './token.ts';
 
@@ -29,38 +36,40 @@ const isMap = (value: unknown): value is YamlMap =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Lists the actions of a phase in order: the app's, the stack's, then those implied by backup.yaml. */
-export function declaredActions(
+export function listDeclaredActions(
   stack: LoadedStack,
   phase: HookPhase,
 ): { readonly listed: readonly Action[]; readonly diagnostics: readonly Diagnostic[] } {
   // The `dump` jobs of backup.yaml run after the declared pre_backup actions.
-  const backup = phase === 'pre_backup' && stack.layout.kind === 'app' ? backupOf(stack.layout.app) : null;
+  const backup = phase === 'pre_backup' && stack.layout.kind === 'app' ? readAppBackup(stack.layout.app) : null;
   if (backup?.value === null) return { listed: [], diagnostics: backup.diagnostics };
   const dumps = (backup?.value.dump ?? []).map((job) => ({ job }));
   return { listed: [...((stack.hooks[phase] ?? []) as readonly Action[]), ...dumps], diagnostics: [] };
 }
 
 /** Renders all phases and returns their diagnostics. An error that several phases share is reported once. */
-export const renderMistakes = (stack: LoadedStack, fleet: Fleet): readonly Diagnostic[] =>
-  sorted((Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) => renderHooks(stack, fleet, phase).diagnostics));
+export const checkRenderedHooks = (stack: LoadedStack, fleet: StacksByName): readonly Diagnostic[] =>
+  sortDiagnostics(
+    (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) => renderHooks(stack, fleet, phase).diagnostics),
+  );
 
 const locateJobFile = ({ layout }: LoadedStack, job: string): Place => {
   const directory = layout.kind === 'app' ? layout.app.directory : layout.directory;
   return { file: join(directory, `${job}.job.yaml`), line: 0, column: 0 };
 };
 
-export function renderHooks(stack: LoadedStack, fleet: Fleet, phase: HookPhase): RenderedHooks {
-  const { listed, diagnostics: readErrors } = declaredActions(stack, phase);
+export function renderHooks(stack: LoadedStack, fleet: StacksByName, phase: HookPhase): RenderedHooks {
+  const { listed, diagnostics: readErrors } = listDeclaredActions(stack, phase);
   if (listed.length === 0) return { actions: [], secrets: [], diagnostics: readErrors };
-  const tokenizer: Closing = { secrets: new Map(), forCompose: false };
+  const tokenizer: SecretTokenizer = { secrets: new Map(), forCompose: false };
   const diagnostics: Diagnostic[] = [];
   const reportError = (code: string, summary: string, detail: string, place: Place = stack.place): void => {
     diagnostics.push({ severity: 'error', code, summary, detail, place, stack: stack.name });
   };
   let context: YamlMap | null = null;
   if (stack.layout.kind === 'app') {
-    const errors: ContextMistake[] = [];
-    context = contextOf(stack, fleet, tokenizer, errors);
+    const errors: TemplateContextError[] = [];
+    context = buildTemplateContext(stack, fleet, tokenizer, errors);
     for (const error of errors) reportError('PROVIDER_INVALID', error.summary, error.detail);
   }
   const createRenderer =
@@ -73,15 +82,15 @@ export function renderHooks(stack: LoadedStack, fleet: Fleet, phase: HookPhase):
           reportError('TEMPLATE_FAILED', `${where}: ${rendered.error}`, `in ${name}: ${text.slice(0, 200)}`, place);
         else value = rendered.text;
       }
-      return closeText(value, name, stack, stack, tokenizer) ?? value;
+      return tokenizeSecret(value, name, stack, stack, tokenizer) ?? value;
     };
   const jobs = new Map<string, JobSpec>();
   for (const [name, job] of Object.entries(stack.jobs))
-    jobs.set(name, jobOf(name, renderJob(job, createRenderer(`job ${name}`, locateJobFile(stack, name)))));
+    jobs.set(name, toJobSpec(name, renderJob(job, createRenderer(`job ${name}`, locateJobFile(stack, name)))));
   const declared = listed.map((action, index) => renderAction(action, createRenderer(`${phase}, action ${index + 1}`)));
   if (diagnostics.length > 0) return { actions: [], secrets: [], diagnostics };
   const actions = planActions({ phase, lists: [declared as ActionLists['lists'][number]], jobs });
-  for (const action of flattened(actions)) {
+  for (const action of flattenActions(actions)) {
     const call =
       action.kind === 'http'
         ? action.call
@@ -102,7 +111,7 @@ const MAX_URL_LENGTH = 4_000;
 function checkHttpCall({ url, headers }: HttpCall): string | null {
   const text = replaceTokens(url, () => 'x');
   if (text.length > MAX_URL_LENGTH) return `expected a URL of at most ${MAX_URL_LENGTH} characters`;
-  const problem = urlMistake(text);
+  const problem = checkHookUrl(text);
   if (problem !== null) return `${problem}; found ${JSON.stringify(replaceTokens(url, (ref) => ref).slice(0, 200))}`;
   const header = Object.keys(headers).find((name) => !new RegExp(WITHOUT_CONTROLS, 'u').test(headers[name] ?? ''));
   return header === undefined ? null : `expected one line without control characters in the header ${header}`;

@@ -4,7 +4,7 @@
 export type Edges = ReadonlyMap<string, readonly string[]>;
 
 /** Returns the shortest cycle that starts at `name`, or null if there is none. */
-export function cycleThrough(name: string, edges: Edges): readonly string[] | null {
+export function findCycleThrough(name: string, edges: Edges): readonly string[] | null {
   const cameFrom = new Map<string, string>();
   let frontier = [name];
   while (frontier.length > 0) {
@@ -35,13 +35,13 @@ export interface Layering {
   readonly cycles: ReadonlyMap<string, readonly string[]>;
 }
 
-export function layersOf(edges: Edges): Layering {
+export function sortIntoLayers(edges: Edges): Layering {
   const first = sortTopologically(edges);
   if (first.unsorted.length === 0) return { layers: first.layers, cycles: new Map() };
   // The unsorted stacks are the members of cycles and their dependents.
   const cycles = new Map<string, readonly string[]>();
   for (const name of first.unsorted) {
-    const cycle = cycleThrough(name, edges);
+    const cycle = findCycleThrough(name, edges);
     if (cycle) cycles.set(name, cycle);
   }
   const acyclic = new Map([...edges].filter(([name]) => !cycles.has(name)));

@@ -1,19 +1,19 @@
 // Adds content digests as labels, so that Compose recreates a service when its files change.
 import type { MountedContent } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
-import { hashesOf } from './config-hash.ts';
+import { hashProject } from './config-hash.ts';
 import { digestBuild, digestParts, listMountedContent } from './content-digests.ts';
 import type { ComposeJson, ProjectContext } from './project-context.ts';
-import { entriesOf, fieldOf, readRaw, toJs, writeRaw } from './raw-json.ts';
+import { getRawEntries, getRawField, parseRawJson, stringifyRawJson, toJs } from './raw-json.ts';
 
 const filterRecreating = (mounts: readonly MountedContent[]): readonly MountedContent[] =>
   mounts.filter((mount) => mount.onChange.kind === 'recreate');
 
 /** Builds the Compose override, as JSON, that adds Windlass's labels. Returns null if no service needs one. */
-export function overrideFor(context: ProjectContext, text: string): string | null {
+export function buildLabelOverride(context: ProjectContext, text: string): string | null {
   const model: ComposeJson = JSON.parse(text);
   const services: Record<string, unknown> = {};
-  const { services: hashes } = hashesOf(text);
+  const { services: hashes } = hashProject(text);
   for (const name of Object.keys(model.services ?? {})) {
     const labels: Record<string, string> = {};
     const mounts = filterRecreating(listMountedContent(context, model, name));
@@ -45,13 +45,13 @@ function buildEnvironmentQuery(model: ComposeJson): Readonly<Record<string, stri
 }
 
 /** Extracts the variables that the override had Compose interpolate, and removes their key from the project. */
-export function takeEnvironment(text: string): { text: string; environment: Readonly<Record<string, string>> } {
-  const project = readRaw(text);
-  const variables = fieldOf(project, ENVIRONMENT_KEY);
+export function extractEnvironment(text: string): { text: string; environment: Readonly<Record<string, string>> } {
+  const project = parseRawJson(text);
+  const variables = getRawField(project, ENVIRONMENT_KEY);
   if (variables === undefined) return { text, environment: {} };
-  const rest = entriesOf(project).filter(({ key }) => key !== ENVIRONMENT_KEY);
+  const rest = getRawEntries(project).filter(({ key }) => key !== ENVIRONMENT_KEY);
   return {
-    text: writeRaw({ kind: 'object', entries: rest }),
+    text: stringifyRawJson({ kind: 'object', entries: rest }),
     environment: toJs(variables) as Readonly<Record<string, string>>,
   };
 }

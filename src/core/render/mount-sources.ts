@@ -1,6 +1,6 @@
 // Finds and rewrites the host paths that a resolved project mounts. Compose's spelling is kept, because it is hashed.
-import { fieldOf, type RawValue, readRaw, toJs, writeRaw } from './raw-json.ts';
-import { spelledByGo } from './token.ts';
+import { getRawField, parseRawJson, type RawValue, stringifyRawJson, toJs } from './raw-json.ts';
+import { escapeGoJson } from './token.ts';
 
 export interface MountSource {
   readonly kind: 'bind' | 'device' | 'secret' | 'config';
@@ -26,19 +26,19 @@ export function rewriteMountSources(text: string, relocate: (source: MountSource
     const target = relocate({ kind, path: path.replaceAll('$$', '$'), isWritable });
     if (target === undefined) return owner;
     isChanged = true;
-    return mapAt(owner, [key], () => ({ kind: 'scalar', raw: `"${spelledByGo(target).replaceAll('$', '$$$$')}"` }));
+    return mapAt(owner, [key], () => ({ kind: 'scalar', raw: `"${escapeGoJson(target).replaceAll('$', '$$$$')}"` }));
   };
-  let project = mapAt(readRaw(text), ['services', '*', 'volumes', '*'], (mount) =>
+  let project = mapAt(parseRawJson(text), ['services', '*', 'volumes', '*'], (mount) =>
     readField(mount, 'type') === 'bind' ? rewrite(mount, 'source', 'bind', !readField(mount, 'read_only')) : mount,
   );
   project = mapAt(project, ['volumes', '*', 'driver_opts'], (options) => rewrite(options, 'device', 'device', true));
   project = mapAt(project, ['secrets', '*'], (secret) => rewrite(secret, 'file', 'secret', false));
   project = mapAt(project, ['configs', '*'], (config) => rewrite(config, 'file', 'config', false));
-  return isChanged ? writeRaw(project) : text;
+  return isChanged ? stringifyRawJson(project) : text;
 }
 
 function readField(owner: RawValue, key: string): unknown {
-  const field = fieldOf(owner, key);
+  const field = getRawField(owner, key);
   return field && toJs(field);
 }
 

@@ -15,7 +15,7 @@ export interface DeclaredMount {
 type ComposeMount = Partial<DeclaredMount> & { readonly read_only?: boolean };
 
 /** `text` is the output of `docker compose config --format json`. */
-export function declaredMounts(text: string): readonly DeclaredMount[] {
+export function listDeclaredMounts(text: string): readonly DeclaredMount[] {
   const { services = {} } = JSON.parse(text) as {
     services?: Readonly<Record<string, { readonly volumes?: readonly ComposeMount[] | null } | null>>;
   };
@@ -32,8 +32,8 @@ export function declaredMounts(text: string): readonly DeclaredMount[] {
 
 const DRIVE = /^[a-z]:[\\/]/i;
 
-export function mountMistakes(text: string): readonly Pick<Diagnostic, 'code' | 'summary' | 'help'>[] {
-  return declaredMounts(text).flatMap(({ service, type, source, target }) => {
+export function checkMountTargets(text: string): readonly Pick<Diagnostic, 'code' | 'summary' | 'help'>[] {
+  return listDeclaredMounts(text).flatMap(({ service, type, source, target }) => {
     if (target.startsWith('/') || type === 'npipe' || findTokens(target).length > 0) return [];
     const help = [source, target].some((path) => DRIVE.test(path))
       ? 'Compose reads a single letter before `:/` as a Windows drive; use a longer volume name, or the long syntax with `type`, `source` and `target`'

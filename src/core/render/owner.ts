@@ -3,16 +3,16 @@ import type { VolumeOwner } from '../state/desired.ts';
 
 type YamlMap = Record<string, unknown>;
 
-export interface OwnerMistake {
+export interface VolumeOwnerError {
   readonly summary: string;
   readonly detail: string;
 }
 
-export interface Disowned {
+export interface ExtractedOwners {
   /** The mounts without ownership settings, to pass to Compose. */
   readonly volumes: readonly unknown[];
   readonly owners: readonly VolumeOwner[];
-  readonly errors: readonly OwnerMistake[];
+  readonly errors: readonly VolumeOwnerError[];
 }
 
 const MAX_ID = 4_294_967_294;
@@ -27,7 +27,7 @@ const createOwner = (volume: string, mode: string, uid: number, gid: number): Vo
   gid,
 });
 
-function checkOwner(text: string, uid: unknown, gid: unknown, mode: unknown): OwnerMistake | null {
+function checkOwner(text: string, uid: unknown, gid: unknown, mode: unknown): VolumeOwnerError | null {
   const isId = (id: unknown) => Number.isSafeInteger(id) && Number(id) >= 0 && Number(id) <= MAX_ID;
   if (typeof mode === 'string' && /^[0-7]{3,4}$/.test(mode) && isId(uid) && isId(gid)) return null;
   return {
@@ -37,10 +37,10 @@ function checkOwner(text: string, uid: unknown, gid: unknown, mode: unknown): Ow
 }
 
 /** Separates the ownership settings from the `volumes` of a service. */
-export function disown(service: string, volumes: readonly unknown[]): Disowned {
+export function extractVolumeOwners(service: string, volumes: readonly unknown[]): ExtractedOwners {
   const kept: unknown[] = [];
   const owners: VolumeOwner[] = [];
-  const errors: OwnerMistake[] = [];
+  const errors: VolumeOwnerError[] = [];
   for (const volume of volumes) {
     if (typeof volume === 'string') {
       const parts = volume.split(':');
@@ -81,7 +81,7 @@ export function disown(service: string, volumes: readonly unknown[]): Disowned {
   return { volumes: kept, owners, errors };
 }
 
-const notNamedVolumeError = (text: string): OwnerMistake => ({
+const notNamedVolumeError = (text: string): VolumeOwnerError => ({
   summary: `the volume ${JSON.stringify(text)} cannot have an owner`,
   detail: 'expected a named volume: Windlass does not change the owner of a bind mount',
 });
@@ -89,10 +89,10 @@ const notNamedVolumeError = (text: string): OwnerMistake => ({
 /** Merges the owners from all services into one per volume. Conflicting owners are an error. */
 export function mergeOwners(all: readonly VolumeOwner[]): {
   readonly owners: readonly VolumeOwner[];
-  readonly errors: readonly OwnerMistake[];
+  readonly errors: readonly VolumeOwnerError[];
 } {
   const byVolume = new Map<string, VolumeOwner>();
-  const errors: OwnerMistake[] = [];
+  const errors: VolumeOwnerError[] = [];
   for (const owner of all) {
     const other = byVolume.get(owner.volume);
     if (!other) byVolume.set(owner.volume, owner);

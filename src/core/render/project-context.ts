@@ -34,7 +34,7 @@ export interface ProjectContext {
    */
   readonly environment: Readonly<Record<string, string>>;
   /** The resolved secret values. A field that contains one is masked. */
-  readonly opened?: readonly string[];
+  readonly secretValues?: readonly string[];
   /** Salts the digests of possibly secret values, so that they cannot be guessed without the state directory. */
   readonly salt: string;
 }

@@ -18,7 +18,7 @@ export type RawValue =
 const MAX_DEPTH = 200;
 
 /** Throws COMPOSE_FAILED when the text is not one JSON value. */
-export function readRaw(text: string): RawValue {
+export function parseRawJson(text: string): RawValue {
   let offset = 0;
 
   const fail = (): never => {
@@ -122,24 +122,24 @@ export function toJs(value: RawValue): unknown {
 }
 
 /** Writes compact JSON with the original text of keys and scalars. */
-export function writeRaw(value: RawValue): string {
+export function stringifyRawJson(value: RawValue): string {
   switch (value.kind) {
     case 'object':
-      return `{${value.entries.map((entry) => `${entry.rawKey}:${writeRaw(entry.value)}`).join(',')}}`;
+      return `{${value.entries.map((entry) => `${entry.rawKey}:${stringifyRawJson(entry.value)}`).join(',')}}`;
     case 'array':
-      return `[${value.items.map(writeRaw).join(',')}]`;
+      return `[${value.items.map(stringifyRawJson).join(',')}]`;
     case 'scalar':
       return value.raw;
   }
 }
 
 /** Returns undefined if the key is absent or `value` is not an object. */
-export function fieldOf(value: RawValue | undefined, key: string): RawValue | undefined {
-  return entriesOf(value).find((entry) => entry.key === key)?.value;
+export function getRawField(value: RawValue | undefined, key: string): RawValue | undefined {
+  return getRawEntries(value).find((entry) => entry.key === key)?.value;
 }
 
 /** Returns an empty list if `value` is not an object. */
-export function entriesOf(value: RawValue | undefined): readonly RawEntry[] {
+export function getRawEntries(value: RawValue | undefined): readonly RawEntry[] {
   return value?.kind === 'object' ? value.entries : [];
 }
 

@@ -1,16 +1,23 @@
 // Renders an app stack into one Compose file. Secrets become tokens, and errors are returned as diagnostics.
 
 import type { App } from '../spec/app.ts';
-import { backupMistakes } from '../spec/backup.ts';
+import { checkBackupReferences } from '../spec/backup.ts';
 import { type Checked, checkText } from '../spec/check.ts';
-import { type Extension, extensionOf } from '../spec/compose-scan.ts';
-import { type Diagnostic, hasErrors, type Place, sorted } from '../spec/diagnostic.ts';
+import { type Extension, parseServiceExtension } from '../spec/compose-scan.ts';
+import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../spec/diagnostic.ts';
 import { parseDocument, stringifyDocument } from '../spec/document.ts';
 import type { LoadedApp, LoadedStack } from '../spec/loaded.ts';
-import { didYouMean, listed } from '../spec/suggest.ts';
+import { didYouMean, formatNameList } from '../spec/suggest.ts';
 import type { VolumeOwner } from '../state/desired.ts';
-import { type Closing, type ContextMistake, closeText, contextOf, type Fleet, type SecretRef } from './context.ts';
-import { disown, mergeOwners } from './owner.ts';
+import {
+  buildTemplateContext,
+  type SecretRef,
+  type SecretTokenizer,
+  type StacksByName,
+  type TemplateContextError,
+  tokenizeSecret,
+} from './context.ts';
+import { extractVolumeOwners, mergeOwners } from './owner.ts';
 import { renderTemplate } from './template.ts';
 import { findTokens } from './token.ts';
 
@@ -19,10 +26,10 @@ export type { SecretRef } from './context.ts';
 export interface RenderInput {
   readonly stack: LoadedStack;
   /** All stacks by name, for looking up providers. */
-  readonly fleet: Fleet;
+  readonly fleet: StacksByName;
 }
 
-export interface Rendered {
+export interface RenderedApp {
   /** A Compose file in YAML; '' when there are errors. */
   readonly text: string;
   /** The volume owners, which refer to volumes by their key in the Compose file. */
@@ -56,27 +63,27 @@ class DiagnosticCollector {
           'SERVICE_UNKNOWN',
           place,
           `unknown service \`${service}\` in ${where}`,
-          `expected one of ${listed(known)}`,
+          `expected one of ${formatNameList(known)}`,
           didYouMean(service, known),
         );
   }
 }
 
-export function render({ stack, fleet }: RenderInput): Rendered {
+export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
   if (stack.layout.kind !== 'app') throw new Error(`the stack ${stack.name} is a plain project: Compose renders it`);
   const { app } = stack.layout;
   const collector = new DiagnosticCollector(stack.name);
-  const tokenizer: Closing = { secrets: new Map(), forCompose: true };
-  const contextErrors: ContextMistake[] = [];
-  const context = contextOf(stack, fleet, tokenizer, contextErrors);
+  const tokenizer: SecretTokenizer = { secrets: new Map(), forCompose: true };
+  const contextErrors: TemplateContextError[] = [];
+  const context = buildTemplateContext(stack, fleet, tokenizer, contextErrors);
   for (const error of contextErrors) collector.error('PROVIDER_INVALID', stack.place, error.summary, error.detail);
   const template: Place = { file: app.template.path, line: 0, column: 0 };
-  const failed = (): Rendered => ({
+  const failed = (): RenderedApp => ({
     text: '',
     owners: [],
     secrets: [],
     extensions: {},
-    diagnostics: sorted(collector.all),
+    diagnostics: sortDiagnostics(collector.all),
   });
   if (hasErrors(collector.all)) return failed();
 
@@ -88,7 +95,7 @@ export function render({ stack, fleet }: RenderInput): Rendered {
       { ...template, line: rendered.line, column: rendered.line > 0 ? 1 : 0 },
       `the template cannot be rendered: ${rendered.error}`,
       line === '' ? 'see the template' : `in: ${line.slice(0, 200)}`,
-      rendered.error === 'undefined value' ? { help: `use one of ${listed(listContextNames(context))}` } : {},
+      rendered.error === 'undefined value' ? { help: `use one of ${formatNameList(listContextNames(context))}` } : {},
     );
     return failed();
   }
@@ -134,12 +141,12 @@ export function render({ stack, fleet }: RenderInput): Rendered {
     }
     const { 'x-windlass': settings, ...service } = value;
     if (settings !== undefined) {
-      const extension = extensionOf(settings, () => template);
+      const extension = parseServiceExtension(settings, () => template);
       collector.all.push(...extension.diagnostics.map((diagnostic) => ({ ...diagnostic, stack: stack.name })));
       extensions[name] = extension.value;
     }
     if (Array.isArray(service.volumes)) {
-      const extracted = disown(name, service.volumes);
+      const extracted = extractVolumeOwners(name, service.volumes);
       service.volumes = extracted.volumes;
       owners.push(...extracted.owners);
       for (const error of extracted.errors) collector.error('OWNER_INVALID', template, error.summary, error.detail);
@@ -153,9 +160,9 @@ export function render({ stack, fleet }: RenderInput): Rendered {
   collector.services(appFile, Object.keys(spec.ports ?? {}), names, '`ports`');
   collector.services(stack.place, Object.keys(stack.ports), names, '`ports`');
   collector.services(stack.place, Object.keys(stack.replicas), names, '`replicas`');
-  const backup = backupOf(app);
+  const backup = readAppBackup(app);
   if (backup?.value)
-    for (const error of backupMistakes(backup.value, { jobs: null, services: names }, backup.place))
+    for (const error of checkBackupReferences(backup.value, { jobs: null, services: names }, backup.place))
       collector.all.push({ ...error, stack: stack.name });
   if (hasErrors(collector.all)) return failed();
 
@@ -177,7 +184,7 @@ export function render({ stack, fleet }: RenderInput): Rendered {
     owners: merged.owners,
     secrets: [...tokenizer.secrets.values()].filter((secret) => used.has(secret.ref)),
     extensions,
-    diagnostics: sorted(collector.all),
+    diagnostics: sortDiagnostics(collector.all),
   };
 }
 
@@ -186,7 +193,7 @@ const backups = new WeakMap<LoadedApp, Checked<'Backup'> | null>();
 /**
  * Parses the app's backup.yaml, or returns null if it has none. The result is cached, because stacks can share an app.
  */
-export function backupOf(app: LoadedApp): Checked<'Backup'> | null {
+export function readAppBackup(app: LoadedApp): Checked<'Backup'> | null {
   const cached = backups.get(app);
   if (cached !== undefined) return cached;
   const text = app.texts['backup.yaml'];
@@ -196,11 +203,12 @@ export function backupOf(app: LoadedApp): Checked<'Backup'> | null {
 }
 
 /** Tokenizes the secret references that the template contains literally, as a whole value or after `NAME=`. */
-function tokenizeLiteralRefs(value: unknown, stack: LoadedStack, tokenizer: Closing): unknown {
+function tokenizeLiteralRefs(value: unknown, stack: LoadedStack, tokenizer: SecretTokenizer): unknown {
   if (typeof value === 'string') {
     const assigned = /^([A-Za-z_][A-Za-z0-9_]*=)(ref\+.+)$/s.exec(value);
-    if (assigned) return `${assigned[1]}${closeText(assigned[2] ?? '', '', stack, stack, tokenizer) ?? assigned[2]}`;
-    return value.startsWith('ref+') ? (closeText(value, '', stack, stack, tokenizer) ?? value) : value;
+    if (assigned)
+      return `${assigned[1]}${tokenizeSecret(assigned[2] ?? '', '', stack, stack, tokenizer) ?? assigned[2]}`;
+    return value.startsWith('ref+') ? (tokenizeSecret(value, '', stack, stack, tokenizer) ?? value) : value;
   }
   if (Array.isArray(value)) return value.map((item) => tokenizeLiteralRefs(item, stack, tokenizer));
   if (isMap(value))

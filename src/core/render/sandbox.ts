@@ -1,15 +1,15 @@
 // Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
 import {
-  entriesOf,
-  fieldOf,
+  getRawEntries,
+  getRawField,
   mapEntries,
   mapField,
+  parseRawJson,
   type RawEntry,
   type RawValue,
   rawString,
-  readRaw,
+  stringifyRawJson,
   toJs,
-  writeRaw,
 } from './raw-json.ts';
 
 /** Service keys that expose a container or let it affect others: names, proxy labels, log shipping and host access. */
@@ -21,13 +21,13 @@ const UNSAFE_SERVICE_KEYS = new Set([
 const SAFE_NETWORK_MODES = /^(?:none$|service:)/;
 
 /** Applies `Variant.enclosed`. `directory` is the folder of the project's files, as it appears in `text`. */
-export function enclose(text: string, projects: readonly string[], directory: string): string {
-  let project = readRaw(text);
+export function sandboxProject(text: string, projects: readonly string[], directory: string): string {
+  let project = parseRawJson(text);
   const getName = (entry: RawEntry): string => {
-    const name = fieldOf(entry.value, 'name');
+    const name = getRawField(entry.value, 'name');
     return name ? String(toJs(name)) : entry.key;
   };
-  const projectName = fieldOf(project, 'name');
+  const projectName = getRawField(project, 'name');
   const prefix = projectName ? String(toJs(projectName)) : '';
   const isProviderNetwork = (entry: RawEntry): boolean =>
     projects.some((provider) => getName(entry).startsWith(`${provider}_`));
@@ -40,12 +40,12 @@ export function enclose(text: string, projects: readonly string[], directory: st
     rawKey: JSON.stringify(key),
     value: object({ name: rawString(`${prefix}_${key}`), internal: { kind: 'scalar', raw: 'true' } }),
   });
-  const networks = entriesOf(fieldOf(project, 'networks')).map((entry) =>
+  const networks = getRawEntries(getRawField(project, 'networks')).map((entry) =>
     isProviderNetwork(entry) ? entry : network(entry.key),
   );
   // Otherwise Compose would create a default network with outside access for services that list none.
   if (!networks.some((entry) => entry.key === 'default')) networks.push(network('default'));
-  const rest = entriesOf(project).filter(({ key }) => key !== 'networks');
+  const rest = getRawEntries(project).filter(({ key }) => key !== 'networks');
   project = {
     kind: 'object',
     entries: [...rest, { key: 'networks', rawKey: '"networks"', value: { kind: 'object', entries: networks } }],
@@ -55,7 +55,7 @@ export function enclose(text: string, projects: readonly string[], directory: st
   );
   const isInside = (mount: RawValue): boolean => {
     const field = (key: string): string => {
-      const found = fieldOf(mount, key);
+      const found = getRawField(mount, key);
       return found ? String(toJs(found)) : '';
     };
     if (field('type') !== 'bind') return ['volume', 'tmpfs'].includes(field('type'));
@@ -64,8 +64,8 @@ export function enclose(text: string, projects: readonly string[], directory: st
   };
   project = mapField(project, 'services', (all) =>
     mapEntries(all, (service) => {
-      const isBuilt = fieldOf(service.value, 'build') !== undefined;
-      const entries = entriesOf(service.value).filter(
+      const isBuilt = getRawField(service.value, 'build') !== undefined;
+      const entries = getRawEntries(service.value).filter(
         ({ key, value }) =>
           !UNSAFE_SERVICE_KEYS.has(key) &&
           !(key === 'network_mode' && !SAFE_NETWORK_MODES.test(String(toJs(value)))) &&
@@ -82,12 +82,12 @@ export function enclose(text: string, projects: readonly string[], directory: st
           ...entry,
           value:
             entry.value.kind === 'object'
-              ? { kind: 'object', entries: entriesOf(entry.value).filter(({ key }) => key === 'aliases') }
+              ? { kind: 'object', entries: getRawEntries(entry.value).filter(({ key }) => key === 'aliases') }
               : entry.value,
         })),
       );
       return { ...service, value };
     }),
   );
-  return writeRaw(project);
+  return stringifyRawJson(project);
 }

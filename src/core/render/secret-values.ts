@@ -14,7 +14,7 @@ export function isSecretValue(name: string, value: string): boolean {
 }
 
 /** Collects the secret values in the environments and build arguments of a resolved project. */
-export function secretValuesOf(model: ComposeJson): readonly string[] {
+export function findSecretValues(model: ComposeJson): readonly string[] {
   const found = new Set<string>();
   const collect = (variables: unknown): void => {
     if (typeof variables !== 'object' || variables === null) return;

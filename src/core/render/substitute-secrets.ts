@@ -2,18 +2,22 @@
 import { LABELS } from '../state/labels.ts';
 import { digestParts, getInjectedContent } from './content-digests.ts';
 import type { ComposeJson, ProjectContext } from './project-context.ts';
-import { mapEntries, mapField, rawString, readRaw, writeRaw } from './raw-json.ts';
-import { findTokens, replaceTokens, spelledByGo } from './token.ts';
+import { mapEntries, mapField, parseRawJson, rawString, stringifyRawJson } from './raw-json.ts';
+import { escapeGoJson, findTokens, replaceTokens } from './token.ts';
 
 /**
  * Replaces secret tokens with their values. The content labels were computed from names and references only, so they
  * are updated too. Otherwise Compose would not recreate a container when a value changes.
  */
-export function openText(context: ProjectContext, tokenized: string, resolveSecret: (ref: string) => string): string {
+export function substituteSecrets(
+  context: ProjectContext,
+  tokenized: string,
+  resolveSecret: (ref: string) => string,
+): string {
   // Escape values as Compose does, with `$` doubled: the model is parsed as a Compose file again and its text is
   // hashed.
   const substitute = (text: string) =>
-    replaceTokens(text, (ref) => spelledByGo(resolveSecret(ref)).replaceAll('$', '$$$$'));
+    replaceTokens(text, (ref) => escapeGoJson(resolveSecret(ref)).replaceAll('$', '$$$$'));
   const labels = rehashLabels(context, tokenized, resolveSecret);
   return substitute(labels.size === 0 ? tokenized : withLabels(tokenized, labels));
 }
@@ -55,7 +59,7 @@ function rehashLabels(
 
 /** Changes the values of existing service labels. It adds no labels. */
 function withLabels(text: string, labels: ReadonlyMap<string, Readonly<Record<string, string>>>): string {
-  const project = mapField(readRaw(text), 'services', (all) =>
+  const project = mapField(parseRawJson(text), 'services', (all) =>
     mapEntries(all, (service) => {
       const replacements = labels.get(service.key);
       if (!replacements) return service;
@@ -68,5 +72,5 @@ function withLabels(text: string, labels: ReadonlyMap<string, Readonly<Record<st
       return { ...service, value };
     }),
   );
-  return writeRaw(project);
+  return stringifyRawJson(project);
 }

@@ -16,7 +16,7 @@ export function findTokens(text: string): readonly string[] {
 }
 
 /** Escapes a value for a JSON string as Go does, and therefore as Compose and the engine do. */
-export const spelledByGo = (value: string): string =>
+export const escapeGoJson = (value: string): string =>
   JSON.stringify(value)
     .slice(1, -1)
     .replace(/[<>&\u2028\u2029]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);

@@ -1,6 +1,6 @@
 // The host paths that the output of `docker compose config` uses.
 import { posix } from 'node:path';
-import { declaredMounts } from './mount-targets.ts';
+import { listDeclaredMounts } from './mount-targets.ts';
 
 export interface UsedPath {
   readonly kind: 'bind' | 'secret' | 'config' | 'context' | 'dockerfile';
@@ -32,7 +32,7 @@ export function listUsedPaths(text: string): readonly UsedPath[] {
   const add = (path: string | undefined, use: Omit<UsedPath, 'path'>): void => {
     if (path?.startsWith('/')) used.push({ ...use, path: posix.resolve(path.replaceAll('$$', '$')) });
   };
-  for (const { type, service, source, target, isReadOnly } of declaredMounts(text))
+  for (const { type, service, source, target, isReadOnly } of listDeclaredMounts(text))
     if (type === 'bind') add(source, { kind: 'bind', user: `service "${service}"`, target, isWritable: !isReadOnly });
   for (const [key, volume] of Object.entries(model.volumes ?? {}))
     if (volume?.driver_opts?.o?.includes('bind'))

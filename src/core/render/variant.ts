@@ -1,15 +1,15 @@
 // Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
 import {
-  entriesOf,
-  fieldOf,
+  getRawEntries,
+  getRawField,
   mapEntries,
   mapField,
+  parseRawJson,
   type RawValue,
   rawString,
-  readRaw,
+  stringifyRawJson,
   toJs,
-  writeRaw,
 } from './raw-json.ts';
 
 /**
@@ -49,28 +49,28 @@ export function withoutPorts(text: string, { ports = {}, isolated = false }: Var
   if (services.size === 0 && !isolated) return null;
   const isDropped = (key: string, service: string): boolean =>
     (key === 'ports' && (isolated || services.has(service))) || (key === 'container_name' && isolated);
-  const project = mapField(readRaw(text), 'services', (all) =>
+  const project = mapField(parseRawJson(text), 'services', (all) =>
     mapEntries(all, (service) => ({
       ...service,
       value: {
         kind: 'object',
-        entries: entriesOf(service.value).filter(({ key }) => !isDropped(key, service.key)),
+        entries: getRawEntries(service.value).filter(({ key }) => !isDropped(key, service.key)),
       },
     })),
   );
-  return writeRaw(project);
+  return stringifyRawJson(project);
 }
 
 /**
  * Builds the override that adds the variant's ports, or returns null if it has none. `text` must still have the
  * declared ports.
  */
-export function portsOverride(text: string, { ports = {}, isolated = false, enclosed }: Variant): string | null {
+export function buildPortsOverride(text: string, { ports = {}, isolated = false, enclosed }: Variant): string | null {
   if (isolated || enclosed || Object.keys(ports).length === 0) return null;
-  const services = fieldOf(readRaw(text), 'services');
+  const services = getRawField(parseRawJson(text), 'services');
   const listDeclaredPorts = (service: string): readonly Readonly<Record<string, unknown>>[] => {
-    const found = entriesOf(services).find(({ key }) => key === service);
-    const list = found && fieldOf(found.value, 'ports');
+    const found = getRawEntries(services).find(({ key }) => key === service);
+    const list = found && getRawField(found.value, 'ports');
     return list ? (toJs(list) as readonly Readonly<Record<string, unknown>>[]) : [];
   };
   const buildPorts = (service: string, published: readonly string[]): readonly unknown[] => {
@@ -96,7 +96,7 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
   const sources = new Map(
     Object.entries(folders).map(([path, to]) => [`${treeDir}/${path}`, to.startsWith('/') ? to : `${treeDir}/${to}`]),
   );
-  let project = mapField(readRaw(text), 'volumes', (all) =>
+  let project = mapField(parseRawJson(text), 'volumes', (all) =>
     mapEntries(all, (volume) => {
       const name = Object.hasOwn(volumes, volume.key) ? volumes[volume.key] : undefined;
       return name === undefined ? volume : { ...volume, value: mapField(volume.value, 'name', () => rawString(name)) };
@@ -112,12 +112,12 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
       ),
     })),
   );
-  return writeRaw(project);
+  return stringifyRawJson(project);
 }
 
 function relocateBind(mount: RawValue, sources: ReadonlyMap<string, string>): RawValue {
-  const type = fieldOf(mount, 'type');
-  const source = fieldOf(mount, 'source');
+  const type = getRawField(mount, 'type');
+  const source = getRawField(mount, 'source');
   if (!type || !source || toJs(type) !== 'bind') return mount;
   const to = sources.get(String(toJs(source)));
   return to === undefined ? mount : mapField(mount, 'source', () => rawString(to));

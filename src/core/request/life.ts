@@ -1,7 +1,7 @@
 // Defines the request lifecycle as a statechart in plain JSON, and the stored snapshot of a request.
 import type { RequestStateCode } from '../state/trust/authority.ts';
 
-export const LIFE_STATES = [
+export const REQUEST_STATES = [
   'observed',
   'verifying',
   'awaitingApprovals',
@@ -16,9 +16,9 @@ export const LIFE_STATES = [
   'refused',
   'indeterminate',
 ] as const;
-export type LifeState = (typeof LIFE_STATES)[number];
+export type RequestState = (typeof REQUEST_STATES)[number];
 
-export const LIFE_EVENTS = [
+export const REQUEST_EVENTS = [
   /** Starts or repeats the evaluation. */
   'VERIFY',
   /** The request file changed, so the lifecycle restarts. */
@@ -36,15 +36,15 @@ export const LIFE_EVENTS = [
   /** The outcome is unknown. The request is never retried automatically. */
   'DOUBT',
 ] as const;
-export type LifeEvent = (typeof LIFE_EVENTS)[number];
+export type RequestEvent = (typeof REQUEST_EVENTS)[number];
 
 interface LifecycleNode {
   readonly description: string;
   readonly type?: 'final';
-  readonly on?: Readonly<Partial<Record<LifeEvent, { readonly target: LifeState }>>>;
+  readonly on?: Readonly<Partial<Record<RequestEvent, { readonly target: RequestState }>>>;
 }
 
-const to = (target: LifeState) => ({ target });
+const to = (target: RequestState) => ({ target });
 /** These transitions can end a request until it is claimed. */
 const earlyExits = {
   REJECT: to('rejected'),
@@ -55,7 +55,7 @@ const earlyExits = {
 const final = (description: string): LifecycleNode => ({ description, type: 'final' });
 
 /** Terminal states have no transitions, and only `scheduled` leads to `claimed`. The chart has no side effects. */
-export const LIFE_CHART = {
+export const REQUEST_CHART = {
   id: 'request',
   description: 'the request lifecycle',
   initial: 'observed',
@@ -98,29 +98,29 @@ export const LIFE_CHART = {
 } as const satisfies {
   readonly id: string;
   readonly description: string;
-  readonly initial: LifeState;
-  readonly states: Readonly<Record<LifeState, LifecycleNode>>;
+  readonly initial: RequestState;
+  readonly states: Readonly<Record<RequestState, LifecycleNode>>;
 };
 
-const getStateNode = (state: LifeState): LifecycleNode => {
-  if (!Object.hasOwn(LIFE_CHART.states, state)) throw new Error(`unknown request state: ${state}`);
-  return LIFE_CHART.states[state];
+const getStateNode = (state: RequestState): LifecycleNode => {
+  if (!Object.hasOwn(REQUEST_CHART.states, state)) throw new Error(`unknown request state: ${state}`);
+  return REQUEST_CHART.states[state];
 };
 
-export const isTerminal = (state: LifeState): boolean => getStateNode(state).type === 'final';
+export const isTerminal = (state: RequestState): boolean => getStateNode(state).type === 'final';
 
 /** Reports whether any sequence of events leads from one state to another. A state is reachable from itself. */
-export function isReachable(from: LifeState, target: LifeState): boolean {
-  const seen = new Set<LifeState>([from]);
+export function isReachable(from: RequestState, target: RequestState): boolean {
+  const seen = new Set<RequestState>([from]);
   for (const state of seen) for (const { target: next } of Object.values(getStateNode(state).on ?? {})) seen.add(next);
   return seen.has(target);
 }
 
 /** Marks a pending request whose file was removed from the branch. It is evaluated again if the file returns. */
-export const LEFT_BRANCH = 'left-the-branch' satisfies RequestStateCode;
+export const REMOVED_FROM_BRANCH = 'left-the-branch' satisfies RequestStateCode;
 
-export interface LifeMark {
-  readonly state: LifeState;
+export interface RequestHistoryEntry {
+  readonly state: RequestState;
   readonly atMs: number;
   readonly reason: string;
 }
@@ -132,14 +132,14 @@ export interface RequestSnapshot {
   readonly id: string;
   /** The SHA-256 of the evaluated file, or null if the file could not be read. */
   readonly subject: string | null;
-  readonly state: LifeState;
+  readonly state: RequestState;
   /** The code that explains why the request is in this state. */
   readonly reason: string;
   /** A human-readable explanation. */
   readonly detail: string;
   readonly sinceMs: number;
   /** The state changes, oldest first. */
-  readonly history: readonly LifeMark[];
+  readonly history: readonly RequestHistoryEntry[];
   /** While the file is off the branch, the commit at which it was first found missing. Older records lack this field. */
   readonly removedAtCommit?: string;
   /** While the request waits for free space, the fault code. It identifies the cause, as the sizes in `detail` vary. */

@@ -1,24 +1,31 @@
 // Advances a request through its lifecycle. This file loads XState, so only code that changes requests imports it.
 import { createMachine, transition } from 'xstate';
 import type { RequestEvaluation } from '../state/trust/request-evaluation.ts';
-import { isReachable, LIFE_CHART, LIFE_STATES, type LifeEvent, type LifeState, type RequestSnapshot } from './life.ts';
+import {
+  isReachable,
+  REQUEST_CHART,
+  REQUEST_STATES,
+  type RequestEvent,
+  type RequestSnapshot,
+  type RequestState,
+} from './life.ts';
 
-const machine = createMachine(LIFE_CHART);
+const machine = createMachine(REQUEST_CHART);
 
 /** Returns the state after an event. Throws if the state does not allow the event. */
-export function step(state: LifeState, event: LifeEvent): LifeState {
-  if (!LIFE_STATES.includes(state)) throw new Error(`unknown request state: ${state}`);
+export function nextRequestState(state: RequestState, event: RequestEvent): RequestState {
+  if (!REQUEST_STATES.includes(state)) throw new Error(`unknown request state: ${state}`);
   const current = machine.resolveState({ value: state, context: {} });
   // XState silently ignores an unhandled event, which would hide a bug such as claiming a request twice.
   if (!current.can({ type: event })) throw new Error(`event ${event} is not allowed in request state ${state}`);
   const [next] = transition(machine, current, { type: event });
-  return next.value as LifeState;
+  return next.value as RequestState;
 }
 
 const MAX_HISTORY_ENTRIES = 100;
 
-export function observe(id: string, subject: string | null, atMs: number): RequestSnapshot {
-  const state = LIFE_CHART.initial;
+export function createRequestSnapshot(id: string, subject: string | null, atMs: number): RequestSnapshot {
+  const state = REQUEST_CHART.initial;
   return {
     chart: 1,
     id,
@@ -32,12 +39,12 @@ export function observe(id: string, subject: string | null, atMs: number): Reque
 }
 
 /** Applies the events in order and records only the resulting state. Throws if an event is not allowed. */
-export function advance(
+export function advanceRequest(
   snapshot: RequestSnapshot,
-  events: readonly LifeEvent[],
+  events: readonly RequestEvent[],
   change: { readonly atMs: number; readonly reason: string; readonly detail?: string },
 ): RequestSnapshot {
-  const state = events.reduce<LifeState>(step, snapshot.state);
+  const state = events.reduce<RequestState>(nextRequestState, snapshot.state);
   const { atMs, reason, detail = '' } = change;
   // These fields belong to the previous reason.
   const { removedAtCommit: _commit, waitCode: _code, ...base } = snapshot;
@@ -47,7 +54,7 @@ export function advance(
 }
 
 /** Maps an evaluation to events for an unclaimed request. `ready` stops at `scheduled`; the runner sends CLAIM. */
-export function eventsOf(evaluation: Pick<RequestEvaluation, 'state' | 'isFinal'>): readonly LifeEvent[] {
+export function evaluationToEvents(evaluation: Pick<RequestEvaluation, 'state' | 'isFinal'>): readonly RequestEvent[] {
   switch (evaluation.state) {
     case 'awaitingApprovals':
       return ['VERIFY', 'AWAIT'];
@@ -67,12 +74,20 @@ export function eventsOf(evaluation: Pick<RequestEvaluation, 'state' | 'isFinal'
 }
 
 /** Applies an evaluation to a snapshot. Claimed and finished requests are unaffected; a changed file starts over. */
-export function settle(snapshot: RequestSnapshot, evaluation: RequestEvaluation, atMs: number): RequestSnapshot {
+export function applyEvaluation(
+  snapshot: RequestSnapshot,
+  evaluation: RequestEvaluation,
+  atMs: number,
+): RequestSnapshot {
   if (!isReachable(snapshot.state, 'scheduled')) return snapshot;
   const change = { atMs, reason: evaluation.reason, detail: evaluation.detail };
   if (evaluation.subject !== null && snapshot.subject !== null && evaluation.subject !== snapshot.subject) {
-    const amended = advance(snapshot, ['AMEND'], { ...change, reason: 'amended' });
-    return advance({ ...amended, subject: evaluation.subject }, eventsOf(evaluation), change);
+    const amended = advanceRequest(snapshot, ['AMEND'], { ...change, reason: 'amended' });
+    return advanceRequest({ ...amended, subject: evaluation.subject }, evaluationToEvents(evaluation), change);
   }
-  return advance({ ...snapshot, subject: evaluation.subject ?? snapshot.subject }, eventsOf(evaluation), change);
+  return advanceRequest(
+    { ...snapshot, subject: evaluation.subject ?? snapshot.subject },
+    evaluationToEvents(evaluation),
+    change,
+  );
 }

@@ -2,7 +2,7 @@
 // skipped.
 import type { Var } from './app.ts';
 import type { Path } from './document.ts';
-import { shown } from './format-value.ts';
+import { formatShortValue } from './format-value.ts';
 import { parseMint, parseRef } from './ref.ts';
 
 const TYPE_LABELS: Readonly<Record<string, string>> = {
@@ -36,14 +36,14 @@ export const isIndirect = (value: unknown): boolean =>
   typeof value === 'string' && (parseRef(value) !== null || parseMint(value) !== null);
 
 /** Returns the first problem with a value, or null if it is valid. */
-export function valueMistake(
+export function checkVarValue(
   name: string,
   declared: Var,
   value: unknown,
 ): { readonly summary: string; readonly detail: string; readonly help?: string } | null {
   if (isIndirect(value)) return null;
   const type = declared.type ?? 'string';
-  const found = declared.secret ? 'the value is secret and not shown' : `found ${shown(value)}`;
+  const found = declared.secret ? 'the value is secret and not shown' : `found ${formatShortValue(value)}`;
   if (!hasType(value, type)) {
     const quote = type === 'string' && (typeof value === 'number' || typeof value === 'boolean');
     return {
@@ -82,7 +82,7 @@ export function valueMistake(
 }
 
 /** Validates the patterns and defaults of an app's variable declarations. */
-export function declarationMistakes(
+export function checkVarDeclarations(
   vars: Readonly<Record<string, Var>>,
 ): readonly { readonly path: Path; readonly summary: string; readonly detail: string }[] {
   const errors: { path: Path; summary: string; detail: string }[] = [];
@@ -94,13 +94,13 @@ export function declarationMistakes(
         errors.push({
           path: [name, 'pattern'],
           summary: `the pattern of \`${name}\` is not a valid regular expression`,
-          detail: `expected a regular expression; found ${shown(declared.pattern)}`,
+          detail: `expected a regular expression; found ${formatShortValue(declared.pattern)}`,
         });
         continue;
       }
     }
     if (declared.default === undefined) continue;
-    const problem = valueMistake(name, declared, declared.default);
+    const problem = checkVarValue(name, declared, declared.default);
     if (problem)
       errors.push({ path: [name, 'default'], summary: `${problem.summary}, in its default`, detail: problem.detail });
   }
@@ -110,7 +110,7 @@ export function declarationMistakes(
 /**
  * Chooses the stack's value, then the default, then a generated secret for an optional secret variable, or else null.
  */
-export function effectiveVar(declared: Var, given: unknown): unknown {
+export function resolveVarValue(declared: Var, given: unknown): unknown {
   if (given !== undefined && given !== null) return given;
   if (declared.default !== undefined && declared.default !== null) return declared.default;
   return declared.secret && !declared.required ? '@secret!' : null;

@@ -1,7 +1,7 @@
 // The schema of app.yaml: a catalog entry with its variables, plugs, provided interfaces and hooks.
 import { type Static, Type } from 'typebox';
 import { actionDefinition, Hooks } from './hooks.ts';
-import { head, Identifier, mapOf, Name, oneOf, Plain, Port, Service, strict } from './scalar.ts';
+import { documentHeader, Identifier, mapOf, Name, oneOf, Plain, Port, Service, strict } from './scalar.ts';
 
 export const VAR_TYPES = ['string', 'integer', 'number', 'boolean', 'list', 'map'] as const;
 
@@ -45,7 +45,7 @@ const Version = Type.String({
 
 export const App = Type.Object(
   {
-    ...head('App'),
+    ...documentHeader('App'),
     name: Type.Optional(Name),
     version: Version,
     description: Type.Optional(Type.String()),

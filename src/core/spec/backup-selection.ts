@@ -1,10 +1,10 @@
 // Matches the globs of the backup settings against volumes and mounted folders.
 
-import type { Backup, Settings } from './backup.ts';
+import type { Backup, BackupConfig } from './backup.ts';
 import { matchGlob } from './glob.ts';
 
 /** A volume or mounted folder that a backup glob can match. */
-export type Holder =
+export type BackupDataSource =
   /** `name` is the volume's key in the Compose file. */
   | { readonly kind: 'volume'; readonly name: string }
   /**
@@ -16,37 +16,37 @@ export type Holder =
 /** A glob that starts with `./` or `../` is relative to the Compose file, like a bind mount source. */
 const isRelativeToCompose = (glob: string): boolean => /^\.\.?(?:\/|$)/.test(glob);
 
-const matchesSource = (glob: string, source: Holder): boolean =>
+const matchesSource = (glob: string, source: BackupDataSource): boolean =>
   source.kind === 'volume'
     ? !isRelativeToCompose(glob) && matchGlob(glob, source.name)
     : matchGlob(glob, source.name) || (isRelativeToCompose(glob) && matchGlob(glob, source.written));
 
 /** Everything is backed up unless `volumes.include` or `volumes.exclude` restricts it. */
-export function captures(backup: Settings | null, source: Holder): boolean {
+export function isIncludedInBackup(backup: BackupConfig | null, source: BackupDataSource): boolean {
   const { include, exclude } = backup?.volumes ?? {};
   const isNamed = (globs: readonly string[]): boolean => globs.some((glob) => matchesSource(glob, source));
   return (include === undefined || isNamed(include)) && !(exclude !== undefined && isNamed(exclude));
 }
 
 /** Lists the globs that are excluded inside a volume or folder, relative to its root. */
-export const leftOut = (backup: Settings | null, source: Holder): readonly string[] =>
+export const listExcludedPaths = (backup: BackupConfig | null, source: BackupDataSource): readonly string[] =>
   Object.entries(backup?.exclude ?? {}).flatMap(([glob, paths]) => (matchesSource(glob, source) ? paths : []));
 
 /** Whether the data is stored in the restic repository. */
-export const isForRestic = (settings: Pick<Settings, 'restic'>, source: Holder): boolean =>
+export const isForRestic = (settings: Pick<BackupConfig, 'restic'>, source: BackupDataSource): boolean =>
   (settings.restic ?? []).some((glob) => matchesSource(glob, source));
 
-export interface IdleGlob {
+export interface UnmatchedGlob {
   readonly glob: string;
   readonly path: readonly (string | number)[];
 }
 
 /** Finds mistyped or outdated globs, which match no volume or folder. Catch-all globs such as `**` are not reported. */
-export function idleGlobs(
+export function findUnmatchedGlobs(
   backup: Pick<Backup, 'volumes' | 'exclude' | 'restic'>,
-  sources: readonly Holder[],
-): readonly IdleGlob[] {
-  const withPaths = (globs: readonly string[] = [], path: readonly string[]): readonly IdleGlob[] =>
+  sources: readonly BackupDataSource[],
+): readonly UnmatchedGlob[] {
+  const withPaths = (globs: readonly string[] = [], path: readonly string[]): readonly UnmatchedGlob[] =>
     globs.map((glob, index) => ({ glob, path: [...path, index] }));
   return [
     ...withPaths(backup.volumes?.include, ['volumes', 'include']),
@@ -57,5 +57,5 @@ export function idleGlobs(
 }
 
 /** Returns the glob that selects this volume or folder. */
-export const globOf = (source: Holder): string =>
+export const formatSourceGlob = (source: BackupDataSource): string =>
   source.kind === 'volume' ? source.name : isRelativeToCompose(source.written) ? source.written : `./${source.written}`;

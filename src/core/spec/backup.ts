@@ -1,10 +1,10 @@
 // The schema of an app's backup.yaml, its validation, and how it merges with a stack's backup settings.
 import { type Static, Type } from 'typebox';
-import { problemOfSchedule } from '../status/schedule.ts';
+import { validateSchedule } from '../status/schedule.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
-import { head, Name, strict } from './scalar.ts';
+import { documentHeader, Name, strict } from './scalar.ts';
 import { BackupSettings, type QUIESCE } from './stack.ts';
-import { didYouMean, listed } from './suggest.ts';
+import { didYouMean, formatNameList } from './suggest.ts';
 
 export type Quiesce = (typeof QUIESCE)[number];
 
@@ -12,7 +12,7 @@ const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: tru
 
 export const Backup = Type.Object(
   {
-    ...head('Backup'),
+    ...documentHeader('Backup'),
     description: Type.Optional(Type.String()),
     dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
     restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
@@ -36,23 +36,23 @@ export const Backup = Type.Object(
 export type Backup = Static<typeof Backup>;
 
 /** The backup settings that both an app and a stack can set. */
-export type Settings = Static<typeof BackupSettings>;
+export type BackupConfig = Static<typeof BackupSettings>;
 
 /**
  * A stack cannot override the volumes of an app with dump or restore jobs: an archive without the dump is not
  * restorable.
  */
-export const fixesVolumes = (app: Backup | null): boolean => (app?.dump ?? app?.restore) !== undefined;
+export const hasFixedVolumes = (app: Backup | null): boolean => (app?.dump ?? app?.restore) !== undefined;
 
 /** The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. */
-export function effectiveSettings(app: Backup | null, stack: Settings | null): Settings {
+export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | null): BackupConfig {
   const merged = (key: 'quiesce' | 'exclude') => (app?.[key] ?? stack?.[key]) && { ...app?.[key], ...stack?.[key] };
   const all = {
     ...app,
     ...stack,
     quiesce: merged('quiesce'),
     exclude: merged('exclude'),
-    ...(fixesVolumes(app) ? { volumes: app?.volumes } : {}),
+    ...(hasFixedVolumes(app) ? { volumes: app?.volumes } : {}),
   };
   return Object.fromEntries(
     Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined),
@@ -60,13 +60,13 @@ export function effectiveSettings(app: Backup | null, stack: Settings | null): S
 }
 
 /** Reports cron schedules that cannot be parsed or never fire. */
-export function scheduleMistakes(
-  settings: Settings,
+export function checkBackupSchedules(
+  settings: BackupConfig,
   place: (path: readonly (string | number)[]) => Place,
 ): readonly Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
   const checkSchedule = (schedule: string | undefined, path: readonly string[]): void => {
-    const problem = schedule === undefined ? null : problemOfSchedule(schedule);
+    const problem = schedule === undefined ? null : validateSchedule(schedule);
     if (problem !== null)
       diagnostics.push({
         severity: 'error',
@@ -83,7 +83,7 @@ export function scheduleMistakes(
 }
 
 /** Checks what the schema cannot express: valid schedules, and that the named jobs and services exist. */
-export function backupMistakes(
+export function checkBackupReferences(
   backup: Partial<Backup>,
   known: {
     /** Null skips the checks of jobs and schedules, for callers that have already run them. */
@@ -93,7 +93,7 @@ export function backupMistakes(
   },
   place: (path: readonly (string | number)[], of?: 'key' | 'value') => Place,
 ): readonly Diagnostic[] {
-  const diagnostics: Diagnostic[] = [...(known.jobs === null ? [] : scheduleMistakes(backup, place))];
+  const diagnostics: Diagnostic[] = [...(known.jobs === null ? [] : checkBackupSchedules(backup, place))];
   const { jobs } = known;
   if (jobs !== null)
     for (const list of ['dump', 'restore'] as const)
@@ -106,7 +106,7 @@ export function backupMistakes(
             detail:
               jobs.length === 0
                 ? `expected a file ${job}.job.yaml in the same folder; no jobs are defined`
-                : `expected one of ${listed([...jobs].sort())}`,
+                : `expected one of ${formatNameList([...jobs].sort())}`,
             ...didYouMean(job, jobs),
             place: place([list, index]),
           });
@@ -117,7 +117,7 @@ export function backupMistakes(
           severity: 'error',
           code: 'SERVICE_UNKNOWN',
           summary: `unknown service \`${service}\``,
-          detail: `expected one of ${listed([...known.services].sort())}`,
+          detail: `expected one of ${formatNameList([...known.services].sort())}`,
           ...didYouMean(service, known.services),
           place: place(['quiesce', service], 'key'),
         });

@@ -1,17 +1,17 @@
 // Reads apps from the repository and from the bundled catalog. An invalid app is returned with its diagnostics.
 import type { TreeEntry } from '../state/listing.ts';
 import type { App } from './app.ts';
-import { declarationMistakes } from './app-vars.ts';
-import { backupMistakes } from './backup.ts';
+import { checkVarDeclarations } from './app-vars.ts';
+import { checkBackupReferences } from './backup.ts';
 import type { Checked } from './check.ts';
-import { hookMistakes, JOB_SUFFIX, jobNameMistakes } from './check-hooks.ts';
-import { type Diagnostic, hasErrors, sorted } from './diagnostic.ts';
+import { checkHookActions, checkJobName, JOB_SUFFIX } from './check-hooks.ts';
+import { type Diagnostic, hasErrors, sortDiagnostics } from './diagnostic.ts';
 import { matchGlobs } from './glob.ts';
-import { inspect } from './hygiene.ts';
+import { inspectTreeEntries } from './hygiene.ts';
 import type { Job } from './job.ts';
 import type { Kind } from './kind.ts';
-import { unreadable } from './load/diagnostics.ts';
-import { composeFileOf } from './load/file-names.ts';
+import { unreadableFileDiagnostic } from './load/diagnostics.ts';
+import { findComposeFile } from './load/file-names.ts';
 import type { LoadedApp, LoadRequest, Text } from './loaded.ts';
 import { basename, join } from './repository-path.ts';
 import type { Reading } from './together.ts';
@@ -43,7 +43,7 @@ export function readJobs(
     diagnostics.push(...checked.diagnostics);
     const name = basename(path).slice(0, -JOB_SUFFIX.length);
     if (!checked.value) continue;
-    diagnostics.push(...jobNameMistakes(name, checked.value, checked));
+    diagnostics.push(...checkJobName(name, checked.value, checked));
     jobs.set(name, checked.value);
   }
   return { jobs, diagnostics };
@@ -88,7 +88,7 @@ function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
         detail: `expected \`${name}\``,
         place: checked.place(['name']),
       });
-    for (const error of declarationMistakes(spec.vars ?? {}))
+    for (const error of checkVarDeclarations(spec.vars ?? {}))
       diagnostics.push({
         severity: 'error',
         code: 'VAR_INVALID',
@@ -96,7 +96,7 @@ function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
         detail: error.detail,
         place: checked.place(['vars', ...error.path]),
       });
-    diagnostics.push(...hookMistakes(spec.hooks, declared, jobs, checked));
+    diagnostics.push(...checkHookActions(spec.hooks, declared, jobs, checked));
   }
   if (!sources.template)
     diagnostics.push({
@@ -110,7 +110,7 @@ function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
   const files = globs
     ? sources.entries.filter((entry) => matchGlobs(globs, entry.path.slice(directory.length + 1)))
     : sources.entries;
-  const all = sorted(diagnostics);
+  const all = sortDiagnostics(diagnostics);
   const app: LoadedApp | null =
     spec && sources.template && !hasErrors(all)
       ? {
@@ -137,10 +137,10 @@ function readBackup(
   const checked = check('Backup', join(directory, 'backup.yaml'), text);
   return checked.value === null
     ? checked.diagnostics
-    : [...checked.diagnostics, ...backupMistakes(checked.value, { jobs, services: null }, checked.place)];
+    : [...checked.diagnostics, ...checkBackupReferences(checked.value, { jobs, services: null }, checked.place)];
 }
 
-export const fleetAppsOf = (tree: Tree): readonly string[] =>
+export const listFleetApps = (tree: Tree): readonly string[] =>
   [...tree.folders()]
     .filter((folder) => /^apps\/[^/]+$/.test(folder) && tree.entry(`${folder}/app.yaml`))
     .map(basename);
@@ -148,7 +148,7 @@ export const fleetAppsOf = (tree: Tree): readonly string[] =>
 /** Reads the app in `apps/NAME` of the repository. */
 export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): Reading<CatalogApp> {
   const directory = `apps/${name}`;
-  const template = composeFileOf(tree, directory);
+  const template = findComposeFile(tree, directory);
   const entries = tree.below(directory);
   const isText = (path: string) => !path.includes('/') && (path.endsWith(JOB_SUFFIX) || path === 'backup.yaml');
   const wanted = entries.map((entry) => entry.path).filter((path) => isText(path.slice(directory.length + 1)));
@@ -160,7 +160,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
     const isFile = entry?.mode === '100644' || entry?.mode === '100755';
     const text: Text = isFile ? (read.get(path) ?? { refused: 'missing' }) : { refused: 'not-a-file' };
     if (typeof text === 'string') return text;
-    diagnostics.push(unreadable(path, text));
+    diagnostics.push(unreadableFileDiagnostic(path, text));
     return null;
   };
   const spec = getText(`${directory}/app.yaml`);
@@ -171,7 +171,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
     if (text !== null) texts[path.slice(directory.length + 1)] = text;
   }
   const files = entries.filter((entry) => entry.path.startsWith(`${directory}/files/`));
-  const inspected = yield* inspect(files);
+  const inspected = yield* inspectTreeEntries(files);
   diagnostics.push(...inspected.refusals);
   if (!/^[a-z0-9][a-z0-9_-]{0,62}$/.test(name))
     diagnostics.push({
@@ -182,7 +182,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
       place: { file: `${directory}/app.yaml`, line: 0, column: 0 },
     });
   if (spec === null)
-    return { name, app: null, spec: null, files: [], jobs: new Map(), diagnostics: sorted(diagnostics) };
+    return { name, app: null, spec: null, files: [], jobs: new Map(), diagnostics: sortDiagnostics(diagnostics) };
   return assembleApp(
     {
       name,
@@ -198,7 +198,7 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
   );
 }
 
-export const bundledAppsOf = (bundled: Readonly<Record<string, string>>): readonly string[] =>
+export const listBundledApps = (bundled: Readonly<Record<string, string>>): readonly string[] =>
   Object.keys(bundled).flatMap((path) => (/^[^/]+\/app\.yaml$/.test(path) ? [path.slice(0, path.indexOf('/'))] : []));
 
 /** Reads an app that ships with Windlass. Its files have no git object IDs, so they are kept as text. */

@@ -1,28 +1,24 @@
 // Checks hooks and jobs against the jobs and services that a stack or app declares.
-import { isPre } from '../hook/phase.ts';
+import { isPrePhase } from '../hook/phase.ts';
 import type { Checked } from './check.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import {
   type Action,
-  commandMistake,
+  checkActionPhase,
+  checkHookCommand,
+  checkHookUrl,
+  getActionVerb,
   type HookPhase,
   hasTemplate,
-  misplaced,
-  servicesOf,
-  urlMistake,
-  verbOf,
+  listActionServices,
 } from './hooks.ts';
 import type { Job } from './job.ts';
-import { didYouMean, listed, nearest } from './suggest.ts';
+import { didYouMean, findClosestMatch, formatNameList } from './suggest.ts';
 
 export const JOB_SUFFIX = '.job.yaml';
 
 /** A job's name must match its file name, because hooks refer to jobs by file name. */
-export const jobNameMistakes = (
-  name: string,
-  job: Job,
-  checked: Pick<Checked<'Job'>, 'place'>,
-): readonly Diagnostic[] =>
+export const checkJobName = (name: string, job: Job, checked: Pick<Checked<'Job'>, 'place'>): readonly Diagnostic[] =>
   job.name === undefined || job.name === name
     ? []
     : [
@@ -36,7 +32,7 @@ export const jobNameMistakes = (
       ];
 
 /** Checks that hook actions name existing jobs and services, and that each action can run in its phase. */
-export function hookMistakes(
+export function checkHookActions(
   hooks: Readonly<Partial<Record<HookPhase, readonly Action[]>>> | undefined,
   jobs: ReadonlySet<string>,
   contexts: ReadonlyMap<string, Job>,
@@ -48,10 +44,10 @@ export function hookMistakes(
   const visit = (phase: HookPhase, actions: readonly Action[], path: readonly (string | number)[]): void => {
     for (const [index, action] of actions.entries()) {
       const actionPath = [...path, index];
-      const verb = verbOf(action);
+      const verb = getActionVerb(action);
       const job = 'job' in action ? action.job : null;
       if (job !== null && !jobs.has(job)) {
-        const suggestion = nearest(job, jobs);
+        const suggestion = findClosestMatch(job, jobs);
         diagnostics.push({
           severity: 'error',
           code: 'JOB_UNKNOWN',
@@ -59,13 +55,13 @@ export function hookMistakes(
           detail:
             jobs.size === 0
               ? `expected a file ${job}${JOB_SUFFIX} in the same folder; no jobs are defined`
-              : `expected one of ${listed([...jobs].sort())}`,
+              : `expected one of ${formatNameList([...jobs].sort())}`,
           help: suggestion === null ? `write ${job}${JOB_SUFFIX}` : `did you mean \`${suggestion}\`?`,
           place: checked.place([...actionPath, 'job']),
         });
       }
       const context = job === null ? null : (contexts.get(job)?.context ?? 'container');
-      const phaseError = misplaced(phase, verb, context);
+      const phaseError = checkActionPhase(phase, verb, context);
       if (phaseError !== null)
         diagnostics.push({
           severity: 'error',
@@ -76,18 +72,18 @@ export function hookMistakes(
             verb === 'exec' || context === 'exec' ? 'use a job with `context: container`' : 'move it to a later phase',
           place: checked.place([...actionPath, verb], 'key'),
         });
-      for (const { service, path: servicePath } of services === null ? [] : servicesOf(action))
+      for (const { service, path: servicePath } of services === null ? [] : listActionServices(action))
         if (!services?.includes(service))
           diagnostics.push(
-            unknownService(
+            unknownServiceDiagnostic(
               service,
               services ?? [],
               checked.place([...actionPath, ...servicePath], verb === 'scale' ? 'key' : 'value'),
               // Pre hooks run against the deployed version, which may still have the service.
-              isPre(phase) ? 'warning' : 'error',
+              isPrePhase(phase) ? 'warning' : 'error',
             ),
           );
-      const commandError = 'exec' in action ? commandMistake(action.exec.command) : null;
+      const commandError = 'exec' in action ? checkHookCommand(action.exec.command) : null;
       if (commandError !== null)
         diagnostics.push({
           severity: 'error',
@@ -96,7 +92,7 @@ export function hookMistakes(
           detail: commandError,
           place: checked.place([...actionPath, 'exec', 'command']),
         });
-      const urlError = 'http' in action && !hasTemplate(action.http.url) ? urlMistake(action.http.url) : null;
+      const urlError = 'http' in action && !hasTemplate(action.http.url) ? checkHookUrl(action.http.url) : null;
       if (urlError !== null)
         diagnostics.push({
           severity: 'error',
@@ -116,7 +112,7 @@ export function hookMistakes(
   return diagnostics;
 }
 
-export function unknownService(
+export function unknownServiceDiagnostic(
   service: string,
   services: readonly string[],
   place: Diagnostic['place'],
@@ -126,7 +122,7 @@ export function unknownService(
     severity,
     code: 'SERVICE_UNKNOWN',
     summary: `unknown service \`${service}\``,
-    detail: `${severity === 'warning' ? 'unless it is deployed now, ' : ''}expected one of ${listed(services)}`,
+    detail: `${severity === 'warning' ? 'unless it is deployed now, ' : ''}expected one of ${formatNameList(services)}`,
     ...didYouMean(service, services),
     ...(place ? { place } : {}),
   };

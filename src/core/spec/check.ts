@@ -1,19 +1,19 @@
 // Validates a document against the schema of its kind, and returns every error as a diagnostic with its position.
 
 import type { ValidateFunction } from 'ajv/dist/2020.js';
-import { type Diagnostic, hasErrors, type Place, sorted } from './diagnostic.ts';
+import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from './diagnostic.ts';
 import { type Parsed, type Path, parseDocument } from './document.ts';
-import { describeValue, shown } from './format-value.ts';
-import { jobMistakes } from './job.ts';
-import { API_VERSION, type Declared, KINDS, type Kind, schemaOf } from './kind.ts';
-import { parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES, unknownPath } from './ref.ts';
+import { describeValue, formatShortValue } from './format-value.ts';
+import { checkJobDocument } from './job.ts';
+import { API_VERSION, type DocumentByKind, getJsonSchema, KINDS, type Kind } from './kind.ts';
+import { checkRuntimeRefPath, parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEMES } from './ref.ts';
 import { describeSchemaError, reduceAnyOfErrors } from './schema-errors.ts';
-import { didYouMean, listed } from './suggest.ts';
+import { didYouMean, formatNameList } from './suggest.ts';
 import { compileValidator } from './validator.ts';
 
 export interface Checked<K extends Kind> {
   /** Null when there are errors. */
-  readonly value: Declared[K] | null;
+  readonly value: DocumentByKind[K] | null;
   /** The parsed value before validation. Null if the text is not valid YAML. */
   readonly raw: unknown;
   /** Parses the text again on each call, so that cached documents do not retain their syntax trees. */
@@ -28,24 +28,25 @@ const compiled = new Map<Kind, ValidateFunction>();
 function getValidator(kind: Kind): ValidateFunction {
   let validator = compiled.get(kind);
   if (!validator) {
-    validator = compileValidator(schemaOf(kind), { allErrors: true, allowUnionTypes: true, verbose: true });
+    validator = compileValidator(getJsonSchema(kind), { allErrors: true, allowUnionTypes: true, verbose: true });
     compiled.set(kind, validator);
   }
   return validator;
 }
 
 /** Calls `visit` for every string of a document, with its path. */
-export function eachString(value: unknown, visit: (text: string, path: Path) => void, path: Path = []): void {
+export function forEachString(value: unknown, visit: (text: string, path: Path) => void, path: Path = []): void {
   if (typeof value === 'string') visit(value, path);
-  else if (Array.isArray(value)) for (const [index, item] of value.entries()) eachString(item, visit, [...path, index]);
+  else if (Array.isArray(value))
+    for (const [index, item] of value.entries()) forEachString(item, visit, [...path, index]);
   else if (typeof value === 'object' && value !== null)
-    for (const [key, item] of Object.entries(value)) eachString(item, visit, [...path, key]);
+    for (const [key, item] of Object.entries(value)) forEachString(item, visit, [...path, key]);
 }
 
 /** Finds invalid references and `@secret` markers anywhere in a document. */
 function checkRefs(parsed: Parsed): Diagnostic[] {
   const problems: Diagnostic[] = [];
-  eachString(parsed.value, (text, path) => {
+  forEachString(parsed.value, (text, path) => {
     const ref = parseRef(text);
     const schemes: readonly string[] = [...SECRET_SCHEMES, ...RUNTIME_SCHEMES];
     if (ref && !schemes.includes(ref.scheme))
@@ -53,7 +54,7 @@ function checkRefs(parsed: Parsed): Diagnostic[] {
         severity: 'error',
         code: 'REF_SCHEME_UNKNOWN',
         summary: `unknown ref scheme \`${ref.scheme}\``,
-        detail: `expected one of ${listed(schemes)}`,
+        detail: `expected one of ${formatNameList(schemes)}`,
         ...didYouMean(ref.scheme, schemes),
         place: parsed.place(path),
       });
@@ -61,17 +62,17 @@ function checkRefs(parsed: Parsed): Diagnostic[] {
       problems.push({
         severity: 'error',
         code: 'REF_INVALID',
-        summary: `the ref ${shown(text)} has no path`,
+        summary: `the ref ${formatShortValue(text)} has no path`,
         detail: 'expected ref+SCHEME://PATH',
         place: parsed.place(path),
       });
-    const validPaths = ref === null ? null : unknownPath(ref);
+    const validPaths = ref === null ? null : checkRuntimeRefPath(ref);
     if (ref && validPaths)
       problems.push({
         severity: 'error',
         code: 'REF_INVALID',
-        summary: `unknown path ${shown(ref.path)} for ref+${ref.scheme}://`,
-        detail: `expected one of ${listed(validPaths)}`,
+        summary: `unknown path ${formatShortValue(ref.path)} for ref+${ref.scheme}://`,
+        detail: `expected one of ${formatNameList(validPaths)}`,
         ...didYouMean(ref.path, validPaths),
         place: parsed.place(path),
       });
@@ -80,7 +81,7 @@ function checkRefs(parsed: Parsed): Diagnostic[] {
       problems.push({
         severity: 'error',
         code: 'SECRET_INVALID',
-        summary: `invalid secret marker ${shown(text)}`,
+        summary: `invalid secret marker ${formatShortValue(text)}`,
         detail: mint.error,
         place: parsed.place(path),
       });
@@ -106,7 +107,8 @@ function checkHeader(kind: Kind, parsed: Parsed): Diagnostic[] {
     problems.push({
       severity: 'error',
       code: 'API_VERSION_UNKNOWN',
-      summary: apiVersion === undefined ? '`apiVersion` is missing' : `unknown apiVersion ${shown(apiVersion)}`,
+      summary:
+        apiVersion === undefined ? '`apiVersion` is missing' : `unknown apiVersion ${formatShortValue(apiVersion)}`,
       detail: `expected \`apiVersion: ${API_VERSION}\``,
       help:
         apiVersion === undefined && declaredKind === undefined && 'services' in value
@@ -124,7 +126,7 @@ function checkHeader(kind: Kind, parsed: Parsed): Diagnostic[] {
           ? '`kind` is missing'
           : kinds.includes(String(declaredKind))
             ? `kind ${declaredKind} is not allowed in a ${kind} file`
-            : `unknown kind ${shown(declaredKind)}`,
+            : `unknown kind ${formatShortValue(declaredKind)}`,
       detail: `expected \`kind: ${kind}\` here`,
       ...(typeof declaredKind === 'string' && !kinds.includes(declaredKind) ? didYouMean(declaredKind, kinds) : {}),
       place: parsed.place(['kind']),
@@ -138,10 +140,11 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
   const { parsed, diagnostics } = parseDocument(file, text);
   const place: Checked<K>['place'] = (path, part) =>
     parseDocument(file, text).parsed?.place(path, part) ?? { file, line: 0, column: 0 };
-  if (!parsed) return { value: null, raw: null, place, diagnostics: sorted(diagnostics) };
+  if (!parsed) return { value: null, raw: null, place, diagnostics: sortDiagnostics(diagnostics) };
   const headerErrors = checkHeader(kind, parsed);
   // The schema does not apply to another kind or version, so further errors would be noise.
-  if (headerErrors.length > 0) return { value: null, raw: parsed.value, place, diagnostics: sorted(headerErrors) };
+  if (headerErrors.length > 0)
+    return { value: null, raw: parsed.value, place, diagnostics: sortDiagnostics(headerErrors) };
   const problems: Diagnostic[] = [];
   const validate = getValidator(kind);
   if (!validate(parsed.value)) {
@@ -164,7 +167,7 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
     ...refErrors,
   );
   if (problems.length === 0 && kind === 'Job')
-    for (const { key, summary, help, index } of jobMistakes(parsed.value as Declared['Job']))
+    for (const { key, summary, help, index } of checkJobDocument(parsed.value as DocumentByKind['Job']))
       problems.push({
         severity: 'error',
         code: 'SPEC_INVALID',
@@ -173,6 +176,11 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
         place:
           key === '' ? parsed.place([]) : index === undefined ? parsed.place([key], 'key') : parsed.place([key, index]),
       });
-  const all = sorted(problems);
-  return { value: hasErrors(all) ? null : (parsed.value as Declared[K]), raw: parsed.value, place, diagnostics: all };
+  const all = sortDiagnostics(problems);
+  return {
+    value: hasErrors(all) ? null : (parsed.value as DocumentByKind[K]),
+    raw: parsed.value,
+    place,
+    diagnostics: all,
+  };
 }

@@ -92,7 +92,9 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
     scanBuild(build, servicePath('build'));
     const settings = service['x-windlass'];
     if (settings !== undefined) {
-      const extension = extensionOf(settings, (path, of) => parsed.place(servicePath('x-windlass', ...path), of));
+      const extension = parseServiceExtension(settings, (path, of) =>
+        parsed.place(servicePath('x-windlass', ...path), of),
+      );
       extensions[name] = extension.value;
       diagnostics.push(...extension.diagnostics);
     }
@@ -191,7 +193,7 @@ function parseShortSource(text: string): string | null {
 const FILE_CHANGES = ['recreate', 'restart', 'ignore'] as const;
 
 /** Parses a service's `x-windlass` settings and rejects unknown keys. */
-export function extensionOf(
+export function parseServiceExtension(
   settings: unknown,
   place: (path: Path, of?: 'key' | 'value') => Place,
 ): { readonly value: Extension; readonly diagnostics: readonly Diagnostic[] } {

@@ -1,6 +1,6 @@
 // Maps Compose's error messages, which have no line numbers, to keys in the file. Unrecognized messages yield null.
 import type { Parsed, Path } from './document.ts';
-import { nearest } from './suggest.ts';
+import { findClosestMatch } from './suggest.ts';
 
 /** The keys of the Compose specification. They are only used for suggestions; Compose does the validation. */
 const ROOT_KEYS = 'name version services networks volumes secrets configs include models'.split(' ');
@@ -89,7 +89,7 @@ function hasPath(value: unknown, [key, ...rest]: Path): boolean {
 }
 
 /** Returns the path of the key that a Compose error refers to, or null if it is not in this file. */
-export function pathOfWords(message: string, { value }: Pick<Parsed, 'value'>): Path | null {
+export function locateComposeError(message: string, { value }: Pick<Parsed, 'value'>): Path | null {
   for (const { pattern, path } of ERROR_PATTERNS) {
     const match = pattern.exec(message);
     const keys = match && path(match.slice(1), value);
@@ -105,12 +105,12 @@ export function pathOfWords(message: string, { value }: Pick<Parsed, 'value'>): 
 }
 
 /** Suggests a valid key for the unknown key in a Compose error. */
-export function keyMeant(message: string): string | null {
+export function suggestComposeKey(message: string): string | null {
   const row = ERROR_PATTERNS[0];
   const match = row?.pattern.exec(message);
   const path = match && row?.path(match.slice(1), null);
   if (!path) return null;
   const extra = String(path.at(-1));
-  if (path.length === 1) return nearest(extra, ROOT_KEYS);
-  return path.length === 3 && path[0] === 'services' ? nearest(extra, SERVICE_KEYS) : null;
+  if (path.length === 1) return findClosestMatch(extra, ROOT_KEYS);
+  return path.length === 3 && path[0] === 'services' ? findClosestMatch(extra, SERVICE_KEYS) : null;
 }

@@ -1,6 +1,6 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 import { type Static, Type } from 'typebox';
-import { Duration, head, mapOf, Name, oneOf, strict, Url, Window } from './scalar.ts';
+import { Duration, documentHeader, mapOf, Name, oneOf, strict, Url, Window } from './scalar.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
 const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
@@ -254,7 +254,7 @@ const Notify = Type.Object(
 
 export const Controller = Type.Object(
   {
-    ...head('Controller'),
+    ...documentHeader('Controller'),
     state: Type.Optional(Path),
     overlay: Type.Optional(Path),
     envFileDirectories: Type.Optional(

@@ -30,7 +30,7 @@ const byPlace = (a: Diagnostic, b: Diagnostic): number => {
 };
 
 /** Sorts diagnostics by position and removes duplicates. */
-export function sorted(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
+export function sortDiagnostics(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   const seen = new Set<string>();
   return [...diagnostics].sort(byPlace).filter((diagnostic) => {
     // An error in a YAML anchor is found once for each alias, always at the same position.

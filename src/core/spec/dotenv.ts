@@ -13,7 +13,7 @@ export function parseDotenv(text: string): Readonly<Record<string, string>> {
   return values;
 }
 
-export const listOf = (text: string | undefined, separator: string): readonly string[] =>
+export const splitEnvList = (text: string | undefined, separator: string): readonly string[] =>
   (text ?? '')
     .split(separator)
     .map((part) => part.trim())

@@ -1,11 +1,11 @@
 // The schema of fleet.yaml: stack discovery, defaults, variables and groups for the whole repository.
 import { type Static, Type } from 'typebox';
-import { Glob, head, Identifier, mapOf, Name, Plain, strict } from './scalar.ts';
-import { settings } from './stack.ts';
+import { documentHeader, Glob, Identifier, mapOf, Name, Plain, strict } from './scalar.ts';
+import { stackSettingFields } from './stack.ts';
 
 export const Fleet = Type.Object(
   {
-    ...head('Fleet'),
+    ...documentHeader('Fleet'),
     name: Type.Optional(Name),
     description: Type.Optional(Type.String()),
     discover: Type.Optional(
@@ -16,7 +16,7 @@ export const Fleet = Type.Object(
       }),
     ),
     defaults: Type.Optional(
-      Type.Object(settings, { ...strict, description: 'default settings, which each stack can override' }),
+      Type.Object(stackSettingFields, { ...strict, description: 'default settings, which each stack can override' }),
     ),
     vars: Type.Optional(mapOf(Identifier, Plain, "variables for all stacks; a stack's own `vars` win")),
     groups: Type.Optional(

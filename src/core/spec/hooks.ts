@@ -1,6 +1,6 @@
 // The schema of hook phases and actions, and the rules for which action may run in which phase.
 import { type Static, Type } from 'typebox';
-import { wordsOf } from '../hook/words.ts';
+import { splitCommand } from '../hook/words.ts';
 import { RUNTIME_SCHEMES } from './ref.ts';
 import {
   Duration,
@@ -248,14 +248,14 @@ export const Hooks = Type.Unsafe<Partial<Record<HookPhase, readonly Action[]>>>(
 });
 
 /** Returns the key that determines the type of an action, such as `job` or `scale`. */
-export function verbOf(action: Action): keyof typeof actions {
+export function getActionVerb(action: Action): keyof typeof actions {
   const verb = ACTIONS.find((key) => key in action);
   if (!verb) throw new Error('an action that passed its schema has no verb');
   return verb;
 }
 
 /** Lists the services that an action refers to, each with its key path in the action. */
-export function servicesOf(
+export function listActionServices(
   action: Action,
 ): readonly { readonly service: string; readonly path: readonly (string | number)[] }[] {
   if ('scale' in action) return Object.keys(action.scale).map((service) => ({ service, path: ['scale', service] }));
@@ -267,10 +267,10 @@ export function servicesOf(
 }
 
 /** Returns why a command is invalid, or null if it is valid. */
-export function commandMistake(command: string | readonly string[] | undefined): string | null {
+export function checkHookCommand(command: string | readonly string[] | undefined): string | null {
   if (command === undefined) return null;
   try {
-    return wordsOf(command).length === 0 ? 'expected a command that is not empty' : null;
+    return splitCommand(command).length === 0 ? 'expected a command that is not empty' : null;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
@@ -280,7 +280,7 @@ export function commandMistake(command: string | readonly string[] | undefined):
 export const hasTemplate = (url: string): boolean => /\{[{%]/.test(url);
 
 /** Returns why a URL is invalid, or null if it is valid. */
-export function urlMistake(url: string): string | null {
+export function checkHookUrl(url: string): string | null {
   if (/[\s\u0000-\u001f\u007f]/.test(url)) return 'expected a URL without spaces or control characters';
   return /^https?:\/\//.test(url) && URL.canParse(url) ? null : 'expected an http or https URL';
 }
@@ -297,7 +297,7 @@ const PHASES_WITHOUT_EXEC: ReadonlySet<HookPhase> = new Set([
 const PHASES_WITHOUT_SERVICES: ReadonlySet<HookPhase> = new Set(['pre_install', 'post_uninstall']);
 
 /** Returns why an action cannot run in a phase, or null if it can. */
-export function misplaced(phase: HookPhase, verb: string, context: string | null): string | null {
+export function checkActionPhase(phase: HookPhase, verb: string, context: string | null): string | null {
   if (verb === 'exec' || (verb === 'job' && context === 'exec'))
     return PHASES_WITHOUT_EXEC.has(phase)
       ? `exec needs a running container, and the stack may have none in ${phase}`

@@ -46,7 +46,7 @@ function checkFileName(path: string): string | null {
  * Resolves a link's target, or returns why it is unsafe. `..` is only allowed at the start, because an earlier
  * component could be another link.
  */
-export function linkTarget(path: string, text: string): { readonly path: string } | { readonly error: string } {
+export function resolveLinkTarget(path: string, text: string): { readonly path: string } | { readonly error: string } {
   if (text === '') return { error: 'its target is empty' };
   if (Buffer.byteLength(text) > MAX_LINK_BYTES) return { error: `its target is longer than ${MAX_LINK_BYTES} bytes` };
   if (/[\\\u0000-\u001f\u007f]/.test(text)) return { error: 'its target contains a backslash or a control character' };
@@ -61,7 +61,7 @@ export function linkTarget(path: string, text: string): { readonly path: string 
   return { path: target };
 }
 
-export interface Inspected {
+export interface TreeInspection {
   readonly refusals: readonly Diagnostic[];
   /** The complete list, whereas `refusals` is truncated for display. */
   readonly unusable: readonly UnusableEntry[];
@@ -70,7 +70,7 @@ export interface Inspected {
 }
 
 /** Inspects the entries of a stack's folder. It reads only the contents of links. */
-export function* inspect(entries: readonly TreeEntry[]): Reading<Inspected> {
+export function* inspectTreeEntries(entries: readonly TreeEntry[]): Reading<TreeInspection> {
   const refusals: Diagnostic[] = [];
   const links = entries.filter((entry) => entry.mode === '120000');
   const texts: ReadonlyMap<LoadRequest, Text> = links.length === 0 ? new Map() : yield links.map((link) => link.path);
@@ -95,7 +95,7 @@ export function* inspect(entries: readonly TreeEntry[]): Reading<Inspected> {
     const text = texts.get(link.path);
     const target =
       typeof text === 'string'
-        ? linkTarget(link.path, text)
+        ? resolveLinkTarget(link.path, text)
         : { error: `its target cannot be read (${text?.refused ?? 'missing'})` };
     if ('error' in target)
       refusals.push(

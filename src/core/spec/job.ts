@@ -1,8 +1,8 @@
 // The schema of a hook job, which runs in its own container, in a running service, or as an HTTP request.
 import { type Static, Type } from 'typebox';
-import { mountOf } from '../hook/mount.ts';
-import { Call, Command, commandMistake, Environment, hasTemplate, urlMistake } from './hooks.ts';
-import { Duration, head, Name, oneOf, Service, strict, Timeout, WITHOUT_NUL } from './scalar.ts';
+import { parseJobMount } from '../hook/mount.ts';
+import { Call, Command, checkHookCommand, checkHookUrl, Environment, hasTemplate } from './hooks.ts';
+import { Duration, documentHeader, Name, oneOf, Service, strict, Timeout, WITHOUT_NUL } from './scalar.ts';
 
 export const CONTEXTS = ['container', 'exec', 'http'] as const;
 
@@ -12,7 +12,7 @@ const DeletePolicy = oneOf(['before-creation', 'succeeded', 'failed'], {
 
 export const Job = Type.Object(
   {
-    ...head('Job'),
+    ...documentHeader('Job'),
     name: Type.Optional(Name),
     description: Type.Optional(Type.String()),
     context: Type.Optional(
@@ -52,7 +52,7 @@ export type Job = Static<typeof Job>;
 const CONTAINER_KEYS = ['image', 'entrypoint', 'working_dir', 'volumes', 'networks', 'delete_policy', 'ttl'] as const;
 
 /** Checks what the schema cannot express. An empty `key` refers to the whole document. */
-export function jobMistakes(
+export function checkJobDocument(
   job: Job,
 ): readonly { readonly key: string; readonly summary: string; readonly help: string; readonly index?: number }[] {
   const errors: { key: string; summary: string; help: string; index?: number }[] = [];
@@ -60,7 +60,7 @@ export function jobMistakes(
   const add = (key: string, summary: string, help: string) => errors.push({ key, summary, help });
   if (context === 'http') {
     if (!job.http) add('', 'an http job needs `http`', 'write `http: { url: … }`');
-    const problem = job.http && !hasTemplate(job.http.url) ? urlMistake(job.http.url) : null;
+    const problem = job.http && !hasTemplate(job.http.url) ? checkHookUrl(job.http.url) : null;
     if (problem !== null) add('http', '`http.url` is not a valid URL', problem);
     for (const key of [...CONTAINER_KEYS, 'service', 'command', 'script', 'user', 'environment'] as const)
       if (job[key] !== undefined)
@@ -68,7 +68,7 @@ export function jobMistakes(
     return errors;
   }
   for (const key of ['command', 'entrypoint'] as const) {
-    const problem = commandMistake(job[key]);
+    const problem = checkHookCommand(job[key]);
     if (problem !== null) add(key, `\`${key}\` is not a valid command`, problem);
   }
   if (job.http) add('http', `\`http\` is not allowed in a job with context ${context}`, 'write `context: http`');
@@ -84,7 +84,7 @@ export function jobMistakes(
   } else if (!job.service && !job.image)
     add('', 'a container job needs `service` or `image`', 'name the service whose image it uses');
   for (const [index, text] of (job.volumes ?? []).entries())
-    if (mountOf(text) === null)
+    if (parseJobMount(text) === null)
       errors.push({
         key: 'volumes',
         index,

@@ -25,7 +25,7 @@ export const KINDS = {
 } as const;
 export type Kind = keyof typeof KINDS;
 
-export interface Declared {
+export interface DocumentByKind {
   readonly Fleet: Fleet;
   readonly Stack: Stack;
   readonly App: App;
@@ -43,13 +43,13 @@ export interface Declared {
 export const API_VERSION = 'windlass/v1';
 
 /** Returns the name of the kind's file in `schemas/`. */
-export const schemaFile = (kind: Kind): string => `${kind.toLowerCase()}.json`;
+export const getSchemaFileName = (kind: Kind): string => `${kind.toLowerCase()}.json`;
 
 /** The published JSON Schema (draft 2020-12) of a kind. */
-export function schemaOf(kind: Kind): Record<string, unknown> {
+export function getJsonSchema(kind: Kind): Record<string, unknown> {
   return {
     $schema: 'https://json-schema.org/draft/2020-12/schema',
-    $id: schemaFile(kind),
+    $id: getSchemaFileName(kind),
     ...(KINDS[kind] as TSchema),
   };
 }

@@ -1,7 +1,7 @@
 // The loader's input and output: the validated, unrendered stacks of a commit, with diagnostics for the invalid ones.
 
 import type { Listing, TreeEntry } from '../state/listing.ts';
-import type { Settings } from './backup.ts';
+import type { BackupConfig } from './backup.ts';
 import type { Extension } from './compose-scan.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
 import type { Job } from './job.ts';
@@ -106,7 +106,7 @@ export interface LoadedStack {
   readonly hooks: Readonly<Record<string, readonly unknown[]>>;
   /** The validated jobs that hooks can run, by name. */
   readonly jobs: Readonly<Record<string, Job>>;
-  readonly backup: Settings | null;
+  readonly backup: BackupConfig | null;
   /** The `x-windlass` settings by service. They are kept here because Compose drops them from its output. */
   readonly extensions: Readonly<Record<string, Extension>>;
   readonly warnings: readonly Diagnostic[];

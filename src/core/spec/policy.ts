@@ -1,7 +1,7 @@
 // The schema of one version of the trust policy, which is immutable once in effect. Keys and thresholds are validated
 // in the trust module, so that validating stacks does not load the key parsers.
 import { type Static, Type } from 'typebox';
-import { Duration, head, mapOf, oneOf, strict } from './scalar.ts';
+import { Duration, documentHeader, mapOf, oneOf, strict } from './scalar.ts';
 
 export const RULED_OPERATIONS = ['deploy', 'restore', 'recover', 'clone', 'move', 'purge'] as const;
 export type RuledOperation = (typeof RULED_OPERATIONS)[number];
@@ -94,7 +94,7 @@ const Rule = Type.Object(
 
 export const Policy = Type.Object(
   {
-    ...head('Policy'),
+    ...documentHeader('Policy'),
     version: Type.Integer({
       minimum: 1,
       maximum: 1_000_000,

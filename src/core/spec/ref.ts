@@ -41,7 +41,7 @@ export const isRuntimeScheme = (scheme: string): scheme is RuntimeScheme =>
  * Returns the valid paths if a runtime ref matches none of them, and null otherwise. Templated paths are checked at run
  * time.
  */
-export function unknownPath({ scheme, path }: Ref): readonly string[] | null {
+export function checkRuntimeRefPath({ scheme, path }: Ref): readonly string[] | null {
   if (!isRuntimeScheme(scheme) || path === '' || path.includes('{')) return null;
   const known = RUNTIME_PATHS[scheme];
   const placeholder = scheme === 'hook' ? '[A-Za-z_][A-Za-z0-9_-]*' : '[^/]+';

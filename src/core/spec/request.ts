@@ -1,6 +1,6 @@
 // The schemas of request files. Each describes one operation on data; the policy and signatures authorize it.
 import { type Static, Type } from 'typebox';
-import { head, Identifier, mapOf, Name, oneOf, Port, Service, strict } from './scalar.ts';
+import { documentHeader, Identifier, mapOf, Name, oneOf, Port, Service, strict } from './scalar.ts';
 
 /** Only one format is allowed, UTC with whole seconds, so that a time in a signed file is unambiguous. */
 export const Instant = Type.String({
@@ -70,7 +70,7 @@ const secrets = Type.Optional(
 
 export const Restore = Type.Object(
   {
-    ...head('Restore'),
+    ...documentHeader('Restore'),
     stack: Name,
     target: Type.Optional(Name),
     archive: Archive,
@@ -86,7 +86,7 @@ export type Restore = Static<typeof Restore>;
 
 export const Recover = Type.Object(
   {
-    ...head('Recover'),
+    ...documentHeader('Recover'),
     stacks: Type.Array(Name, {
       minItems: 1,
       maxItems: 500,
@@ -114,7 +114,7 @@ export type Recover = Static<typeof Recover>;
 
 export const Clone = Type.Object(
   {
-    ...head('Clone'),
+    ...documentHeader('Clone'),
     stack: Name,
     target: Name,
     archive: Type.Optional(Archive),
@@ -129,7 +129,7 @@ export type Clone = Static<typeof Clone>;
 
 export const Move = Type.Object(
   {
-    ...head('Move'),
+    ...documentHeader('Move'),
     stack: Name,
     target: Type.Optional(Name),
     node: Type.Optional(Name),
@@ -143,7 +143,7 @@ export type Move = Static<typeof Move>;
 
 export const Purge = Type.Object(
   {
-    ...head('Purge'),
+    ...documentHeader('Purge'),
     stack: Name,
     volumes: Type.Union(
       [
@@ -170,13 +170,14 @@ export type RequestKind = (typeof REQUEST_KINDS)[number];
 export type Request = Restore | Recover | Clone | Move | Purge;
 export type RequestOperation = Lowercase<RequestKind>;
 
-export const operationOf = (request: Request): RequestOperation => request.kind.toLowerCase() as RequestOperation;
+export const getRequestOperation = (request: Request): RequestOperation =>
+  request.kind.toLowerCase() as RequestOperation;
 
 /**
  * Lists the stacks whose data or secrets the request reads, writes or renames, sorted. The policy must allow all of
  * them.
  */
-export function touchedStacks(request: Request): readonly string[] {
+export function listAffectedStacks(request: Request): readonly string[] {
   const touched = new Set<string>();
   if (request.kind === 'Recover') {
     for (const stack of request.stacks) touched.add(stack);

@@ -50,7 +50,7 @@ const BOOT_RULES: readonly {
   { when: () => true, kind: 'single', why: 'its data is files in volumes: no job rebuilds any' },
 ];
 
-export function bootOf(facts: BootFacts): Boot {
+export function chooseBootMode(facts: BootFacts): Boot {
   const { kind, why } = BOOT_RULES.find((rule) => rule.when(facts))!;
   return { kind, why };
 }

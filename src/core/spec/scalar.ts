@@ -96,7 +96,7 @@ export const Plain = Type.Union([Type.String(), Type.Number(), Type.Boolean()], 
 });
 
 /** Builds the `apiVersion` and `kind` fields that every document has. */
-export const head = <const K extends string>(kind: K) => ({
+export const documentHeader = <const K extends string>(kind: K) => ({
   apiVersion: Type.Literal('windlass/v1', { description: 'the version of the format' }),
   kind: Type.Literal(kind, { description: 'the type of the document' }),
 });

@@ -2,10 +2,10 @@
 import type { ErrorObject } from 'ajv/dist/2020.js';
 import type { Diagnostic } from './diagnostic.ts';
 import type { Parsed, Path } from './document.ts';
-import { describeValue, shown } from './format-value.ts';
+import { describeValue, formatShortValue } from './format-value.ts';
 import { ACTIONS } from './hooks.ts';
 import { Duration, Timeout } from './scalar.ts';
-import { didYouMean, listed, nearest } from './suggest.ts';
+import { didYouMean, findClosestMatch, formatNameList } from './suggest.ts';
 
 const TYPES: Readonly<Record<string, string>> = {
   object: 'a map',
@@ -48,7 +48,7 @@ const isActionSchema = ({ properties = {} }: Schema): boolean => 'on_failure' in
 /** Returns help that names an unknown key which looks like a misspelling of the missing one. */
 function suggestRename(missingKey: string, data: unknown, { properties = {} }: Schema): string | undefined {
   const unknownKeys = Object.keys(data ?? {}).filter((key) => !(key in properties));
-  const misspelled = nearest(missingKey, unknownKeys);
+  const misspelled = findClosestMatch(missingKey, unknownKeys);
   return misspelled === null ? undefined : `is \`${misspelled}\` meant to be \`${missingKey}\`?`;
 }
 
@@ -133,7 +133,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
         );
       return createError(
         `unknown key \`${key}\`${location}`,
-        `expected one of ${listed(known)}`,
+        `expected one of ${formatNameList(known)}`,
         parsed.place([...path, key], 'key'),
         didYouMean(key, known).help,
       );
@@ -158,7 +158,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       const allowed = (schema.enum ?? []).map(String);
       return createError(
         `wrong value for ${name}`,
-        `expected one of ${listed(allowed)}; ${found}`,
+        `expected one of ${formatNameList(allowed)}; ${found}`,
         parsed.place(path),
         typeof error.data === 'string' ? didYouMean(error.data, allowed).help : undefined,
       );
@@ -166,7 +166,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
     case 'const':
       return createError(
         `wrong value for ${name}`,
-        `expected ${shown(error.params.allowedValue)}; ${found}`,
+        `expected ${formatShortValue(error.params.allowedValue)}; ${found}`,
         parsed.place(path),
       );
     case 'type': {
@@ -180,7 +180,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       else if (types.includes('boolean') && typeof error.data === 'string' && /^(yes|no|on|off)$/i.test(error.data))
         help = 'write `true` or `false`';
       else if (types.includes('array') && typeof error.data === 'string')
-        help = `write it as a list: [${shown(error.data)}]`;
+        help = `write it as a list: [${formatShortValue(error.data)}]`;
       return createError(
         `wrong type for ${name}`,
         `expected ${wanted}${expected && !expected.startsWith(wanted) ? ` (${expected})` : ''}; ${found}`,
@@ -204,7 +204,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
         const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(text));
         const suggestion = isQuoted ? text : `job: ${text}`;
         return createError(
-          `an action cannot be a plain string: ${shown(error.data)}`,
+          `an action cannot be a plain string: ${formatShortValue(error.data)}`,
           `expected a map such as \`${suggestion}\``,
           parsed.place(path),
           `a list of plain strings is not accepted; write \`- ${suggestion}\`${isQuoted ? ', without quotes' : ''}`,
@@ -217,7 +217,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
         if (unknown !== undefined)
           return createError(
             `unknown action \`${unknown}\``,
-            `expected one of ${listed([...ACTIONS])}`,
+            `expected one of ${formatNameList([...ACTIONS])}`,
             parsed.place([...path, unknown], 'key'),
             didYouMean(unknown, ACTIONS).help,
           );
@@ -233,7 +233,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
           );
         return createError(
           'the list item has no action',
-          `expected one of ${listed([...ACTIONS])}`,
+          `expected one of ${formatNameList([...ACTIONS])}`,
           parsed.place(path),
         );
       }

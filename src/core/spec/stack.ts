@@ -5,7 +5,7 @@ import { actionDefinition, Hooks } from './hooks.ts';
 import {
   Cron,
   Duration,
-  head,
+  documentHeader,
   Identifier,
   mapOf,
   Name,
@@ -18,7 +18,7 @@ import {
 } from './scalar.ts';
 
 /** The stack settings for which fleet.yaml can provide defaults. */
-export const settings = {
+export const stackSettingFields = {
   node: Type.Optional(Name),
   runtime: Type.Optional(oneOf(['compose', 'swarm'], { description: '`compose` or `swarm`', default: 'compose' })),
   drift: Type.Optional(oneOf(['heal', 'warn', 'off'], { description: '`heal`, `warn` or `off`', default: 'heal' })),
@@ -120,7 +120,7 @@ const Profile = Type.String({
 
 export const Stack = Type.Object(
   {
-    ...head('Stack'),
+    ...documentHeader('Stack'),
     name: Type.Optional(Name),
     description: Type.Optional(Type.String()),
     app: Type.Optional(Name),
@@ -156,7 +156,7 @@ export const Stack = Type.Object(
         'a map of services to replica counts',
       ),
     ),
-    ...settings,
+    ...stackSettingFields,
     suspend: Type.Optional(
       Type.Object(
         {

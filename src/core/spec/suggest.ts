@@ -33,7 +33,7 @@ export function editDistance(from: string, to: string, limit: number): number {
 const normalize = (word: string): string => word.toLowerCase().replace(/[-_ .]/g, '');
 
 /** Returns the closest known word, or null if none is close. Case and separators such as `-` and `_` are ignored. */
-export function nearest(word: string, known: Iterable<string>): string | null {
+export function findClosestMatch(word: string, known: Iterable<string>): string | null {
   const wanted = normalize(word.slice(0, 100));
   const limit = Math.max(1, Math.floor(wanted.length / 3));
   let best: string | null = null;
@@ -50,12 +50,12 @@ export function nearest(word: string, known: Iterable<string>): string | null {
 
 /** Returns a `help` field to spread into a diagnostic, or an empty object if there is no suggestion. */
 export function didYouMean(word: string, known: Iterable<string>): { help?: string } {
-  const found = nearest(word, known);
+  const found = findClosestMatch(word, known);
   return found === null ? {} : { help: `did you mean \`${found}\`?` };
 }
 
 /** Joins names with commas and truncates a long list. */
-export function listed(names: readonly string[], limit = 32): string {
+export function formatNameList(names: readonly string[], limit = 32): string {
   const shown = names.slice(0, limit).join(', ');
   return names.length > limit ? `${shown}, … (${names.length} in total)` : shown;
 }

@@ -3,7 +3,7 @@ import type { LoadRequest, Text } from './loaded.ts';
 
 export type Reading<T> = Generator<readonly LoadRequest[], T, ReadonlyMap<LoadRequest, Text>>;
 
-export function* together<T>(readings: readonly Reading<T>[]): Reading<T[]> {
+export function* batchReads<T>(readings: readonly Reading<T>[]): Reading<T[]> {
   const results: T[] = [];
   let waiting: { index: number; reading: Reading<T>; wanted: readonly LoadRequest[] }[] = [];
   const advance = (index: number, reading: Reading<T>, step: IteratorResult<readonly LoadRequest[], T>) => {

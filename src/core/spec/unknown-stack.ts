@@ -2,14 +2,14 @@
 import { Fault } from '../fault.ts';
 import { formatRevision, type Revision } from '../state/revision.ts';
 import type { LoadedFleet } from './loaded.ts';
-import { nearest } from './suggest.ts';
+import { findClosestMatch } from './suggest.ts';
 
 const MAX_LISTED_STACKS = 10;
 
-export function unknownStack(name: string, fleet: LoadedFleet, revision: Revision): Fault {
+export function unknownStackFault(name: string, fleet: LoadedFleet, revision: Revision): Fault {
   const known = [...fleet.stacks.keys(), ...fleet.broken.keys()].sort();
   const suggestion =
-    nearest(name, known) ?? known.find((candidate) => candidate.includes(name) || name.includes(candidate));
+    findClosestMatch(name, known) ?? known.find((candidate) => candidate.includes(name) || name.includes(candidate));
   return new Fault(
     'NOT_FOUND',
     `there is no stack ${name} at ${formatRevision(revision)}${suggestion === undefined ? '' : `; did you mean ${suggestion}?`}`,
@@ -17,5 +17,5 @@ export function unknownStack(name: string, fleet: LoadedFleet, revision: Revisio
   );
 }
 
-export const neverDeployed = (name: string): Fault =>
+export const stackNotDeployedFault = (name: string): Fault =>
   new Fault('NOT_FOUND', `stack ${name} is not deployed; deploy it with \`windlass apply --stack ${name}\``);

@@ -34,18 +34,18 @@ export function parseLine(line: string): KnownFile {
   };
 }
 
-export const lineOfOthers = (file: Blob): string => `${file.mode} ${file.oid} ${NOT_OURS}`;
+export const formatUnownedLine = (file: Blob): string => `${file.mode} ${file.oid} ${NOT_OURS}`;
 
 /** A file that was only about to be written may be the service's, even with identical content. */
-export const isOurs = ({ facts }: KnownFile): boolean => facts !== '' && facts !== NOT_OURS;
+export const isWrittenByWindlass = ({ facts }: KnownFile): boolean => facts !== '' && facts !== NOT_OURS;
 
 export const isUpToDate = (line: string | undefined, file: Blob): boolean =>
   line?.startsWith(`${file.mode} ${file.oid}`) === true && !line.includes('?');
 
 /** The record of a file that stays the service's. It declines the previous version too, so that a rollback does not conflict. */
 export function formatKeptLine(file: Blob, known: KnownFile): string {
-  if (known.facts === '') return lineOfOthers(file);
-  if (known.oid !== file.oid) return `${lineOfOthers(file)} =${known.oid}`;
+  if (known.facts === '') return formatUnownedLine(file);
+  if (known.oid !== file.oid) return `${formatUnownedLine(file)} =${known.oid}`;
   const chosen = known.chosen === undefined ? [] : [`!${known.chosen}`];
   return [file.mode, file.oid, known.facts, ...known.declined.map((oid) => `=${oid}`), ...chosen].join(' ');
 }

@@ -3,12 +3,12 @@
 import type { DesiredService } from './desired.ts';
 
 /** Each service appears once, even if the dependencies form a cycle. */
-export function inStartOrder(services: readonly DesiredService[]): readonly DesiredService[] {
+export function sortByStartOrder(services: readonly DesiredService[]): readonly DesiredService[] {
   return sortServices(services, ({ parents, dependsOn }) => [...parents, ...dependsOn.map(({ service }) => service)]);
 }
 
 /** Sorts only by shared namespaces and volumes, and ignores `depends_on`. */
-export const inParentOrder = (services: readonly DesiredService[]): readonly DesiredService[] =>
+export const sortParentsFirst = (services: readonly DesiredService[]): readonly DesiredService[] =>
   sortServices(services, ({ parents }) => parents);
 
 function sortServices(

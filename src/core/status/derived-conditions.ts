@@ -2,7 +2,7 @@
 import type { Condition, Reason } from './condition.ts';
 import { shortenRevision } from './format-condition.ts';
 import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal.ts';
-import type { ComeBack, StatusFacts } from './outcome.ts';
+import type { Requeue, StatusFacts } from './outcome.ts';
 
 export interface ConditionValue {
   readonly status: Condition['status'];
@@ -18,7 +18,7 @@ export interface RuleResult {
   readonly ready: ConditionValue;
   readonly reconciling: Reason | null;
   readonly stalled: boolean;
-  readonly comeBack: ComeBack;
+  readonly requeue: Requeue;
 }
 
 /** The reason `Retrying` carries an earlier failure through reconciles that end without a result. */

@@ -91,5 +91,5 @@ export const FAULT_REASONS = {
 } as const satisfies Record<FaultCode, Reason>;
 
 /** Whether the error means that the vault or the engine is unavailable, which leaves the stack's state unknown. */
-export const isSilent = (code: FaultCode): boolean =>
+export const isOutageCode = (code: FaultCode): boolean =>
   FAULT_REASONS[code] === 'Unknown' || code === 'ENGINE_UNREACHABLE';

@@ -5,7 +5,7 @@ import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 
-export interface Problem {
+export interface HealthProblem {
   readonly service: string;
   readonly containerId: string | null;
   readonly code: 'SERVICE_UNHEALTHY' | 'SERVICE_CRASHED' | 'ONE_SHOT_FAILED' | 'SETTLE_TIMEOUT';
@@ -15,7 +15,7 @@ export interface Problem {
 export interface Health {
   /** `failed` means that waiting will not help. `waiting` means that a container is missing or still starting. */
   readonly state: 'healthy' | 'waiting' | 'failed';
-  readonly problems: readonly Problem[];
+  readonly problems: readonly HealthProblem[];
   readonly roles: Readonly<Record<string, 'running' | 'completed'>>;
 }
 
@@ -38,19 +38,19 @@ function listRelevantContainers(
 }
 
 /** `restarts` maps a container ID to its number of restarts since the deploy began. */
-export function healthOf(
+export function assessHealth(
   desired: Desired,
   containers: readonly ObservedContainer[],
   applied: Applied | null,
   restarts: ReadonlyMap<string, number> = new Map(),
 ): Health {
-  const problems: Problem[] = [];
+  const problems: HealthProblem[] = [];
   const roles: Record<string, 'running' | 'completed'> = {};
   let failed = false;
   const addProblem = (
     service: DesiredService,
     container: ObservedContainer | null,
-    code: Problem['code'],
+    code: HealthProblem['code'],
     message: string,
     fatal: boolean,
   ) => {

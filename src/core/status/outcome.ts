@@ -44,7 +44,7 @@ export interface FaultFacts {
   readonly message: string;
 }
 
-export type Verification =
+export type RevisionVerification =
   /** `trust.deploy` is `none`. */
   | { readonly kind: 'disabled' }
   | { readonly kind: 'ok'; readonly signer?: string | null }
@@ -56,7 +56,7 @@ export type Verification =
       readonly revision: string;
     };
 
-export interface SettleInput {
+export interface StatusInput {
   readonly nowMs: number;
   readonly previous: readonly Condition[];
   /** The newest verified revision, or '' if there is none yet. */
@@ -65,7 +65,7 @@ export interface SettleInput {
   readonly appliedRevision: string;
   /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
-  readonly verified: Verification;
+  readonly verified: RevisionVerification;
   readonly outcome: Outcome;
   /** The stack's current health, or null if it was not checked. */
   readonly health: { readonly state: 'healthy' | 'waiting' | 'failed'; readonly detail: string } | null;
@@ -78,9 +78,9 @@ export interface SettleInput {
 }
 
 /** When to reconcile again: `never` waits for a trigger, and `interval` waits for the periodic resync. */
-export type ComeBack = 'never' | 'interval' | 'backoff' | { readonly afterMs: number };
+export type Requeue = 'never' | 'interval' | 'backoff' | { readonly afterMs: number };
 
-export interface StatusFacts extends SettleInput {
+export interface StatusFacts extends StatusInput {
   readonly ready: Condition | undefined;
   /** Whether a failure was reported and the stack has not recovered since. */
   readonly isFailing: boolean;

@@ -14,7 +14,7 @@ function parseSchedule(schedule: string): Cron {
 }
 
 /** Returns why a schedule is invalid, or null. A schedule that never fires after `atMs` is invalid. */
-export function problemOfSchedule(schedule: string, atMs = 0): string | null {
+export function validateSchedule(schedule: string, atMs = 0): string | null {
   try {
     return nextRunMs(schedule, atMs) === null ? 'the schedule never fires' : null;
   } catch (error) {

@@ -12,23 +12,23 @@ import {
   computeVerified,
 } from './derived-conditions.ts';
 import { truncateMessage } from './format-condition.ts';
-import type { ComeBack, SettleInput, StatusFacts } from './outcome.ts';
-import { hasUnresolvedFailure, type SettleEvent, selectStatusEvent } from './status-events.ts';
-import { SETTLE_RULES } from './status-rules.ts';
+import type { Requeue, StatusFacts, StatusInput } from './outcome.ts';
+import { hasUnresolvedFailure, type StatusEvent, selectStatusEvent } from './status-events.ts';
+import { STATUS_RULES } from './status-rules.ts';
 
-export interface Settled {
+export interface ComputedStatus {
   /** All six conditions, in the order of CONDITION_TYPES. */
   readonly conditions: readonly Condition[];
-  readonly comeBack: ComeBack;
+  readonly requeue: Requeue;
   /** Null if nothing changed that is worth a notification. */
-  readonly event: SettleEvent | null;
+  readonly event: StatusEvent | null;
 }
 
-export function settle(input: SettleInput): Settled {
+export function computeStatus(input: StatusInput): ComputedStatus {
   const { outcome, previous } = input;
   const ready = previous.find((entry) => entry.type === 'Ready');
   const facts: StatusFacts = { ...input, ready, isFailing: hasUnresolvedFailure(previous) };
-  const rule = SETTLE_RULES.find((candidate) => candidate.when(facts));
+  const rule = STATUS_RULES.find((candidate) => candidate.when(facts));
   if (rule === undefined) throw new Error(`no status rule matches the outcome ${outcome.kind}`);
   const result = rule.result(facts);
   const conditions = [
@@ -39,10 +39,10 @@ export function settle(input: SettleInput): Settled {
     buildCondition(facts, 'Drifted', computeDrifted(facts, result), input.appliedRevision),
     buildCondition(facts, 'Verified', computeVerified(facts), getFetchedRevision(input)),
   ];
-  return { conditions, comeBack: result.comeBack, event: selectStatusEvent(facts, conditions) };
+  return { conditions, requeue: result.requeue, event: selectStatusEvent(facts, conditions) };
 }
 
-function getFetchedRevision({ verified, revision }: SettleInput): string {
+function getFetchedRevision({ verified, revision }: StatusInput): string {
   return verified.kind === 'refused' ? verified.revision : revision;
 }
 

@@ -4,7 +4,7 @@ import type { StackEvent } from './event.ts';
 import { truncateMessage } from './format-condition.ts';
 import type { StatusFacts } from './outcome.ts';
 
-export interface SettleEvent {
+export interface StatusEvent {
   readonly level: StackEvent['level'];
   readonly reason: string;
   readonly message: string;
@@ -43,7 +43,7 @@ export function hasUnresolvedFailure(previous: readonly Condition[]): boolean {
 /**
  * Returns the most severe change, with the others appended to its message, so that a reconcile sends one notification.
  */
-export function selectStatusEvent(facts: StatusFacts, conditions: readonly Condition[]): SettleEvent | null {
+export function selectStatusEvent(facts: StatusFacts, conditions: readonly Condition[]): StatusEvent | null {
   const current = (type: ConditionType) => conditions.find((entry) => entry.type === type)!;
   const before = (type: ConditionType) => facts.previous.find((entry) => entry.type === type);
   const events = [
@@ -51,7 +51,7 @@ export function selectStatusEvent(facts: StatusFacts, conditions: readonly Condi
     findReadyEvent(facts, current('Ready'), current('Stalled')),
     findDriftEvent(facts, before('Drifted'), current('Drifted')),
   ].filter((event) => event !== null);
-  const rankSeverity = (event: SettleEvent) => ['info', 'warning', 'error'].indexOf(event.level);
+  const rankSeverity = (event: StatusEvent) => ['info', 'warning', 'error'].indexOf(event.level);
   const [first, ...others] = events.sort((a, b) => rankSeverity(b) - rankSeverity(a));
   if (first === undefined) return null;
   const messages = [
@@ -61,7 +61,7 @@ export function selectStatusEvent(facts: StatusFacts, conditions: readonly Condi
   return { ...first, message: truncateMessage(messages.filter((message) => message !== '').join('; ')) };
 }
 
-function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Condition): SettleEvent | null {
+function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Condition): StatusEvent | null {
   const { outcome, ready: before, isFailing } = facts;
   if (isFailure(current)) {
     const event = {
@@ -101,7 +101,7 @@ function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Conditi
   return null;
 }
 
-function findDriftEvent(facts: StatusFacts, before: Condition | undefined, current: Condition): SettleEvent | null {
+function findDriftEvent(facts: StatusFacts, before: Condition | undefined, current: Condition): StatusEvent | null {
   const { outcome } = facts;
   if (current.status === 'Unknown') return null;
   if (current.reason === 'PersistentDrift')
@@ -121,7 +121,7 @@ function findDriftEvent(facts: StatusFacts, before: Condition | undefined, curre
   return null;
 }
 
-function findVerifiedEvent(before: Condition | undefined, current: Condition): SettleEvent | null {
+function findVerifiedEvent(before: Condition | undefined, current: Condition): StatusEvent | null {
   if (current.status === 'False') {
     // Each rejected commit is reported exactly once.
     const isReported =

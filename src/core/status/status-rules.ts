@@ -5,7 +5,7 @@ import type { Reason } from './condition.ts';
 import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { shortenRevision } from './format-condition.ts';
-import type { ComeBack, FaultFacts, HoldOutcome, Outcome, StatusFacts } from './outcome.ts';
+import type { FaultFacts, HoldOutcome, Outcome, Requeue, StatusFacts } from './outcome.ts';
 
 interface StatusRule {
   readonly description: string;
@@ -39,7 +39,7 @@ const HEALTH_RECHECK_MS = 5_000;
 
 const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 
-export const SETTLE_RULES: readonly StatusRule[] = [
+export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['failed'], {
     description: 'a stack stalls, and is not retried, when a hook could not restore its replica counts',
     when: ({ fault }) => fault.code === 'RESTORE_FAILED',
@@ -151,7 +151,7 @@ export const SETTLE_RULES: readonly StatusRule[] = [
       ready: { status: 'False', reason: 'Unhealthy', message: health?.detail ?? '' },
       reconciling: null,
       stalled: false,
-      comeBack: 'interval',
+      requeue: 'interval',
     }),
   }),
   ruleFor(CONVERGED, {
@@ -169,7 +169,7 @@ export const SETTLE_RULES: readonly StatusRule[] = [
       ready: { status: 'Unknown', reason: 'Unknown', message: 'health was not checked' },
       reconciling: null,
       stalled: false,
-      comeBack: 'interval',
+      requeue: 'interval',
     }),
   }),
   ruleFor(CONVERGED, {
@@ -179,20 +179,20 @@ export const SETTLE_RULES: readonly StatusRule[] = [
       ready: { status: 'True', reason: 'Succeeded', message: `up to date with revision ${shortenRevision(revision)}` },
       reconciling: null,
       stalled: false,
-      comeBack: 'interval',
+      requeue: 'interval',
     }),
   }),
 ];
 
-function stall(reason: Reason, message: string, requeue: ComeBack): RuleResult {
-  return { ready: { status: 'False', reason, message }, reconciling: null, stalled: true, comeBack: requeue };
+function stall(reason: Reason, message: string, requeue: Requeue): RuleResult {
+  return { ready: { status: 'False', reason, message }, reconciling: null, stalled: true, requeue };
 }
 
-function progress(ready: ConditionValue, reconciling: Reason, requeue: ComeBack): RuleResult {
-  return { ready, reconciling, stalled: false, comeBack: requeue };
+function progress(ready: ConditionValue, reconciling: Reason, requeue: Requeue): RuleResult {
+  return { ready, reconciling, stalled: false, requeue };
 }
 
-function wait(reason: Reason, message: string, requeue: ComeBack): RuleResult {
+function wait(reason: Reason, message: string, requeue: Requeue): RuleResult {
   return progress({ status: 'False', reason, message }, reason, requeue);
 }
 
@@ -200,7 +200,7 @@ function applyHold(hold: HoldOutcome<OutcomeKind>, nowMs: number, ready: Conditi
   const untilMs = hold.untilMs ?? 0;
   const message = hold.reason === '' ? ready.message : `${ready.message}: ${hold.reason}`;
   const requeue = untilMs > nowMs ? { afterMs: untilMs - nowMs } : 'never';
-  return { ready: { ...ready, message }, reconciling: null, stalled: false, comeBack: requeue };
+  return { ready: { ...ready, message }, reconciling: null, stalled: false, requeue };
 }
 
 /** Keeps a failure at the same revision until there is a new result. Otherwise Ready is Unknown. */

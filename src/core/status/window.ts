@@ -2,7 +2,7 @@
 // change.
 import { Cron } from 'croner';
 
-export interface Window {
+export interface DeployWindow {
   /** The cron expression for the times at which the window opens. */
   readonly allow: string;
   readonly durationMs: number;
@@ -20,7 +20,7 @@ export interface WindowState {
 const expressions = new Map<string, Cron>();
 const MAX_EXPRESSIONS = 1_000;
 
-function parseWindow({ allow, timezone }: Window): Cron {
+function parseWindow({ allow, timezone }: DeployWindow): Cron {
   const key = `${timezone}\n${allow}`;
   const cached = expressions.get(key);
   if (cached !== undefined) return cached;
@@ -31,7 +31,7 @@ function parseWindow({ allow, timezone }: Window): Cron {
 }
 
 /** Returns why a window is invalid, or null. */
-export function problemOfWindow(window: Window): string | null {
+export function validateWindow(window: DeployWindow): string | null {
   if (!Number.isFinite(window.durationMs) || window.durationMs <= 0) return 'the duration must be greater than zero';
   if (!isTimezone(window.timezone)) return `unknown time zone '${window.timezone}'`;
   try {
@@ -51,7 +51,7 @@ function isTimezone(name: string): boolean {
 }
 
 /** Deploys are allowed when any window is open or there are none. Throws for a window that `validateWindow` rejects. */
-export function inWindow(windows: readonly Window[], atMs: number): WindowState {
+export function checkDeployWindows(windows: readonly DeployWindow[], atMs: number): WindowState {
   if (windows.length === 0) return { open: true, nextOpenMs: atMs };
   let nextOpenMs: number | null = null;
   for (const window of windows) {

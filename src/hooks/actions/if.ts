@@ -1,8 +1,8 @@
 // The `if` action tests a value and selects the branch that the state machine runs next.
 import type { ActionOf, ConditionTest } from '../../core/hook/action.ts';
-import { type ActionContext, done, type Outcome } from '../outcome.ts';
+import { type ActionContext, type ActionOutcome, done } from '../outcome.ts';
 
-export async function branch(ctx: ActionContext, action: ActionOf<'if'>): Promise<Outcome> {
+export async function branch(ctx: ActionContext, action: ActionOf<'if'>): Promise<ActionOutcome> {
   const value = await ctx.resolve(action.value, null);
   return { ...done(), branch: evaluateCondition(action.test, value) ? 'yes' : 'no' };
 }

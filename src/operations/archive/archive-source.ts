@@ -6,21 +6,28 @@ import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
-import { readWhole } from './read-archive.ts';
+import type { Dependencies } from '../house.ts';
+import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
-import { blobOid, commitIdOf, type MadeCommit, type MadeFile, madeCommit, sha1 } from './synthetic-commit.ts';
+import {
+  computeBlobOid,
+  computeSyntheticId,
+  getSyntheticCommit,
+  type SyntheticCommit,
+  type SyntheticFile,
+  sha1,
+} from './synthetic-commit.ts';
 
 export class ArchiveSource implements Source {
   readonly #upstream: Source;
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #store: Store;
   readonly #archives: ArchiveStore;
-  readonly #planned = new Map<string, { readonly made: MadeCommit; readonly generation: Generation | null }>();
-  readonly #byOid = new Map<string, MadeFile>();
-  readonly #cache = new Map<string, MadeCommit>();
+  readonly #planned = new Map<string, { readonly made: SyntheticCommit; readonly generation: Generation | null }>();
+  readonly #byOid = new Map<string, SyntheticFile>();
+  readonly #cache = new Map<string, SyntheticCommit>();
 
-  constructor(deps: House, archives: ArchiveStore) {
+  constructor(deps: Dependencies, archives: ArchiveStore) {
     this.#deps = deps;
     this.#upstream = deps.source;
     this.#store = deps.store;
@@ -28,8 +35,8 @@ export class ArchiveSource implements Source {
   }
 
   /** Registers a commit and its data generation in memory only, for planning. Returns the commit ID. */
-  offer(synthetic: MadeCommit, generation: Generation | null): string {
-    const commit = commitIdOf(synthetic);
+  addPlannedCommit(synthetic: SyntheticCommit, generation: Generation | null): string {
+    const commit = computeSyntheticId(synthetic);
     this.#planned.set(commit, { made: synthetic, generation });
     return commit;
   }
@@ -83,10 +90,10 @@ export class ArchiveSource implements Source {
     }
     const { digest, sizeBytes } = file.blob!;
     if (!file.sealed && sizeBytes > maxBytes) throw tooLarge(sizeBytes);
-    const stored = await readWhole(this.#archives, digest, sizeBytes);
+    const stored = await readArchiveBlob(this.#archives, digest, sizeBytes);
     const bytes = file.sealed ? (await openContent(this.#deps, path, stored)).bytes : stored;
     if (bytes.length > maxBytes) throw tooLarge(bytes.length);
-    if (blobOid(bytes) !== oid)
+    if (computeBlobOid(bytes) !== oid)
       throw new Fault('ARCHIVE_DAMAGED', `the archived file ${path} does not match its digest`);
     return bytes;
   }
@@ -125,12 +132,12 @@ export class ArchiveSource implements Source {
     return this.#upstream.close();
   }
 
-  #findSynthetic(commit: string): MadeCommit | null {
+  #findSynthetic(commit: string): SyntheticCommit | null {
     const planned = this.#planned.get(commit)?.made;
     if (planned) return planned;
     const cached = this.#cache.get(commit);
     if (cached) return cached;
-    const synthetic = madeCommit(this.#store, commit);
+    const synthetic = getSyntheticCommit(this.#store, commit);
     if (synthetic) this.#cache.set(commit, synthetic);
     return synthetic;
   }
@@ -139,14 +146,14 @@ export class ArchiveSource implements Source {
   #indexFiles(): void {
     const all = [
       ...[...this.#planned.values()].map(({ made: synthetic }) => synthetic),
-      ...([...this.#store.values('restored/').values()] as MadeCommit[]),
+      ...([...this.#store.values('restored/').values()] as SyntheticCommit[]),
     ];
     for (const { files } of all)
       for (const file of files) if (file.text !== undefined || file.blob) this.#byOid.set(file.oid, file);
   }
 }
 
-function buildListing(commit: string, files: readonly MadeFile[]): Listing {
+function buildListing(commit: string, files: readonly SyntheticFile[]): Listing {
   const entries: TreeEntry[] = files.map(({ path, mode, oid, sealed }) => ({
     path,
     mode,

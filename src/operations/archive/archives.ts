@@ -1,22 +1,30 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
-import { type ReadArchive, type ReadGroup, readManifest } from '../../core/archive/manifest.ts';
-import { type Retained, retain, type Verdict } from '../../core/archive/retention.ts';
+import { type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
+import { decideRetention, type RetentionCandidate, type RetentionDecision } from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/life.ts';
-import type { ArchiveStore, Listed, Verification } from '../../ports/archive.ts';
-import type { ArchiveHouse } from '../../ports/archive-house.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import type { House } from '../house.ts';
-import type { RequestWork } from '../trust/request-work.ts';
-import { GROUPING, GROUPING_MS, type Grouping } from './backup-group.ts';
-import { archivedMessage, type LastBackup, lastBackupKey, tookKey } from './backup-record.ts';
-import { backupSettingsOf } from './backup-settings.ts';
+import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive.ts';
+import type { ArchiveBackend } from '../../ports/archive-house.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import type { Dependencies } from '../house.ts';
+import type { RequestOperation } from '../trust/request-work.ts';
+import { GROUP_BACKUP_EXPIRY_MS, GROUP_BACKUP_PREFIX, type GroupBackupProgress } from './backup-group.ts';
+import { backupDurationKey, formatBackupRunMessage, type LastBackup, lastBackupKey } from './backup-record.ts';
+import { getBackupSettings } from './backup-settings.ts';
 import type { CloneRecord } from './clone-record.ts';
-import { drillingRecords, lastVerifiedKey } from './drill-record.ts';
-import { damagedAtMs, damagedKey, forgetProof, putRight, putWrongWithOthers, readAtMs, verifiedAtMs } from './proof.ts';
-import { replicaNamed, replicaStatuses } from './replicate.ts';
-import { restorePin, unfinishedRestores } from './restore-record.ts';
-import type { MadeCommit } from './synthetic-commit.ts';
+import { lastVerifiedKey, listActiveDrills } from './drill-record.ts';
+import {
+  clearVerification,
+  damagedKey,
+  getDamagedTime,
+  getLastDrillTime,
+  getLastVerifyTime,
+  markAffectedArchives,
+  markVerified,
+} from './proof.ts';
+import { listReplicaStatuses, requireReplica } from './replicate.ts';
+import { listUnfinishedRestores, restorePin } from './restore-record.ts';
+import type { SyntheticCommit } from './synthetic-commit.ts';
 
 /** The state key for the base64 public keys of other controllers that the operator trusts. */
 export const TRUSTED_KEYS = 'archive-keys';
@@ -24,10 +32,10 @@ export const TRUSTED_KEYS = 'archive-keys';
 /** How many history entries are searched to find the stack of an unreadable archive. */
 const MAX_RUNS = 10_000;
 
-type Archive = Extract<Listed, { kind: 'archive' }>;
+type Archive = Extract<ArchiveStoreEntry, { kind: 'archive' }>;
 
 export interface ListedArchive {
-  readonly listed: Listed;
+  readonly listed: ArchiveStoreEntry;
   /** When the archive last passed `backups verify`, or null if it never has. */
   readonly readAtMs: number | null;
   /** When the archive last passed a drill, or null if it never has. */
@@ -42,7 +50,7 @@ export interface ListedArchive {
   readonly wasOf: string | null;
 }
 
-export interface Removal {
+export interface ArchiveRemoval {
   readonly id: string;
   /** A description of the archive, for display. */
   readonly what: string;
@@ -50,22 +58,22 @@ export interface Removal {
   readonly warnings: readonly string[];
 }
 
-export class Archives {
-  readonly #deps: House;
-  readonly #archives: ArchiveHouse;
+export class ArchiveCatalog {
+  readonly #deps: Dependencies;
+  readonly #archives: ArchiveBackend;
 
   /** The single store that is listed, verified and pruned. It does not fall back to replicas. */
   readonly #archiveStore: ArchiveStore;
   readonly #isReplica: boolean;
 
   /** Operates on the named replica, or on the primary store by default. */
-  constructor(deps: House, replica?: string) {
+  constructor(deps: Dependencies, replica?: string) {
     this.#deps = deps;
     if (!deps.archives) throw new Fault('USAGE', 'no archive store is configured');
     this.#isReplica = replica !== undefined;
     this.#archives = deps.archives;
     this.#archiveStore =
-      replica === undefined ? (deps.archives.own ?? deps.archives.store) : replicaNamed(deps, replica).store;
+      replica === undefined ? (deps.archives.own ?? deps.archives.store) : requireReplica(deps, replica).store;
   }
 
   /**
@@ -73,7 +81,7 @@ export class Archives {
    */
   async list(stack?: string): Promise<readonly ListedArchive[]> {
     const entries = await this.#archiveStore.list();
-    const replicas = replicaStatuses(this.#deps);
+    const replicas = listReplicaStatuses(this.#deps);
     const findStack = entries.some(({ kind }) => kind === 'damaged') ? this.#buildStackLookup(entries) : () => null;
     return entries
       .filter(
@@ -82,17 +90,17 @@ export class Archives {
       )
       .map((listed) => ({
         listed,
-        readAtMs: readAtMs(this.#deps, listed.id),
-        verifiedAtMs: verifiedAtMs(this.#deps, listed.id),
-        damagedAtMs: this.#isReplica ? null : damagedAtMs(this.#deps, listed.id),
-        durationMs: (this.#deps.store.value(tookKey(listed.id)) as number | undefined) ?? null,
+        readAtMs: getLastVerifyTime(this.#deps, listed.id),
+        verifiedAtMs: getLastDrillTime(this.#deps, listed.id),
+        damagedAtMs: this.#isReplica ? null : getDamagedTime(this.#deps, listed.id),
+        durationMs: (this.#deps.store.value(backupDurationKey(listed.id)) as number | undefined) ?? null,
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
         wasOf: listed.kind === 'damaged' ? findStack(listed.id) : null,
       }));
   }
 
   /** Finds an archive's stack without its manifest, using group archives, last-backup records and the run history. */
-  #buildStackLookup(entries: readonly Listed[]): (id: string) => string | null {
+  #buildStackLookup(entries: readonly ArchiveStoreEntry[]): (id: string) => string | null {
     const { store } = this.#deps;
     const known = new Map<string, string>();
     for (const prefix of [lastVerifiedKey(''), lastBackupKey('')])
@@ -105,7 +113,7 @@ export class Archives {
         .runs({ outcome: 'succeeded', limit: MAX_RUNS })
         .flatMap(({ operation, message, stack }) => (operation === 'backup' ? [[message, stack] as const] : [])),
     );
-    return (id) => known.get(id) ?? stackByRunMessage.get(archivedMessage(id)) ?? null;
+    return (id) => known.get(id) ?? stackByRunMessage.get(formatBackupRunMessage(id)) ?? null;
   }
 
   /**
@@ -126,21 +134,22 @@ export class Archives {
   }
 
   /** Returns the manifest and its signing key. Throws ARCHIVE_UNTRUSTED if that key is not trusted. */
-  async show(id: string): Promise<{ readonly read: ReadArchive | ReadGroup; readonly signedBy: string }> {
+  async show(id: string): Promise<{ readonly read: ParsedArchive | ParsedGroup; readonly signedBy: string }> {
     const { bytes, signature } = await (this.#isReplica ? this.#archiveStore : this.#archives.store).manifest(id);
     return { read: readManifest(bytes), signedBy: this.#archives.check(bytes, signature) };
   }
 
   /** Checks every digest and records the result. Throws if it cannot find out which archives share a damaged blob. */
-  async verify(id: string, signal: AbortSignal): Promise<Verification> {
+  async verify(id: string, signal: AbortSignal): Promise<ArchiveIntegrity> {
     await this.show(id);
     const verification = await this.#archiveStore.verify(id, signal);
     // The stored result describes the primary copy only.
     if (this.#isReplica) return verification;
     const { store, clock } = this.#deps;
     if (verification.wrong.length === 0)
-      for (const verifiedId of [id, ...(await this.#listGroupMembers(id))]) putRight(store, verifiedId, clock.nowMs());
-    else await putWrongWithOthers(store, this.#archiveStore, id, verification.wrong, clock.nowMs());
+      for (const verifiedId of [id, ...(await this.#listGroupMembers(id))])
+        markVerified(store, verifiedId, clock.nowMs());
+    else await markAffectedArchives(store, this.#archiveStore, id, verification.wrong, clock.nowMs());
     return verification;
   }
 
@@ -149,10 +158,10 @@ export class Archives {
    * stacks are kept. An error lists the archives that were already deleted.
    */
   async prune(
-    snapshot: FleetAt,
+    snapshot: FleetSnapshot,
     stack: string | undefined,
     remove: boolean,
-  ): Promise<readonly (Verdict & { readonly stack: string })[]> {
+  ): Promise<readonly (RetentionDecision & { readonly stack: string })[]> {
     const entries = await this.#archiveStore.list();
     const pins = new Map<string, string>();
     for (const entry of entries)
@@ -176,12 +185,12 @@ export class Archives {
     for (const entry of entries)
       if (entry.kind === 'archive' && (stack === undefined || entry.stack === stack))
         byStack.set(entry.stack, [...(byStack.get(entry.stack) ?? []), entry]);
-    const decisions: (Verdict & { stack: string })[] = [];
+    const decisions: (RetentionDecision & { stack: string })[] = [];
     for (const [name, archives] of byStack) {
       const declared = snapshot.fleet.stacks.get(name);
-      for (const decision of retain({
+      for (const decision of decideRetention({
         archives: archives.map((entry) => this.#toRetentionCandidate(entry)),
-        keep: (declared ? backupSettingsOf(declared).keep : null) ?? null,
+        keep: (declared ? getBackupSettings(declared).keep : null) ?? null,
         pins,
         nowMs: this.#deps.clock.nowMs(),
       }))
@@ -209,7 +218,7 @@ export class Archives {
    * keeps its members. Throws ARCHIVE_MISSING, or ARCHIVE_IN_USE while a request, stack, drill or group needs the
    * archive.
    */
-  async removeOne(snapshot: FleetAt, id: string, remove: boolean): Promise<Removal> {
+  async removeArchive(snapshot: FleetSnapshot, id: string, remove: boolean): Promise<ArchiveRemoval> {
     const entries = await this.#archiveStore.list();
     const listed = entries.find((entry) => entry.id === id);
     if (!listed) throw new Fault('ARCHIVE_MISSING', `archive ${id} not found`, { data: { archive: id } });
@@ -251,15 +260,15 @@ export class Archives {
     await this.#archiveStore.remove(id);
     if (this.#isReplica) return;
     const { store } = this.#deps;
-    forgetProof(store, id);
+    clearVerification(store, id);
     store.deleteValue(damagedKey(id));
-    store.deleteValue(tookKey(id));
+    store.deleteValue(backupDurationKey(id));
     for (const prefix of [lastBackupKey(''), lastVerifiedKey('')])
       for (const [key, value] of store.values(prefix))
         if ((value as Pick<LastBackup, 'archive'>).archive === id) store.deleteValue(key);
   }
 
-  #listRemovalWarnings(listed: Listed, entries: readonly Listed[]): readonly string[] {
+  #listRemovalWarnings(listed: ArchiveStoreEntry, entries: readonly ArchiveStoreEntry[]): readonly string[] {
     if (listed.kind === 'damaged')
       return ['its manifest is unreadable, so its contents are unknown and it may be a group archive'];
     if (listed.kind === 'group') return ["its member archives remain and become subject to each stack's `keep` policy"];
@@ -268,8 +277,8 @@ export class Archives {
       (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
     );
     const remaining = backups.filter((entry) => entry.id !== id);
-    const isVerified = (entry: Listed): boolean =>
-      readAtMs(this.#deps, entry.id) !== null || verifiedAtMs(this.#deps, entry.id) !== null;
+    const isVerified = (entry: ArchiveStoreEntry): boolean =>
+      getLastVerifyTime(this.#deps, entry.id) !== null || getLastDrillTime(this.#deps, entry.id) !== null;
     return [
       ...(remaining.length === 0 ? [`this store has no other backup of ${stack}`] : []),
       ...(remaining.length > 0 && backups[0]?.id === id ? [`it is the newest backup of ${stack}`] : []),
@@ -286,15 +295,15 @@ export class Archives {
     path: string,
     trust: string | undefined,
     signal: AbortSignal,
-  ): ReturnType<ArchiveHouse['importFrom']> {
-    const result = await this.trusting(trust, (extraKeys) => this.#archives.importFrom(path, signal, extraKeys));
+  ): ReturnType<ArchiveBackend['importFrom']> {
+    const result = await this.withTrustedKey(trust, (extraKeys) => this.#archives.importFrom(path, signal, extraKeys));
     // The import rewrote and verified every blob.
     for (const id of [result.id, ...result.archives]) this.#deps.store.deleteValue(damagedKey(id));
     return result;
   }
 
   /** Runs `work` with another controller's key trusted. The key is saved only on success, in case it was a mistake. */
-  async trusting<T>(key: string | undefined, work: (extraKeys: readonly string[]) => Promise<T>): Promise<T> {
+  async withTrustedKey<T>(key: string | undefined, work: (extraKeys: readonly string[]) => Promise<T>): Promise<T> {
     if (key === undefined) return await work([]);
     if (!/^[A-Za-z0-9+/]{43}=$/.test(key)) throw new Fault('USAGE', 'invalid signing key: expected 32 bytes in base64');
     const result = await work([key]);
@@ -308,14 +317,14 @@ export class Archives {
     store.putValue(TRUSTED_KEYS, [...new Set([...known, key])]);
   }
 
-  #toRetentionCandidate({ id, madeAtMs, purpose }: Archive): Retained {
+  #toRetentionCandidate({ id, madeAtMs, purpose }: Archive): RetentionCandidate {
     return {
       id,
       madeAtMs,
       purpose,
-      verifiedAtMs: verifiedAtMs(this.#deps, id),
-      readAtMs: readAtMs(this.#deps, id),
-      isDamaged: !this.#isReplica && damagedAtMs(this.#deps, id) !== null,
+      verifiedAtMs: getLastDrillTime(this.#deps, id),
+      readAtMs: getLastVerifyTime(this.#deps, id),
+      isDamaged: !this.#isReplica && getDamagedTime(this.#deps, id) !== null,
     };
   }
 
@@ -326,26 +335,28 @@ export class Archives {
     for (const [key, reason] of store.values('archive-pin/'))
       needed.set(key.slice('archive-pin/'.length), String(reason));
     // A pin stores only one reason and is released with it, so also check every other possible use of the archive.
-    for (const { archive, stack } of store.values('restored/').values() as Iterable<MadeCommit>)
+    for (const { archive, stack } of store.values('restored/').values() as Iterable<SyntheticCommit>)
       needed.set(archive, restorePin(stack));
-    for (const { plan } of unfinishedRestores(this.#deps)) needed.set(plan.archive, restorePin(plan.target));
-    for (const { stack, archives } of drillingRecords(store))
+    for (const { plan } of listUnfinishedRestores(this.#deps)) needed.set(plan.archive, restorePin(plan.target));
+    for (const { stack, archives } of listActiveDrills(store))
       for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
     for (const { id, archive, endedAtMs } of store.values('clone/').values() as Iterable<CloneRecord>)
       if (endedAtMs === 0 && archive !== null && !this.#isRequestFinished(id)) needed.set(archive, `the request ${id}`);
-    for (const { group, sinceMs, archives } of store.values(GROUPING).values() as Iterable<Grouping>)
-      if (this.#deps.clock.nowMs() - sinceMs < GROUPING_MS)
+    for (const { group, sinceMs, archives } of store
+      .values(GROUP_BACKUP_PREFIX)
+      .values() as Iterable<GroupBackupProgress>)
+      if (this.#deps.clock.nowMs() - sinceMs < GROUP_BACKUP_EXPIRY_MS)
         for (const archive of archives) needed.set(archive, `the backup of the group ${group}`);
     // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
     // start.
-    const intents = store.values(INTENTS);
+    const intents = store.values(REQUEST_INTENT_PREFIX);
     if (intents.size === 0) return needed;
-    const { archivesOf } = await import('../trust/request-work.ts');
+    const { listOperationArchives } = await import('../trust/request-work.ts');
     for (const [key, work] of intents) {
-      const id = key.slice(INTENTS.length);
+      const id = key.slice(REQUEST_INTENT_PREFIX.length);
       // An intent can outlive its request if the claim never happened or a full disk prevented the cleanup.
       if (this.#isRequestFinished(id)) continue;
-      for (const archive of archivesOf(work as RequestWork)) needed.set(archive, `the request ${id}`);
+      for (const archive of listOperationArchives(work as RequestOperation)) needed.set(archive, `the request ${id}`);
     }
     return needed;
   }
@@ -362,8 +373,8 @@ export class Archives {
   async #findRequestedArchives(tip: string): Promise<ReadonlyMap<string, string>> {
     const requested = new Map<string, string>();
     if (!this.#deps.trust?.anchor) return requested;
-    const { lookAtTrust } = await import('../trust/look.ts');
-    const { requests, ledger } = await lookAtTrust(this.#deps, tip);
+    const { loadTrustSnapshot } = await import('../trust/look.ts');
+    const { requests, ledger } = await loadTrustSnapshot(this.#deps, tip);
     for (const { id, evaluation } of requests) {
       const { request } = evaluation;
       const state = ledger.snapshot(id)?.state;
@@ -393,9 +404,9 @@ export class Archives {
 }
 
 /** The prefix of `intentKey`. It is repeated here to avoid loading the request verification code. */
-export const INTENTS = 'request-intent/';
+export const REQUEST_INTENT_PREFIX = 'request-intent/';
 
-function describeArchive(listed: Listed): string {
+function describeArchive(listed: ArchiveStoreEntry): string {
   if (listed.kind === 'damaged') return `an unreadable archive: ${listed.why}`;
   const createdAt = new Date(listed.madeAtMs).toISOString();
   return listed.kind === 'group'

@@ -1,13 +1,13 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
 import type { Fault } from '../../core/fault.ts';
-import { backoffMs, DISTURBING } from '../../core/status/backoff.ts';
+import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import type { House } from '../house.ts';
-import type { Workbench } from '../workbench.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import type { Dependencies } from '../house.ts';
+import type { OperationContext } from '../workbench.ts';
 import { type LastBackup, lastBackupKey } from './backup-record.ts';
-import { backupSettingsOf } from './backup-settings.ts';
-import { readAtMs, verifiedAtMs } from './proof.ts';
+import { getBackupSettings } from './backup-settings.ts';
+import { getLastDrillTime, getLastVerifyTime } from './proof.ts';
 
 /** Tracks consecutive failures of a scheduled backup. */
 export interface FailingBackup {
@@ -38,31 +38,31 @@ interface StoredSchedule {
   readonly sinceMs: number;
 }
 
-const getLastBackup = ({ store }: House, stack: string): LastBackup | null =>
+const getLastBackup = ({ store }: Dependencies, stack: string): LastBackup | null =>
   (store.value(lastBackupKey(stack)) as LastBackup | undefined) ?? null;
-const getStoredSchedule = ({ store }: House, stack: string): StoredSchedule | null =>
+const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredSchedule | null =>
   (store.value(scheduleKey(stack)) as StoredSchedule | undefined) ?? null;
-const getFailures = ({ store }: House, stack: string): FailingBackup | null =>
+const getFailures = ({ store }: Dependencies, stack: string): FailingBackup | null =>
   (store.value(failingKey(stack)) as FailingBackup | undefined) ?? null;
 
 /** Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule. */
-async function resolveSchedule(ctx: Workbench, snapshot: FleetAt, name: string): Promise<string | null> {
-  const { store } = ctx.house;
+async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<string | null> {
+  const { store } = ctx.deps;
   const declared = snapshot.fleet.stacks.get(name);
   if (declared) {
-    const { schedule } = backupSettingsOf(declared);
+    const { schedule } = getBackupSettings(declared);
     return schedule !== undefined && store.applied(name) ? schedule : null;
   }
   const applied = snapshot.fleet.broken.has(name) ? store.applied(name) : null;
   if (!applied) return null;
   const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
   const deployed = deployedSnapshot?.fleet.stacks.get(name);
-  return (deployed && backupSettingsOf(deployed).schedule) ?? null;
+  return (deployed && getBackupSettings(deployed).schedule) ?? null;
 }
 
 /** A stack's first backup is due at the first scheduled time after the controller recorded its schedule. */
-export async function isBackupDue(ctx: Workbench, snapshot: FleetAt, name: string): Promise<boolean> {
-  const { house: deps } = ctx;
+export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<boolean> {
+  const { deps } = ctx;
   const { store, clock } = deps;
   const schedule = await resolveSchedule(ctx, snapshot, name);
   let stored = getStoredSchedule(deps, name);
@@ -80,7 +80,7 @@ export async function isBackupDue(ctx: Workbench, snapshot: FleetAt, name: strin
 }
 
 /** Returns true if the failure should be reported: it is the first one, or its error code has changed. */
-export function backupFailed({ house: deps }: Workbench, name: string, fault: Fault): boolean {
+export function recordBackupFailure({ deps }: OperationContext, name: string, fault: Fault): boolean {
   const { clock, store, redact } = deps;
   const previous = getFailures(deps, name);
   const failures = (previous?.failures ?? 0) + 1;
@@ -88,7 +88,7 @@ export function backupFailed({ house: deps }: Workbench, name: string, fault: Fa
   const failing: FailingBackup = {
     failures,
     sinceMs: previous?.sinceMs ?? nowMs,
-    nextMs: nowMs + backoffMs(failures, clock.random(), DISTURBING),
+    nextMs: nowMs + backoffMs(failures, clock.random(), DISRUPTIVE_BACKOFF),
     code: fault.code,
     message: redact(fault.message),
   };
@@ -96,11 +96,11 @@ export function backupFailed({ house: deps }: Workbench, name: string, fault: Fa
   return previous?.code !== fault.code;
 }
 
-export const backupSucceeded = ({ house: { store } }: Workbench, name: string): void =>
+export const clearBackupFailures = ({ deps: { store } }: OperationContext, name: string): void =>
   store.deleteValue(failingKey(name));
 
 /** Reads only the stored state. It contacts neither git nor the archive store. */
-export function backupStatusOf({ house: deps }: Workbench, name: string): BackupStatus | null {
+export function getBackupStatus({ deps }: OperationContext, name: string): BackupStatus | null {
   const last = getLastBackup(deps, name);
   const failing = getFailures(deps, name);
   const schedule = getStoredSchedule(deps, name)?.schedule ?? null;
@@ -110,8 +110,8 @@ export function backupStatusOf({ house: deps }: Workbench, name: string): Backup
     nextMs: schedule === null ? null : nextRunMs(schedule, deps.clock.nowMs()),
     last: last && {
       ...last,
-      readAtMs: readAtMs(deps, last.archive),
-      verifiedAtMs: verifiedAtMs(deps, last.archive),
+      readAtMs: getLastVerifyTime(deps, last.archive),
+      verifiedAtMs: getLastDrillTime(deps, last.archive),
     },
     failing,
   };

@@ -1,6 +1,6 @@
 // The stored results of backups.
 
-export interface BackedUp {
+export interface BackupResult {
   /** The archive ID. */
   readonly archive: string;
   readonly sizeBytes: number;
@@ -8,15 +8,15 @@ export interface BackedUp {
 }
 
 /** The latest successful backup of a stack, stored under `lastBackupKey`. */
-export interface LastBackup extends BackedUp {
+export interface LastBackup extends BackupResult {
   readonly atMs: number;
   readonly durationMs: number;
 }
 
 /** The state key for the duration of a backup in milliseconds. */
-export const tookKey = (archive: string): string => `archive-took/${archive}`;
+export const backupDurationKey = (archive: string): string => `archive-took/${archive}`;
 
 /** The history entry of a successful backup. It is a stored format: it links an unreadable archive to its stack. */
-export const archivedMessage = (archive: string): string => `archive ${archive.slice(0, 12)}`;
+export const formatBackupRunMessage = (archive: string): string => `archive ${archive.slice(0, 12)}`;
 
 export const lastBackupKey = (stack: string): string => `last-backup/${stack}`;

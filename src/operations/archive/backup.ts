@@ -3,27 +3,33 @@
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import { operationPhases } from '../../core/hook/situation.ts';
-import { leftOut } from '../../core/spec/backup-selection.ts';
+import { selectOperationPhases } from '../../core/hook/situation.ts';
+import { listExcludedPaths } from '../../core/spec/backup-selection.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
-import type { ArchiveHouse } from '../../ports/archive-house.ts';
+import type { ArchiveBackend } from '../../ports/archive-house.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
-import { deployedSubject, type HookSubject } from '../hook-subject.ts';
-import { backupOf } from '../hooks/backup-spec.ts';
-import { takeUpHooks } from '../hooks/resume-interrupted.ts';
+import { type HookSubject, loadDeployedSubject } from '../hook-subject.ts';
+import { loadBackupSpec } from '../hooks/backup-spec.ts';
+import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import type { House } from '../house.ts';
-import { holdLeases } from '../leases.ts';
-import type { Workbench } from '../workbench.ts';
-import { isElsewhere, volumesMade } from './discards.ts';
-import { movedBy, rest, wake } from './quiesce.ts';
-import { findSealedIn, sealHostFiles } from './sealed-files.ts';
-import { archivedMessage, type BackedUp, type LastBackup, lastBackupKey, tookKey } from './backup-record.ts';
+import type { Dependencies } from '../house.ts';
+import { acquireLeases } from '../leases.ts';
+import type { OperationContext } from '../workbench.ts';
+import {
+  type BackupResult,
+  backupDurationKey,
+  formatBackupRunMessage,
+  type LastBackup,
+  lastBackupKey,
+} from './backup-record.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
-import { allStopped, chooseQuiesceModes, findBackupSources, selectResticSources } from './backup-sources.ts';
+import { chooseQuiesceModes, findBackupSources, planFullStop, selectResticSources } from './backup-sources.ts';
 import { buildManifest } from './build-manifest.ts';
+import { isStoredOutsideDocker, listVolumesToCreate } from './discards.ts';
+import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
+import { findSealedIn, sealHostFiles } from './sealed-files.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
@@ -31,7 +37,7 @@ export interface BackupOptions {
   readonly purpose?: 'backup' | 'safety';
   readonly trigger?: string;
   /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
-  readonly within?: boolean;
+  readonly isNested?: boolean;
   /**
    * The ID of the move that needs this backup. The whole stack is stopped and stays stopped. The move runs the
    * post-backup hooks if it restarts the stack.
@@ -41,25 +47,25 @@ export interface BackupOptions {
 
 /** Marks the post-backup phases as completed, so that they are skipped. */
 const SKIP_POST_BACKUP = {
-  has: (phase: string) => operationPhases('backup').after.some((postPhase) => postPhase === phase),
+  has: (phase: string) => selectOperationPhases('backup').after.some((postPhase) => postPhase === phase),
   add() {},
 };
 
 /** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
-export const archiveMaker =
-  (ctx: Workbench) =>
+export const createBackupAction =
+  (ctx: OperationContext) =>
   async (stack: string, signal: AbortSignal): Promise<void> => {
-    await backup(ctx, stack, { signal, trigger: 'hook', within: true });
+    await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
   };
 
 /** Throws NOT_FOUND if the stack is not deployed, LOCK_HELD, or a PAYLOAD_* or ARCHIVE_* fault. */
-export async function backup(ctx: Workbench, stack: string, options: BackupOptions): Promise<BackedUp> {
-  const { house: deps } = ctx;
+export async function backup(ctx: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
+  const { deps } = ctx;
   const applied = deps.store.applied(stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
-  const leases = options.within ? null : holdLeases(deps, [stack], undefined, { alone: true });
+  const leases = options.isNested ? null : acquireLeases(deps, [stack], undefined, { exclusive: true });
   try {
-    const move = movedBy(ctx, stack);
+    const move = getActiveMove(ctx, stack);
     if (move !== null && move !== options.move)
       throw new Fault('LOCK_HELD', `cannot back up stack ${stack}: it is stopped for move request ${move}`);
     return await runBackup(ctx, applied, options);
@@ -68,8 +74,8 @@ export async function backup(ctx: Workbench, stack: string, options: BackupOptio
   }
 }
 
-async function runBackup(ctx: Workbench, applied: Applied, options: BackupOptions): Promise<BackedUp> {
-  const { house: deps } = ctx;
+async function runBackup(ctx: OperationContext, applied: Applied, options: BackupOptions): Promise<BackupResult> {
+  const { deps } = ctx;
   const { store, clock } = deps;
   const { signal, purpose = 'backup' } = options;
   const { stack } = applied;
@@ -91,17 +97,17 @@ async function runBackup(ctx: Workbench, applied: Applied, options: BackupOption
     store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
   try {
     store.putRun(run);
-    if (!options.within) await takeUpHooks(ctx, [stack], options);
-    await wake(ctx, stack, signal, options.move);
-    const subject = await deployedSubject(ctx, applied, signal);
+    if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
+    await unquiesceStack(ctx, stack, signal, options.move);
+    const subject = await loadDeployedSubject(ctx, applied, signal);
     // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
-    if (!options.within) await probeRepository(ctx, subject.stack, signal);
+    if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
     const work = (isCold = options.move !== undefined) => writeArchive(ctx, subject, isCold, options);
-    const result = options.within
+    const result = options.isNested
       ? await work(!(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
       : await withHooks(
           ctx,
-          { ...subject, runs: 'this' },
+          { ...subject, runningRevision: 'this' },
           'backup',
           {
             ...options,
@@ -116,8 +122,8 @@ async function runBackup(ctx: Workbench, applied: Applied, options: BackupOption
       const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - run.startedAtMs };
       store.putValue(lastBackupKey(stack), last);
     }
-    store.putValue(tookKey(result.archive), clock.nowMs() - run.startedAtMs);
-    finishRun('succeeded', archivedMessage(result.archive));
+    store.putValue(backupDurationKey(result.archive), clock.nowMs() - run.startedAtMs);
+    finishRun('succeeded', formatBackupRunMessage(result.archive));
     return result;
   } catch (error) {
     const fault = asFault(error, 'ARCHIVE_FAILED');
@@ -132,12 +138,12 @@ async function runBackup(ctx: Workbench, applied: Applied, options: BackupOption
  * deploy that would repair it.
  */
 async function refreshDumps(
-  ctx: Workbench,
+  ctx: OperationContext,
   subject: HookSubject,
   options: BackupOptions,
   onHookEnd: (hook: HookRecord) => void,
 ): Promise<boolean> {
-  const { dump = [], restore = [] } = backupOf(subject.stack) ?? {};
+  const { dump = [], restore = [] } = loadBackupSpec(subject.stack) ?? {};
   if (dump.length === 0) return restore.length === 0 && (subject.stack.hooks['pre_backup'] ?? []).length === 0;
   const withoutHooks = { ...subject, stack: { ...subject.stack, hooks: {} } };
   try {
@@ -145,7 +151,7 @@ async function refreshDumps(
       ctx,
       withoutHooks,
       'backup',
-      { ...options, attempt: ctx.house.clock.nowMs(), ended: onHookEnd },
+      { ...options, attempt: ctx.deps.clock.nowMs(), ended: onHookEnd },
       async () => {},
     );
     return true;
@@ -158,18 +164,18 @@ async function refreshDumps(
 
 /** A cold backup (`isCold`) archives all volumes and ignores the selection in the app's backup.yaml. */
 async function writeArchive(
-  ctx: Workbench,
+  ctx: OperationContext,
   subject: HookSubject,
   isCold: boolean,
   { signal, note = () => {}, move, purpose = 'backup' }: BackupOptions,
-): Promise<BackedUp> {
-  const { house: deps } = ctx;
+): Promise<BackupResult> {
+  const { deps } = ctx;
   const { archives, payloads, clock } = deps;
   if (!archives || !payloads) throw new Fault('USAGE', 'no archive store is configured');
   const { stack, resolved } = subject;
   const { desired } = resolved;
   // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
-  const appBackup = isCold ? null : backupOf(stack);
+  const appBackup = isCold ? null : loadBackupSpec(stack);
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   const hostFiles = await sealHostFiles(deps, subject, signal);
   const sealed = new Map(hostFiles.map((file) => [file.path, file]));
@@ -189,15 +195,15 @@ async function writeArchive(
   const inRestic = selectResticSources(settings, captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
   const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
-  const quiesceModes = move === undefined ? chooseQuiesceModes(subject, settings, captured) : allStopped(desired);
+  const quiesceModes = move === undefined ? chooseQuiesceModes(subject, settings, captured) : planFullStop(desired);
   const records: PayloadRecord[] = [];
   const writtenDigests: string[] = [];
   try {
     try {
-      await rest(ctx, stack.name, desired.project, quiesceModes, signal, move);
-      for (const { source, holder, name } of captured) {
+      await quiesceStack(ctx, stack.name, desired.project, quiesceModes, signal, move);
+      for (const { source, location: holder, name } of captured) {
         const { kind } = holder;
-        const exclude = [...leftOut(settings, holder)];
+        const exclude = [...listExcludedPaths(settings, holder)];
         for (const [path, file] of source.kind === 'folder' ? findSealedIn(hostFiles, holder.name, source.path) : []) {
           exclude.push(path.replace(/[\\*?[\]]/g, '\\$&'));
           sealed.set(`${holder.name}/${path}`, file);
@@ -208,19 +214,19 @@ async function writeArchive(
           emitStallWarning(deps, stack.name, detail);
         };
         if (repository && inRestic.has(source)) {
-          const reading = payloads.read(source, { signal, exclude, plain: true, onStill: onStall });
+          const reading = payloads.read(source, { signal, exclude, plain: true, onStall });
           const stored = await repository.put(reading.stream, { stack: stack.name, signal });
           records.push({ kind, name, format: 'tar', ...stored, ...(await reading.done) });
           continue;
         }
-        const reading = payloads.read(source, { signal, exclude, onStill: onStall });
+        const reading = payloads.read(source, { signal, exclude, onStall });
         const blob = await archives.store.putBlob(reading.stream, signal);
         writtenDigests.push(blob.digest);
         records.push({ kind, name, format: 'tar+zstd', blob, ...(await reading.done) });
       }
     } finally {
       // Use a fresh signal: the services must be restarted even if the backup was cancelled.
-      if (move === undefined) await wake(ctx, stack.name, new AbortController().signal);
+      if (move === undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal);
     }
     const put = async (bytes: Uint8Array) => {
       const blob = await archives.store.putBlob(toStream(bytes), signal);
@@ -231,11 +237,11 @@ async function writeArchive(
       purpose,
       records,
       notCaptured,
-      how: quiesceModes,
+      quiesceModes,
       sealed,
       put,
     });
-    for (const { key } of volumesMade(manifest).filter(isElsewhere))
+    for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
       note(`volume ${key} is stored outside Docker: this archive can only be restored under another stack name`);
     const { bytes } = encodeManifest(manifest);
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
@@ -248,13 +254,13 @@ async function writeArchive(
       level: 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
       message: `archive ${archive}`,
-      revision: subject.at.revision.commit,
+      revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length };
   } catch (error) {
     // Cleanup errors must not hide the original failure. The next operation restarts any service that is still
     // quiesced.
-    if (move !== undefined) await wake(ctx, stack.name, new AbortController().signal, move).catch(() => {});
+    if (move !== undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal, move).catch(() => {});
     await archives.store.release(writtenDigests).catch(() => {});
     throw error;
   } finally {
@@ -263,7 +269,7 @@ async function writeArchive(
 }
 
 /** Emits an event, because services may be down during the stall and a scheduled backup has no progress output. */
-function emitStallWarning({ store, clock, redact }: House, stack: string, detail: string): void {
+function emitStallWarning({ store, clock, redact }: Dependencies, stack: string, detail: string): void {
   const message = redact(`backup of ${stack}: ${detail}`);
   try {
     store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason: 'BackupStands', message, revision: '' });
@@ -273,7 +279,7 @@ function emitStallWarning({ store, clock, redact }: House, stack: string, detail
 }
 
 /** Throws REPOSITORY_REFUSED if no restic repository is configured. */
-function requireRepository({ repository }: ArchiveHouse): BlobRepository {
+function requireRepository({ repository }: ArchiveBackend): BlobRepository {
   if (repository) return repository;
   throw new Fault(
     'REPOSITORY_REFUSED',
@@ -282,8 +288,8 @@ function requireRepository({ repository }: ArchiveHouse): BlobRepository {
 }
 
 /** Opens and closes the restic repository to detect errors early. Waits if the repository is locked. */
-async function probeRepository(ctx: Workbench, stack: LoadedStack, signal: AbortSignal): Promise<void> {
-  const { archives } = ctx.house;
+async function probeRepository(ctx: OperationContext, stack: LoadedStack, signal: AbortSignal): Promise<void> {
+  const { archives } = ctx.deps;
   if (!archives || ((await resolveBackupSettings(ctx, stack)).restic ?? []).length === 0) return;
   (await requireRepository(archives).open(signal)).close();
 }

@@ -5,13 +5,13 @@ import type { Scope, Vault } from '../../ports/vault.ts';
 const targetKey = (boot: string): string => `secrets-of/${boot}`;
 
 /** Stores the redirect, so that jobs resumed after a crash use the same secrets. A null `target` removes it. */
-export function putSecretsOf(store: Pick<Store, 'putValue' | 'deleteValue'>, boot: string, target: string | null) {
+export function setSecretRedirect(store: Pick<Store, 'putValue' | 'deleteValue'>, boot: string, target: string | null) {
   if (target === null) store.deleteValue(targetKey(boot));
   else store.putValue(targetKey(boot), target);
 }
 
 /** Applies the redirects to the calls that stacks make. The operator's put, remove and list are not redirected. */
-export function vaultOfStacks(vault: Vault, store: Pick<Store, 'value'>): Vault {
+export function withSecretRedirects(vault: Vault, store: Pick<Store, 'value'>): Vault {
   const redirect = (scope: Scope): Scope => {
     const target = scope.startsWith('stack/') ? store.value(targetKey(scope.slice('stack/'.length))) : undefined;
     return typeof target === 'string' ? `stack/${target}` : scope;

@@ -2,42 +2,42 @@
 import type { FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
-import { imageNamed } from '../../core/diff/index-observed.ts';
+import { findObservedImage } from '../../core/diff/index-observed.ts';
 import { Fault } from '../../core/fault.ts';
 import type { App } from '../../core/spec/app.ts';
-import { effectiveVar } from '../../core/spec/app-vars.ts';
+import { resolveVarValue } from '../../core/spec/app-vars.ts';
 import type { Backup, Quiesce } from '../../core/spec/backup.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
-import { bootOf } from '../../core/spec/restore-boot.ts';
-import type { FleetAt } from '../fleet-at.ts';
+import { chooseBootMode } from '../../core/spec/restore-boot.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
 import type { HookSubject } from '../hook-subject.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { withoutOmittedFiles } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
+import type { OperationContext } from '../workbench.ts';
 import { pinLayout } from './pinned-layout.ts';
 import type { SealedFile } from './sealed-files.ts';
-import { madeCommit } from './synthetic-commit.ts';
+import { getSyntheticCommit } from './synthetic-commit.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
 export async function buildManifest(
-  ctx: Workbench,
+  ctx: OperationContext,
   subject: HookSubject,
   appBackup: Backup | null,
   contents: {
     readonly purpose: 'backup' | 'safety';
     readonly records: readonly PayloadRecord[];
     readonly notCaptured: readonly string[];
-    readonly how: ReadonlyMap<string, Quiesce>;
+    readonly quiesceModes: ReadonlyMap<string, Quiesce>;
     readonly sealed: ReadonlyMap<string, SealedFile>;
     readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
   },
 ): Promise<Manifest> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   const { source, clock, settings, payloads } = deps;
-  const { stack, at: snapshot, resolved } = subject;
+  const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
   const { put, records } = contents;
   const storeFile = async (path: string, mode: string, bytes: Uint8Array): Promise<FileRecord> => ({
@@ -61,8 +61,8 @@ export async function buildManifest(
   for (const [path, { mode, ciphertext }] of contents.sealed)
     files.push(await storeFile(SEALED_PREFIX + path, mode, ciphertext));
   const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
-  const info = await deps.runtime.info();
-  const index = await ctx.look.fresh('known');
+  const info = await deps.engine.info();
+  const index = await ctx.observer.observe('known');
   const volumes: Manifest['volumes'][number][] = [];
   for (const volume of desired.volumes) {
     const inspected = await payloads!.inspectVolume(volume.name, new AbortController().signal);
@@ -77,8 +77,8 @@ export async function buildManifest(
     });
   }
   const minted = findMintExpressions(deps, snapshot, stack);
-  const requested = madeCommit(deps.store, snapshot.revision.commit)?.ports;
-  const boot = bootOf({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
+  const requested = getSyntheticCommit(deps.store, snapshot.revision.commit)?.ports;
+  const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
     version: requested ? 3 : records.some((record) => record.format === 'tar') ? 2 : 1,
@@ -116,7 +116,7 @@ export async function buildManifest(
     ),
     files,
     images: desired.services.map((service) => {
-      const image = imageNamed(index, service.image);
+      const image = findObservedImage(index, service.image);
       return {
         service: service.name,
         reference: service.image,
@@ -129,7 +129,7 @@ export async function buildManifest(
     vault: await sealVaultValues(deps, subject, put),
     boot,
     restoreJobs: [...(appBackup?.restore ?? [])],
-    quiesced: [...contents.how].map(([service, how]) => ({ service, how })),
+    quiesced: [...contents.quiesceModes].map(([service, how]) => ({ service, how })),
     notCaptured: [...contents.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
@@ -140,7 +140,11 @@ const copyPorts = (ports: LoadedStack['ports']): Manifest['ports'] =>
   Object.fromEntries(Object.entries(ports).map(([service, list]) => [service, [...list]]));
 
 /** Returns the Stack document from the commit, or an empty object if the stack has none. */
-async function readStackDocument(deps: House, snapshot: FleetAt, stack: LoadedStack): Promise<Record<string, unknown>> {
+async function readStackDocument(
+  deps: Dependencies,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+): Promise<Record<string, unknown>> {
   const { file } = stack.place;
   const entry = snapshot.listing.entries.find((candidate) => candidate.path === file);
   if (!entry || !/(^|\/)(stack\.ya?ml|stacks\/[^/]+\.ya?ml)$/.test(file)) return {};
@@ -153,15 +157,19 @@ async function readStackDocument(deps: House, snapshot: FleetAt, stack: LoadedSt
  * A restored stack refers to the vault values that its original generated. Returns the original `@secret` expression of
  * each such variable, so that a clone can generate new values.
  */
-function findMintExpressions({ store }: House, snapshot: FleetAt, stack: LoadedStack): ReadonlyMap<string, string> {
+function findMintExpressions(
+  { store }: Dependencies,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+): ReadonlyMap<string, string> {
   const expressions = new Map<string, string>();
-  const synthetic = madeCommit(store, snapshot.revision.commit);
+  const synthetic = getSyntheticCommit(store, snapshot.revision.commit);
   if (synthetic === null) return expressions;
   const declared = stack.layout.kind === 'app' ? ((stack.layout.app.spec as Partial<App>).vars ?? {}) : {};
   for (const [name, value] of Object.entries(stack.vars)) {
     if (value !== `ref+vault://stack/${stack.name}/${name}`) continue;
     const variable = declared[name];
-    const expression = synthetic.minted?.[name] ?? (variable && effectiveVar(variable, null));
+    const expression = synthetic.minted?.[name] ?? (variable && resolveVarValue(variable, null));
     if (typeof expression === 'string' && parseMint(expression) !== null) expressions.set(name, expression);
   }
   return expressions;
@@ -176,8 +184,8 @@ function withMintExpressions(
 }
 
 async function archiveApp(
-  deps: House,
-  snapshot: FleetAt,
+  deps: Dependencies,
+  snapshot: FleetSnapshot,
   stack: LoadedStack,
   storeFile: (path: string, mode: string, bytes: Uint8Array) => Promise<FileRecord>,
 ): Promise<Manifest['app']> {
@@ -211,7 +219,7 @@ function toManifestVar(stack: LoadedStack, name: string, value: unknown): Manife
 
 /** Encrypts the vault values that the stack reads, for the controller and the configured recipients. */
 async function sealVaultValues(
-  deps: House,
+  deps: Dependencies,
   { stack, resolved }: HookSubject,
   put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>,
 ): Promise<Manifest['vault']> {

@@ -1,6 +1,6 @@
 // The options and stored progress of a clone or move.
 import type { Hold } from '../../core/state/applied.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import type { RestoreOptions } from './restore.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
@@ -29,10 +29,10 @@ export interface CloneOptions extends RestoreOptions {
   /**
    * Takes a regular backup, with hooks, and returns the archive ID. With `move`, the stack stays stopped afterwards.
    */
-  readonly archiveLive: (stack: string, move?: string) => Promise<string>;
+  readonly backUpSource: (stack: string, move?: string) => Promise<string>;
 }
 
 export const cloneKey = (id: string): string => `clone/${id}`;
 
-export const cloneRecord = (deps: Pick<House, 'store'>, id: string): CloneRecord | null =>
+export const getCloneRecord = (deps: Pick<Dependencies, 'store'>, id: string): CloneRecord | null =>
   (deps.store.value(cloneKey(id)) as CloneRecord | undefined) ?? null;

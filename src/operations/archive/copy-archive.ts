@@ -1,8 +1,8 @@
 // Copies a trusted archive between stores. An interrupted copy resumes with the missing blobs.
-import { type BlobRef, blobsOf, readManifest } from '../../core/archive/manifest.ts';
+import { type BlobRef, listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { asFault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
-import type { ArchiveHouse } from '../../ports/archive-house.ts';
+import type { ArchiveBackend } from '../../ports/archive-house.ts';
 
 /** Small blobs are limited by latency and large ones by memory, so only a few are copied in parallel. */
 const COPY_CONCURRENCY = 3;
@@ -12,7 +12,7 @@ const RETRY_DELAY_MS = 2_000;
 export interface CopyOptions {
   readonly from: ArchiveStore;
   readonly to: ArchiveStore;
-  readonly check: ArchiveHouse['check'];
+  readonly check: ArchiveBackend['check'];
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
   readonly signal: AbortSignal;
   /**
@@ -21,7 +21,7 @@ export interface CopyOptions {
   readonly repair?: boolean;
 }
 
-export interface Copied {
+export interface ArchiveCopyResult {
   /** The number of blobs written. Blobs that already existed are not counted. */
   readonly blobs: number;
   readonly sizeBytes: number;
@@ -33,7 +33,7 @@ export interface Copied {
  * Copies an archive, or a group and its members. Throws ARCHIVE_UNTRUSTED or a store's Fault. The manifest is written
  * last, so a partial copy is never listed.
  */
-export async function copyArchive(id: string, options: CopyOptions): Promise<Copied> {
+export async function copyArchive(id: string, options: CopyOptions): Promise<ArchiveCopyResult> {
   const { from, to, check } = options;
   const { bytes, signature } = await from.manifest(id);
   check(bytes, signature);
@@ -50,7 +50,7 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Cop
     }
   if (isListed && parsed.kind === 'group') return { blobs, sizeBytes, manifests };
   const damaged = isListed ? new Set((await to.verify(id, options.signal)).wrong.map((blob) => blob.digest)) : null;
-  const toCopy = blobsOf(parsed).filter((blob) => damaged === null || damaged.has(blob.digest));
+  const toCopy = listManifestBlobs(parsed).filter((blob) => damaged === null || damaged.has(blob.digest));
   try {
     const queue = [...toCopy];
     const work = async (): Promise<void> => {

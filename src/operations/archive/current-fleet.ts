@@ -1,11 +1,11 @@
 // Reads the current fleet without fetching from git.
-import type { FleetAt } from '../fleet-at.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
 import { acceptedKey } from '../lineage.ts';
-import type { Workbench } from '../workbench.ts';
+import type { OperationContext } from '../workbench.ts';
 
 /** Reads the accepted commit, or else the last fetched one. Returns null if there is neither, as on a new host. */
-export async function liveFleet(ctx: Workbench): Promise<FleetAt | null> {
-  const { source, store } = ctx.house;
+export async function readCurrentFleet(ctx: OperationContext): Promise<FleetSnapshot | null> {
+  const { source, store } = ctx.deps;
   const accepted = store.value(acceptedKey(source.spec.name));
   const commit = typeof accepted === 'string' ? accepted : await source.tip();
   return commit === null ? null : ctx.reader.read(commit);

@@ -2,20 +2,20 @@
 import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { deploy } from '../deploy.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import { type Leaving, NONE_LEAVING } from '../ports-claimed.ts';
-import type { Workbench } from '../workbench.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../ports-claimed.ts';
+import type { OperationContext } from '../workbench.ts';
 
 /** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
-export async function judge(
-  ctx: Workbench,
+export async function evaluateForRestore(
+  ctx: OperationContext,
   stack: string,
   commit: string,
   stopped: readonly Applied[] = [],
-): Promise<Judged> {
+): Promise<EvaluatedStack> {
   const snapshot = await ctx.reader.read(commit);
-  const leaving: Leaving = { ...NONE_LEAVING, resting: stopped };
-  const [result] = await ctx.surveyor.survey([stack], snapshot, await ctx.look.fresh([stack]), leaving);
+  const leaving: OutgoingStacks = { ...NO_OUTGOING_STACKS, quiesced: stopped };
+  const [result] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]), leaving);
   if (result?.kind === 'judged') return result;
   if (result?.kind === 'refused') throw result.fault;
   const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;
@@ -29,13 +29,13 @@ export async function judge(
 }
 
 /** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
-export async function deployAs(
-  ctx: Workbench,
-  evaluated: Judged,
+export async function deployForRestore(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
   operation: 'restore' | 'heal',
   signal: AbortSignal,
-): Promise<Judged> {
-  const { store, clock } = ctx.house;
+): Promise<EvaluatedStack> {
+  const { store, clock } = ctx.deps;
   const { digest } = evaluated.resolved.desired;
   const previous = store.attempt(evaluated.name);
   const attempt: Attempt =
@@ -44,7 +44,7 @@ export async function deployAs(
       : {
           stack: evaluated.name,
           digest,
-          revision: evaluated.at.revision.commit,
+          revision: evaluated.snapshot.revision.commit,
           count: 0,
           startedAtMs: clock.nowMs(),
           operation,
@@ -54,8 +54,8 @@ export async function deployAs(
         };
   store.putAttempt(attempt);
   const outcome = await deploy({
-    bench: ctx,
-    judged: [{ ...evaluated, attempt }],
+    ctx,
+    stacks: [{ ...evaluated, attempt }],
     layers: [[evaluated.name]],
     trigger: 'restore',
     operation: 'restore',
@@ -65,5 +65,5 @@ export async function deployAs(
   if (fault) throw fault;
   if (store.attempt(evaluated.name) !== null)
     throw new Fault('CANCELLED', `the deploy of ${evaluated.name} did not finish`);
-  return ctx.surveyor.again(evaluated, await ctx.look.fresh([evaluated.resolved.desired.project]));
+  return ctx.evaluator.reevaluate(evaluated, await ctx.observer.observe([evaluated.resolved.desired.project]));
 }

@@ -1,32 +1,39 @@
 // Describes a restore plan for its approvers.
-import { blobsOf, type Manifest } from '../../core/archive/manifest.ts';
-import { fieldChanges } from '../../core/diff/fields.ts';
-import { imageNamed } from '../../core/diff/index-observed.ts';
+import { listManifestBlobs, type Manifest } from '../../core/archive/manifest.ts';
+import { diffFields } from '../../core/diff/fields.ts';
+import { findObservedImage } from '../../core/diff/index-observed.ts';
 import { formatSize } from '../../core/size.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import { treeDirOf } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
-import { formatDiscard, instant, isElsewhere, isInOverlay, measured, volumesMade } from './discards.ts';
-import { originalFolder } from './generations.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import type { OperationContext } from '../workbench.ts';
+import {
+  formatDiscard,
+  formatUtcMinute,
+  isInOverlay,
+  isStoredOutsideDocker,
+  listVolumesToCreate,
+  measureDiscards,
+} from './discards.ts';
+import { stripGenerationPrefix } from './generations.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
 export async function describeRestorePlan(
-  ctx: Workbench,
+  ctx: OperationContext,
   plan: RestorePlan,
   manifest: Manifest,
-  live: FleetAt | null,
+  live: FleetSnapshot | null,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { store, clock } = ctx.house;
+  const { store, clock } = ctx.deps;
   const { target } = plan;
-  const bytes = blobsOf({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
+  const bytes = listManifestBlobs({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
     (sum, blob) => sum + blob.sizeBytes,
     0,
   );
   const lines = [
-    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${instant(manifest.madeAtMs)}, ${formatSize(bytes)}, all digests verified`,
+    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${formatUtcMinute(manifest.madeAtMs)}, ${formatSize(bytes)}, all digests verified`,
     plan.boot.kind === 'double'
       ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
       : `boots once: ${plan.boot.why}`,
@@ -36,12 +43,14 @@ export async function describeRestorePlan(
     const last = store.value(`last-backup/${target}`) as { readonly atMs?: number } | undefined;
     lines.push(
       plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
-      last?.atMs ? `the live data was last backed up at ${instant(last.atMs)}` : 'the live data has no backup yet',
+      last?.atMs
+        ? `the live data was last backed up at ${formatUtcMinute(last.atMs)}`
+        : 'the live data has no backup yet',
     );
-    const keptUntil = instant(clock.nowMs() + 7 * 24 * 60 * 60_000);
-    for (const discard of await measured(ctx.house, target, plan.replaced, manifest.madeAtMs, signal))
+    const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
+    for (const discard of await measureDiscards(ctx.deps, target, plan.replaced, manifest.madeAtMs, signal))
       lines.push(
-        `${formatDiscard(discard)}; the old copy is kept${isInOverlay(ctx.house, discard) ? '' : ` until ${keptUntil}`}`,
+        `${formatDiscard(discard)}; the old copy is kept${isInOverlay(ctx.deps, discard) ? '' : ` until ${keptUntil}`}`,
       );
     for (const volume of current.desired.volumes)
       if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))
@@ -52,7 +61,7 @@ export async function describeRestorePlan(
       lines.push(
         `volume ${volume.key} is not in the archive: it is created empty and filled by the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''}`,
       );
-  for (const { key } of volumesMade(manifest).filter(isElsewhere))
+  for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
     lines.push(`volume ${key} was stored outside Docker: its data is restored to a local volume`);
   for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
   for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
@@ -70,9 +79,9 @@ export async function describeRestorePlan(
 }
 
 /** An archive records image IDs but does not contain the images, so a tag may have moved since the backup. */
-export function describeImageChanges({ index }: Judged, manifest: Manifest): readonly string[] {
+export function describeImageChanges({ index }: EvaluatedStack, manifest: Manifest): readonly string[] {
   return manifest.images.flatMap(({ service, reference, imageId }) => {
-    const image = imageNamed(index, reference);
+    const image = findObservedImage(index, reference);
     if (!image) return [`image ${reference} of ${service} is not present and will be pulled or built`];
     if (imageId !== null && image.id !== imageId)
       return [`image ${reference} of ${service} has changed since the backup`];
@@ -84,9 +93,9 @@ const MAX_DIFFERENCES = 20;
 
 /** Describes what the next deploy from git would change in the restored stack. */
 export async function describeGitDifferences(
-  ctx: Workbench,
-  evaluated: Judged,
-  live: FleetAt | null,
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  live: FleetSnapshot | null,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const declared = live?.fleet.stacks.get(evaluated.name);
@@ -96,20 +105,24 @@ export async function describeGitDifferences(
     services = (await ctx.resolver.resolve(declared, live, signal)).desired.services;
   } catch (error) {
     signal.throwIfAborted();
-    return [`cannot compare the archive with git: ${ctx.house.redact((error as Error).message)}`];
+    return [`cannot compare the archive with git: ${ctx.deps.redact((error as Error).message)}`];
   }
   const restored = evaluated.resolved.desired.services;
   // Git does not know about generations, so compare the declared folder paths.
-  const tree = `${treeDirOf(ctx.house.settings.stateDir, evaluated.name)}/`;
+  const tree = `${getTreeDir(ctx.deps.settings.stateDir, evaluated.name)}/`;
   const formatValue = (value: string | null): string =>
-    value === null ? 'nothing' : value.startsWith(tree) ? tree + originalFolder(value.slice(tree.length)) : value;
+    value === null
+      ? 'nothing'
+      : value.startsWith(tree)
+        ? tree + stripGenerationPrefix(value.slice(tree.length))
+        : value;
   const lines: string[] = [];
   for (const service of services) {
     const before = restored.find((candidate) => candidate.name === service.name);
     if (!before) lines.push(`git differs: it adds service ${service.name}`);
     // Skip Windlass labels: a secret that differs now will match the archive after the restore.
     else
-      for (const { path, ...values } of fieldChanges(before, service)) {
+      for (const { path, ...values } of diffFields(before, service)) {
         const [old, after] = [formatValue(values.before), formatValue(values.after)];
         if (old !== after && !/\.dev\.windlass\./.test(path))
           lines.push(`git differs: ${service.name} ${path}: ${old} → ${after}`);

@@ -3,16 +3,16 @@ import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import { formatSize } from '../../core/size.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { House } from '../house.ts';
-import { generationOf, NO_GENERATION, originalFolder } from './generations.ts';
+import type { Dependencies } from '../house.ts';
+import { getGeneration, NO_GENERATION, stripGenerationPrefix } from './generations.ts';
 
 /** `name` is a Docker volume name or the absolute path of a folder. */
-export interface Replaced {
+export interface ReplacedData {
   readonly kind: 'volume' | 'folder';
   readonly name: string;
 }
 
-export interface Discard extends Replaced {
+export interface Discard extends ReplacedData {
   readonly stack: string;
   /** An upper bound, because Docker counts sparse files at their full length. Null if the size is unknown. */
   readonly sizeBytesAtMost: number | null;
@@ -22,28 +22,29 @@ export interface Discard extends Replaced {
 
 type ManifestVolume = Manifest['volumes'][number];
 
-export const isInMemory = (volume: Pick<ManifestVolume, 'driverOpts'>): boolean =>
+export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boolean =>
   volume.driverOpts['type'] === 'tmpfs';
 
-export const isElsewhere = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
+export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
   volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
 
 /** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
-export const volumesMade = (manifest: Manifest): readonly ManifestVolume[] =>
+export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
   manifest.volumes.filter(
     (volume) =>
       !volume.external &&
-      (volume.payload !== null || (manifest.boot.kind === 'double' && volume.payload === null && !isElsewhere(volume))),
+      (volume.payload !== null ||
+        (manifest.boot.kind === 'double' && volume.payload === null && !isStoredOutsideDocker(volume))),
   );
 
-export function replacedBy(
-  deps: House,
+export function listReplacedData(
+  deps: Dependencies,
   applied: Applied | null,
   restored: { readonly volumes: readonly string[]; readonly folders: readonly string[] },
-): readonly Replaced[] {
+): readonly ReplacedData[] {
   if (!applied) return [];
   const tree = `${deps.settings.stateDir}/stacks/${applied.stack}/tree`;
-  const current: Generation = generationOf(deps.store, applied.stack) ?? NO_GENERATION;
+  const current: Generation = getGeneration(deps.store, applied.stack) ?? NO_GENERATION;
   const { overlay } = applied.desired;
   const locate = (path: string): string =>
     overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${current.folders[path] ?? path}`;
@@ -56,20 +57,24 @@ export function replacedBy(
 }
 
 /** Such a folder belongs to the operator, so it is never garbage-collected. */
-export const isInOverlay = ({ settings }: House, { kind, name }: Replaced): boolean =>
+export const isInOverlay = ({ settings }: Dependencies, { kind, name }: ReplacedData): boolean =>
   kind === 'folder' && !name.startsWith(`${settings.stateDir}/stacks/`);
 
 /** Uses only the manifest and the stored state, so it needs no restore plan. */
-export const replacedFrom = (deps: House, applied: Applied | null, manifest: Manifest): readonly Replaced[] =>
-  replacedBy(deps, applied, {
-    volumes: volumesMade(manifest).map(({ key }) => key),
-    folders: manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => originalFolder(name)),
+export const listDataReplacedByArchive = (
+  deps: Dependencies,
+  applied: Applied | null,
+  manifest: Manifest,
+): readonly ReplacedData[] =>
+  listReplacedData(deps, applied, {
+    volumes: listVolumesToCreate(manifest).map(({ key }) => key),
+    folders: manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name)),
   });
 
-export async function measured(
-  { payloads }: House,
+export async function measureDiscards(
+  { payloads }: Dependencies,
   stack: string,
-  replaced: readonly Replaced[],
+  replaced: readonly ReplacedData[],
   sinceMs: number | null,
   signal: AbortSignal,
 ): Promise<readonly Discard[]> {
@@ -82,7 +87,7 @@ export async function measured(
   return discards;
 }
 
-export const instant = (ms: number): string => new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
+export const formatUtcMinute = (ms: number): string => new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
 
 const formatName = ({ kind, name, sizeBytesAtMost }: Discard): string =>
   `${kind} ${name}${sizeBytesAtMost === null ? '' : ` (up to ${formatSize(sizeBytesAtMost)})`}`;
@@ -90,10 +95,10 @@ const formatName = ({ kind, name, sizeBytesAtMost }: Discard): string =>
 export const formatDiscard = (discard: Discard): string =>
   discard.sinceMs === null
     ? `${formatName(discard)} is removed with all its data`
-    : `${formatName(discard)} is replaced; data written since ${instant(discard.sinceMs)} is discarded`;
+    : `${formatName(discard)} is replaced; data written since ${formatUtcMinute(discard.sinceMs)} is discarded`;
 
 /** Describes the discarded data after the operation has finished. */
 export const formatDiscarded = (discard: Discard): string =>
   discard.sinceMs === null
     ? `${formatName(discard)}, all data`
-    : `${formatName(discard)}, data written since ${instant(discard.sinceMs)}`;
+    : `${formatName(discard)}, data written since ${formatUtcMinute(discard.sinceMs)}`;

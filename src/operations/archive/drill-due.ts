@@ -1,13 +1,13 @@
 // Decides when a stack's scheduled drill is due, and reports its drill status from the stored state.
 import type { Fault } from '../../core/fault.ts';
-import { backoffMs, DISTURBING } from '../../core/status/backoff.ts';
+import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import type { House } from '../house.ts';
-import type { Workbench } from '../workbench.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import type { Dependencies } from '../house.ts';
+import type { OperationContext } from '../workbench.ts';
 import { lastBackupKey } from './backup-record.ts';
-import { backupSettingsOf } from './backup-settings.ts';
-import { type LastDrill, lastDrill, lastVerifiedKey } from './drill-record.ts';
+import { getBackupSettings } from './backup-settings.ts';
+import { getLastDrill, type LastDrill, lastVerifiedKey } from './drill-record.ts';
 
 export interface DrillStatus {
   /** The cron expression in UTC, or null if no controller has recorded a schedule. */
@@ -29,18 +29,18 @@ interface StoredSchedule {
 }
 
 const scheduleKey = (stack: string): string => `drill-schedule/${stack}`;
-const getStoredSchedule = ({ store }: House, stack: string): StoredSchedule | null =>
+const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredSchedule | null =>
   (store.value(scheduleKey(stack)) as StoredSchedule | undefined) ?? null;
 
 /**
  * The first drill is due at the first scheduled time after the schedule was recorded, provided that a backup exists.
  */
-export function isDrillDue({ house: deps }: Workbench, snapshot: FleetAt, name: string): boolean {
+export function isDrillDue({ deps }: OperationContext, snapshot: FleetSnapshot, name: string): boolean {
   const { store, clock } = deps;
   const declared = snapshot.fleet.stacks.get(name);
   // Unlike a backup, a drill can wait until an invalid stack has been fixed.
   if (!declared) return false;
-  const schedule = backupSettingsOf(declared).drill?.schedule;
+  const schedule = getBackupSettings(declared).drill?.schedule;
   let stored = getStoredSchedule(deps, name);
   if (schedule === undefined) {
     if (stored) store.deleteValue(scheduleKey(name));
@@ -52,24 +52,24 @@ export function isDrillDue({ house: deps }: Workbench, snapshot: FleetAt, name: 
     store.putValue(scheduleKey(name), stored);
   }
   if (store.value(lastBackupKey(name)) === undefined) return false;
-  const last = lastDrill(store, name);
+  const last = getLastDrill(store, name);
   const sinceMs = last?.outcome === 'verified' ? last.atMs : stored.failures > 0 ? 0 : (last?.atMs ?? stored.sinceMs);
   return isDue(schedule, Math.max(sinceMs, stored.sinceMs), nowMs) && stored.nextMs <= nowMs;
 }
 
-export function drillEnded({ house: deps }: Workbench, name: string, fault: Fault | null): void {
+export function updateDrillBackoff({ deps }: OperationContext, name: string, fault: Fault | null): void {
   const { store, clock } = deps;
   const stored = getStoredSchedule(deps, name);
   if (!stored) return;
   const failures = fault === null ? 0 : stored.failures + 1;
-  const nextMs = fault === null ? 0 : clock.nowMs() + backoffMs(failures, clock.random(), DISTURBING);
+  const nextMs = fault === null ? 0 : clock.nowMs() + backoffMs(failures, clock.random(), DISRUPTIVE_BACKOFF);
   store.putValue(scheduleKey(name), { ...stored, failures, nextMs });
 }
 
 /** Returns null if the stack has neither a drill schedule nor a past drill. */
-export function drillStatusOf({ house: deps }: Workbench, name: string): DrillStatus | null {
+export function getDrillStatus({ deps }: OperationContext, name: string): DrillStatus | null {
   const { store, clock } = deps;
-  const last = lastDrill(store, name);
+  const last = getLastDrill(store, name);
   const schedule = getStoredSchedule(deps, name)?.schedule ?? null;
   if (last === null && schedule === null) return null;
   const verified = (store.value(lastVerifiedKey(name)) as DrillStatus['verified'] | undefined) ?? null;

@@ -2,7 +2,7 @@
 import type { Store } from '../../ports/store.ts';
 
 /** Stored as `drilling/<id>` before the drill changes anything, and deleted after its cleanup. */
-export interface DrillingRecord {
+export interface ActiveDrillRecord {
   readonly id: string;
   readonly stack: string;
   readonly startedAtMs: number;
@@ -28,11 +28,11 @@ export interface LastDrill {
 }
 
 export const drillKey = (id: string): string => `drilling/${id}`;
-export const drillingRecords = (store: Store): readonly DrillingRecord[] =>
-  [...store.values('drilling/').values()] as DrillingRecord[];
+export const listActiveDrills = (store: Store): readonly ActiveDrillRecord[] =>
+  [...store.values('drilling/').values()] as ActiveDrillRecord[];
 
 export const lastDrillKey = (stack: string): string => `last-drill/${stack}`;
-export const lastDrill = (store: Store, stack: string): LastDrill | null =>
+export const getLastDrill = (store: Store, stack: string): LastDrill | null =>
   (store.value(lastDrillKey(stack)) as LastDrill | undefined) ?? null;
 
 /** The state key for the archive and time of a stack's last successful drill. */
@@ -40,5 +40,5 @@ export const lastVerifiedKey = (stack: string): string => `last-verified/${stack
 
 /** The state key for the time at which an archive last passed a drill. */
 export const drilledKey = (archive: string): string => `archive-drilled/${archive}`;
-export const drilledAtMs = (store: Store, archive: string): number | null =>
+export const getDrilledTime = (store: Store, archive: string): number | null =>
   (store.value(drilledKey(archive)) as number | undefined) ?? null;

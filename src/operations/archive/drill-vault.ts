@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 
-export function drillVault(clock: Clock, hide: (value: string) => void): Vault {
+export function createDrillVault(clock: Clock, hide: (value: string) => void): Vault {
   const secrets = new Map<string, { readonly value: string; readonly mark: string; readonly atMs: number }>();
   const toId = (key: string, scope: Scope): string => `${scope} ${key}`;
   const findFirst = (key: string, scopes: readonly Scope[]) =>

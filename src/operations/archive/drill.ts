@@ -3,37 +3,37 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Store } from '../../ports/store.ts';
-import { deployedSubject } from '../hook-subject.ts';
-import { forget, recordOf } from '../hooks/run-history.ts';
+import { loadDeployedSubject } from '../hook-subject.ts';
+import { clearHookRun, toHookRecord } from '../hooks/run-history.ts';
 import { runPhase } from '../hooks/run-phase.ts';
-import type { House } from '../house.ts';
-import { type HeldLeases, holdLeases } from '../leases.ts';
-import { Workbench } from '../workbench.ts';
-import { liveFleet } from './current-fleet.ts';
+import type { Dependencies } from '../house.ts';
+import { acquireLeases, type HeldLeases } from '../leases.ts';
+import { OperationContext } from '../workbench.ts';
+import { readCurrentFleet } from './current-fleet.ts';
 import {
-  type DrillingRecord,
+  type ActiveDrillRecord,
   drilledKey,
-  drillingRecords,
   drillKey,
   type LastDrill,
   lastDrillKey,
   lastVerifiedKey,
+  listActiveDrills,
 } from './drill-record.ts';
-import { drillVault } from './drill-vault.ts';
-import { bootName } from './first-boot.ts';
+import { createDrillVault } from './drill-vault.ts';
+import { toFirstBootName } from './first-boot.ts';
 import { putGeneration } from './generations.ts';
-import { takenBy } from './plan-clone.ts';
+import { findNameConflict } from './plan-clone.ts';
 import { planRestore } from './plan-restore.ts';
-import { forgetProof } from './proof.ts';
-import { readArchive, toolsOf } from './read-archive.ts';
+import { clearVerification } from './proof.ts';
+import { readArchive, requireArchiveTools } from './read-archive.ts';
 import { restore } from './restore.ts';
-import { DRILL_IDS, recordKey, restorePin } from './restore-record.ts';
-import { forgetMade } from './synthetic-commit.ts';
+import { DRILL_RESTORE_PREFIX, restoreKey, restorePin } from './restore-record.ts';
+import { deleteSyntheticCommits } from './synthetic-commit.ts';
 
 /** All drills share one lease, so only one runs at a time. */
 const DRILL_LEASE = '@drill';
 const SUFFIX = '-drill';
-export const scratchName = (stack: string): string => `${stack.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
+export const toDrillName = (stack: string): string => `${stack.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
 const pinKey = (archive: string): string => `archive-pin/${archive}`;
 
 export interface DrillOptions {
@@ -46,11 +46,11 @@ export interface DrillOptions {
  * Throws ARCHIVE_MISSING if there is no backup, LOCK_HELD while another drill runs, or the error that failed the drill.
  * The drill's resources are removed in every case; a failed cleanup is retried later.
  */
-export async function drill(ctx: Workbench, stack: string, options: DrillOptions): Promise<LastDrill> {
-  const { house: deps } = ctx;
+export async function drill(ctx: OperationContext, stack: string, options: DrillOptions): Promise<LastDrill> {
+  const { deps } = ctx;
   const { store, clock, redact } = deps;
-  toolsOf(deps);
-  const leases = holdLeases(deps, [DRILL_LEASE], undefined, { alone: true });
+  requireArchiveTools(deps);
+  const leases = acquireLeases(deps, [DRILL_LEASE], undefined, { exclusive: true });
   try {
     await cleanUpDrills(ctx, options.signal);
     const run: RunRecord = {
@@ -98,7 +98,7 @@ export async function drill(ctx: Workbench, stack: string, options: DrillOptions
 }
 
 function recordResult(
-  { store, clock }: House,
+  { store, clock }: Dependencies,
   run: RunRecord,
   result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
   finishRun: (outcome: RunRecord['outcome'], message: string) => void,
@@ -113,7 +113,7 @@ function recordResult(
   }
   // Damage invalidates the archive's earlier verification results.
   else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(result.code))
-    forgetProof(store, result.archive);
+    clearVerification(store, result.archive);
   const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
   store.appendEvent({
     atMs: last.atMs,
@@ -129,20 +129,20 @@ function recordResult(
 
 /** Returns a summary of the successful drill. */
 async function restoreAndTest(
-  ctx: Workbench,
+  ctx: OperationContext,
   stack: string,
   id: string,
   { signal, note = () => {} }: DrillOptions,
   onArchive: (archive: string) => void,
   hooks: HookRecord[],
 ): Promise<string> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   const { store, clock } = deps;
   const order = await listDrillMembers(deps, stack, onArchive);
-  const members = order.map((member) => ({ ...member, scratch: scratchName(member.stack) }));
+  const members = order.map((member) => ({ ...member, scratch: toDrillName(member.stack) }));
   await assertNamesFree(ctx, members);
-  const names = members.flatMap(({ scratch }) => [bootName(scratch), scratch]);
-  const record: DrillingRecord = {
+  const names = members.flatMap(({ scratch }) => [toFirstBootName(scratch), scratch]);
+  const record: ActiveDrillRecord = {
     id,
     stack,
     startedAtMs: clock.nowMs(),
@@ -165,29 +165,29 @@ async function restoreAndTest(
         target: scratch,
         archive,
         safety: 'none',
-        integrate: Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, scratchName(name)])),
-        enclosed: Object.values(providers).map(scratchName),
+        integrate: Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toDrillName(name)])),
+        enclosed: Object.values(providers).map(toDrillName),
       },
       signal,
     );
     if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
     await restore(isolatedCtx, planned.plan, {
       signal,
-      id: `${DRILL_IDS}${id}-${index}`,
+      id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
       note: (line) => note(`${scratch}: ${line}`),
       backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     });
   }
-  const scratch = scratchName(stack);
+  const scratch = toDrillName(stack);
   const applied = store.applied(scratch);
   if (!applied) throw new Error(`restored stack ${scratch} has no applied state`);
   note('running the test hooks');
-  const subject = { ...(await deployedSubject(isolatedCtx, applied, signal)), runs: 'this' as const };
+  const subject = { ...(await loadDeployedSubject(isolatedCtx, applied, signal)), runs: 'this' as const };
   const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
   const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
   if (!result) return 'restored and healthy; the stack has no `test` hooks';
-  hooks.push(recordOf(result.state));
-  forget(isolatedCtx, result);
+  hooks.push(toHookRecord(result.state));
+  clearHookRun(isolatedCtx, result);
   if (result.fault) throw result.fault;
   return 'restored, and the `test` hooks passed';
 }
@@ -201,11 +201,11 @@ interface DrillMember {
 
 /** Lists providers first, each with its newest backup. A drill never connects to a live provider. */
 async function listDrillMembers(
-  deps: House,
+  deps: Dependencies,
   stack: string,
   onArchive: (archive: string) => void,
 ): Promise<readonly DrillMember[]> {
-  const { archives } = toolsOf(deps);
+  const { archives } = requireArchiveTools(deps);
   // The store lists the newest archive first.
   const listed = await archives.store.list();
   const members: DrillMember[] = [];
@@ -234,16 +234,16 @@ async function listDrillMembers(
 }
 
 /** Rejects scratch names that are in use, because the cleanup removes everything under those names. */
-async function assertNamesFree(ctx: Workbench, members: readonly { readonly scratch: string }[]): Promise<void> {
-  const live = await liveFleet(ctx);
+async function assertNamesFree(ctx: OperationContext, members: readonly { readonly scratch: string }[]): Promise<void> {
+  const live = await readCurrentFleet(ctx);
   const names = new Set<string>();
   for (const { scratch } of members) {
     if (names.has(scratch))
       throw new Fault('USAGE', `cannot run the drill: two stacks would get the temporary name ${scratch}`);
     names.add(scratch);
-    for (const name of [scratch, bootName(scratch)]) {
+    for (const name of [scratch, toFirstBootName(scratch)]) {
       const isDeclared = live?.fleet.stacks.has(name) || live?.fleet.broken.has(name);
-      const owner = isDeclared ? 'a declared stack' : await takenBy(ctx, name);
+      const owner = isDeclared ? 'a declared stack' : await findNameConflict(ctx, name);
       if (owner !== null)
         throw new Fault('USAGE', `cannot run the drill: its temporary name ${name} is already used by ${owner}`);
     }
@@ -251,10 +251,10 @@ async function assertNamesFree(ctx: Workbench, members: readonly { readonly scra
 }
 
 /** Creates a context that keeps secrets in memory, blocks HTTP hooks and skips `backup` hook actions. */
-function createIsolatedContext({ house: deps }: Workbench): Workbench {
-  const isolatedCtx = new Workbench({
+function createIsolatedContext({ deps }: OperationContext): OperationContext {
+  const isolatedCtx = new OperationContext({
     ...deps,
-    vault: drillVault(deps.clock, deps.hide),
+    vault: createDrillVault(deps.clock, deps.hide),
     net: {
       http: ({ url }) =>
         Promise.reject(
@@ -266,7 +266,7 @@ function createIsolatedContext({ house: deps }: Workbench): Workbench {
       lookup: async () => [],
     },
   });
-  isolatedCtx.makeArchive = async () => {};
+  isolatedCtx.createArchive = async () => {};
   return isolatedCtx;
 }
 
@@ -274,17 +274,17 @@ function createIsolatedContext({ house: deps }: Workbench): Workbench {
  * Deletes the stack state of interrupted drills, so that their hooks are not resumed. Call it before resuming other
  * work. It does nothing while a drill is running.
  */
-export function disownDrills(deps: House): void {
+export function abandonInterruptedDrills(deps: Dependencies): void {
   const { store } = deps;
-  const leases = drillingRecords(store).length === 0 ? null : tryAcquireLease(deps);
+  const leases = listActiveDrills(store).length === 0 ? null : tryAcquireLease(deps);
   if (leases === null) return;
-  for (const { names } of drillingRecords(store)) for (const name of names) store.forget(name);
+  for (const { names } of listActiveDrills(store)) for (const name of names) store.deleteStack(name);
   leases.release();
 }
 
-function tryAcquireLease(deps: House): HeldLeases | null {
+function tryAcquireLease(deps: Dependencies): HeldLeases | null {
   try {
-    return holdLeases(deps, [DRILL_LEASE], undefined, { alone: true });
+    return acquireLeases(deps, [DRILL_LEASE], undefined, { exclusive: true });
   } catch (error) {
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     throw error;
@@ -292,9 +292,9 @@ function tryAcquireLease(deps: House): HeldLeases | null {
 }
 
 /** Cleans up after interrupted drills and returns their stacks. It does nothing while a drill is running. */
-export async function sweepDrills(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  if (drillingRecords(ctx.house.store).length === 0) return [];
-  const leases = tryAcquireLease(ctx.house);
+export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  if (listActiveDrills(ctx.deps.store).length === 0) return [];
+  const leases = tryAcquireLease(ctx.deps);
   if (leases === null) return [];
   try {
     return await cleanUpDrills(ctx, signal);
@@ -304,16 +304,16 @@ export async function sweepDrills(ctx: Workbench, signal: AbortSignal): Promise<
 }
 
 /** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */
-async function cleanUpDrills(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  const { store } = ctx.house;
+async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  const { store } = ctx.deps;
   const cleaned: string[] = [];
-  for (const record of drillingRecords(store)) {
+  for (const record of listActiveDrills(store)) {
     // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
     // volumes of another project.
     const names = [...record.names].reverse();
     for (const name of names) {
-      store.forget(name);
-      await ctx.house.runtime.down(name, signal);
+      store.deleteStack(name);
+      await ctx.deps.engine.down(name, signal);
     }
     for (const name of names) await removeScratchStack(ctx, name, signal);
     deleteRestoreRecords(store, record);
@@ -323,27 +323,27 @@ async function cleanUpDrills(ctx: Workbench, signal: AbortSignal): Promise<reado
   return cleaned;
 }
 
-async function removeScratchStack(ctx: Workbench, name: string, signal: AbortSignal): Promise<void> {
-  const { house: deps } = ctx;
+async function removeScratchStack(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
+  const { deps } = ctx;
   const { store, files, settings } = deps;
-  const { payloads } = toolsOf(deps);
-  const { volumes } = (await ctx.look.fresh('known')).observed;
+  const { payloads } = requireArchiveTools(deps);
+  const { volumes } = (await ctx.observer.observe('known')).observed;
   for (const volume of volumes)
     if (volume.project === name) {
       await payloads.removeVolume(volume.name, signal);
       store.deleteValue(`owned/${volume.name}`);
     }
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
-  forgetMade(store, name, new Set());
+  deleteSyntheticCommits(store, name, new Set());
   putGeneration(store, name, null);
   for (const prefix of ['previous', 'refused', 'installing', 'heals', 'secrets'])
     store.deleteValue(`${prefix}/${name}`);
   // A deploy may have finished and stored new state since the cleanup began.
-  store.forget(name);
+  store.deleteStack(name);
 }
 
-function deleteRestoreRecords(store: Store, { id, names, pinsBefore }: DrillingRecord): void {
-  for (const key of store.values(`${recordKey(`${DRILL_IDS}${id}`)}-`).keys()) store.deleteValue(key);
+function deleteRestoreRecords(store: Store, { id, names, pinsBefore }: ActiveDrillRecord): void {
+  for (const key of store.values(`${restoreKey(`${DRILL_RESTORE_PREFIX}${id}`)}-`).keys()) store.deleteValue(key);
   for (const [archive, previousPin] of Object.entries(pinsBefore)) {
     // Keep a pin that another operation has set in the meantime.
     if (!names.some((name) => store.value(pinKey(archive)) === restorePin(name))) continue;

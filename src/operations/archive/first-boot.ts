@@ -2,20 +2,25 @@
 
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import { inStartOrder } from '../../core/state/start-order.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import { forget } from '../hooks/run-history.ts';
+import { sortByStartOrder } from '../../core/state/start-order.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import { clearHookRun } from '../hooks/run-history.ts';
 import { runPhase } from '../hooks/run-phase.ts';
-import { treeDirOf } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
-import { commitIdOf, type MadeCommit, putMade, textFile } from './synthetic-commit.ts';
-import { putSecretsOf } from './boot-secrets.ts';
-import { containersOf } from './project-containers.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import type { OperationContext } from '../workbench.ts';
+import { setSecretRedirect } from './boot-secrets.ts';
+import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { putGeneration } from './generations.ts';
-import { judge, deployAs } from './deploy-restored.ts';
+import { observeProjectContainers } from './project-containers.ts';
+import { requireArchiveTools } from './read-archive.ts';
 import type { RestorePlan } from './restore-plan.ts';
-import { toolsOf } from './read-archive.ts';
 import { protectSealed } from './sealed-files.ts';
+import {
+  computeSyntheticId,
+  createSyntheticFile,
+  putSyntheticCommit,
+  type SyntheticCommit,
+} from './synthetic-commit.ts';
 
 export interface BootOptions {
   readonly signal: AbortSignal;
@@ -23,52 +28,56 @@ export interface BootOptions {
 }
 
 const SUFFIX = '-boot1';
-export const bootName = (target: string): string => `${target.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
+export const toFirstBootName = (target: string): string => `${target.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
 
 const buildRestoreHooks = ({ restoreJobs }: RestorePlan) => ({ post_restore: restoreJobs.map((job) => ({ job })) });
 
 /** Declares the stack under its temporary name, with no published ports and only the restore jobs as hooks. */
-function buildBootCommit(plan: RestorePlan): MadeCommit {
-  const name = bootName(plan.target);
+function buildBootCommit(plan: RestorePlan): SyntheticCommit {
+  const name = toFirstBootName(plan.target);
   const files = plan.made.files.map((file) => {
     if (file.text === undefined || file.path === 'fleet.yaml') return file;
     const value = parseDocument(file.path, file.text).parsed?.value as Record<string, unknown> | undefined;
     if (value?.['kind'] !== 'Stack' || value['name'] !== plan.target) return file;
     const { hooks: _hooks, ports: _ports, ...rest } = value;
     const hooks = plan.restoreJobs.length > 0 ? { hooks: buildRestoreHooks(plan) } : {};
-    return textFile(file.path, stringifyDocument({ ...rest, ...hooks, name, prune: false }));
+    return createSyntheticFile(file.path, stringifyDocument({ ...rest, ...hooks, name, prune: false }));
   });
   const { ports: _ports, ...synthetic } = plan.made;
   return { ...synthetic, stack: name, files, isolated: true };
 }
 
 /** The live stack keeps running meanwhile. The caller must call `removeFirstBoot` afterwards, also on failure. */
-export async function firstBoot(ctx: Workbench, plan: RestorePlan, { signal, note }: BootOptions): Promise<void> {
-  const { house: deps } = ctx;
+export async function runFirstBoot(
+  ctx: OperationContext,
+  plan: RestorePlan,
+  { signal, note }: BootOptions,
+): Promise<void> {
+  const { deps } = ctx;
   const { store, settings, clock } = deps;
-  const name = bootName(plan.target);
-  const tree = treeDirOf(settings.stateDir, plan.target);
+  const name = toFirstBootName(plan.target);
+  const tree = getTreeDir(settings.stateDir, plan.target);
   putGeneration(store, name, {
     volumes: plan.generation.volumes,
     folders: Object.fromEntries(plan.folders.map(({ path, to }) => [path, `${tree}/${to}`])),
   });
-  putSecretsOf(store, name, plan.target);
+  setSecretRedirect(store, name, plan.target);
   const synthetic = buildBootCommit(plan);
   await protectSealed(deps, synthetic);
-  const commit = putMade(store, synthetic);
+  const commit = putSyntheticCommit(store, synthetic);
   note(`first boot as ${name}`);
-  const evaluated = await deployAs(ctx, await judge(ctx, name, commit), 'heal', signal);
+  const evaluated = await deployForRestore(ctx, await evaluateForRestore(ctx, name, commit), 'heal', signal);
   if (plan.restoreJobs.length > 0) {
     // The app's own post_restore hooks run later, on the restored stack.
-    const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as Judged['stack']['hooks'] };
+    const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as EvaluatedStack['stack']['hooks'] };
     note(`running ${plan.restoreJobs.join(', ')}`);
     const result = await runPhase(
       ctx,
-      { ...evaluated, stack, runs: 'this' },
+      { ...evaluated, stack, runningRevision: 'this' },
       { operation: 'restore', phase: 'post_restore', attempt: clock.nowMs() },
       { signal, note },
     );
-    if (result) forget(ctx, result);
+    if (result) clearHookRun(ctx, result);
     if (result?.fault) throw result.fault;
   }
   note(`stopping ${name}`);
@@ -76,28 +85,27 @@ export async function firstBoot(ctx: Workbench, plan: RestorePlan, { signal, not
 }
 
 /** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
-export async function dropFirstBoot(ctx: Workbench, plan: RestorePlan, signal: AbortSignal): Promise<void> {
-  const { house: deps } = ctx;
-  const { runtime, store, files, settings } = deps;
-  const { payloads } = toolsOf(deps);
-  const name = bootName(plan.target);
+export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, signal: AbortSignal): Promise<void> {
+  const { deps } = ctx;
+  const { engine: runtime, store, files, settings } = deps;
+  const { payloads } = requireArchiveTools(deps);
+  const name = toFirstBootName(plan.target);
   // The generation is stored first, so without it there is nothing to remove.
   if (store.value(`generation/${name}`) === undefined) return;
   await runtime.down(name, signal);
-  const { volumes } = (await ctx.look.fresh('known')).observed;
+  const { volumes } = (await ctx.observer.observe('known')).observed;
   for (const volume of volumes) if (volume.project === name) await payloads.removeVolume(volume.name, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
-  store.forget(name);
-  store.deleteValue(`restored/${commitIdOf(buildBootCommit(plan))}`);
-  putSecretsOf(store, name, null);
+  store.deleteStack(name);
+  store.deleteValue(`restored/${computeSyntheticId(buildBootCommit(plan))}`);
+  setSecretRedirect(store, name, null);
   putGeneration(store, name, null);
 }
 
 /** Stops the services in reverse dependency order, each with its own grace period. */
-async function stopCleanly(ctx: Workbench, desired: Desired, signal: AbortSignal): Promise<void> {
-  const containers = await containersOf(ctx, desired.project);
-  for (const { name } of inStartOrder(desired.services).toReversed())
+async function stopCleanly(ctx: OperationContext, desired: Desired, signal: AbortSignal): Promise<void> {
+  const containers = await observeProjectContainers(ctx, desired.project);
+  for (const { name } of sortByStartOrder(desired.services).toReversed())
     for (const container of containers)
-      if (container.service === name && container.state === 'running')
-        await ctx.house.runtime.stop(container.id, signal);
+      if (container.service === name && container.state === 'running') await ctx.deps.engine.stop(container.id, signal);
 }

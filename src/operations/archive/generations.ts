@@ -1,7 +1,7 @@
 // Tracks which volumes and folders hold a stack's data. A restore writes a new generation and switches to it in one
 // write.
 
-import { projectContainers } from '../../core/diff/containers.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/index-observed.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Store } from '../../ports/store.ts';
@@ -10,7 +10,7 @@ export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
 
 const generationKey = (stack: string): string => `generation/${stack}`;
 
-export const generationOf = (store: Store, stack: string): Generation | null =>
+export const getGeneration = (store: Store, stack: string): Generation | null =>
   (store.value(generationKey(stack)) as Generation | undefined) ?? null;
 
 /** Null resets the stack to the volumes and folders that its Compose files declare. */
@@ -20,8 +20,8 @@ export function putGeneration(store: Store, stack: string, generation: Generatio
 }
 
 /** Call this after the stack's volumes are removed. Folder entries stay, because the folders may still hold data. */
-export function forgetVolumes(store: Store, stack: string): void {
-  const { folders } = generationOf(store, stack) ?? NO_GENERATION;
+export function clearGenerationVolumes(store: Store, stack: string): void {
+  const { folders } = getGeneration(store, stack) ?? NO_GENERATION;
   putGeneration(store, stack, Object.keys(folders).length === 0 ? null : { volumes: {}, folders });
 }
 
@@ -35,17 +35,17 @@ export const mergeGenerations = (before: Generation | null, after: Generation): 
 export const GENERATION_FOLDER = /^\.generation-\d+\//;
 export const generationFolder = (number: number, path: string): string => `.generation-${number}/${path}`;
 /** Returns the folder's declared path, without a generation prefix. */
-export const originalFolder = (path: string): string => path.replace(GENERATION_FOLDER, '');
+export const stripGenerationPrefix = (path: string): string => path.replace(GENERATION_FOLDER, '');
 export const generationVolume = (project: string, key: string, number: number): string =>
   `${project}_${key}_g${number}`;
 
 /** Returns the highest generation number among the stack's live and retained data, or 0 if there is none. */
-export function newestGeneration(store: Store, stack: string): number {
-  const live = generationOf(store, stack) ?? NO_GENERATION;
+export function findNewestGeneration(store: Store, stack: string): number {
+  const live = getGeneration(store, stack) ?? NO_GENERATION;
   const names = [
     ...Object.values(live.volumes),
     ...Object.values(live.folders),
-    ...keptData(store)
+    ...listRetainedData(store)
       .filter((retained) => retained.stack === stack)
       .map((retained) => retained.name),
   ];
@@ -59,10 +59,10 @@ const parseGenerationNumber = (name = ''): number => Number(/(?:_g|\.generation-
  * Rebuilds the generation record from Docker after the state was lost or replaced by an older copy. Otherwise the next
  * deploy would revert to the pre-restore data or to an empty volume.
  */
-export function recallGeneration(store: Store, stack: string, treeDir: string, index: ObservedIndex): void {
+export function rediscoverGeneration(store: Store, stack: string, treeDir: string, index: ObservedIndex): void {
   const observed = listRestoredData(stack, treeDir, index);
   if (observed.length === 0) return;
-  const stored = generationOf(store, stack) ?? NO_GENERATION;
+  const stored = getGeneration(store, stack) ?? NO_GENERATION;
   const newer = observed.filter(
     ({ kind, key, name }) => parseGenerationNumber(name) > parseGenerationNumber(stored[kind][key]),
   );
@@ -85,7 +85,7 @@ export function recallGeneration(store: Store, stack: string, treeDir: string, i
  * Lists the restored data that the stack mounts. If it has no containers, lists all restored volumes of its project.
  */
 function listRestoredData(stack: string, treeDir: string, index: ObservedIndex) {
-  const containers = projectContainers(index, stack);
+  const containers = listProjectContainers(index, stack);
   const mounts = containers.flatMap((container) => container.mounts);
   const volumes =
     containers.length === 0 ? index.observed.volumes : mounts.flatMap(({ name }) => index.volumes.get(name) ?? []);
@@ -96,12 +96,12 @@ function listRestoredData(stack: string, treeDir: string, index: ObservedIndex) 
     ...mounts
       .flatMap(({ source }) => (source.startsWith(`${treeDir}/`) ? [source.slice(treeDir.length + 1)] : []))
       .filter((path) => GENERATION_FOLDER.test(path))
-      .map((name) => ({ kind: 'folders' as const, key: originalFolder(name), name })),
+      .map((name) => ({ kind: 'folders' as const, key: stripGenerationPrefix(name), name })),
   ];
 }
 
 /** Returns the files to write. A file inside a restored folder is also written to that folder's current generation. */
-export function filesInPlace<File extends { readonly path: string; readonly isSealed?: boolean }>(
+export function addGenerationCopies<File extends { readonly path: string; readonly isSealed?: boolean }>(
   files: readonly File[],
   generation: Generation | null,
 ): readonly File[] {
@@ -116,7 +116,7 @@ export function filesInPlace<File extends { readonly path: string; readonly isSe
 }
 
 /** A volume or folder that a restore replaced and that is kept for a grace period. */
-export interface Kept {
+export interface RetainedData {
   readonly kind: 'volume' | 'folder';
   /** The Docker volume name or the absolute path of the folder. */
   readonly name: string;
@@ -128,6 +128,8 @@ export interface Kept {
 
 const retainedKey = (name: string): string => `kept/${name}`;
 
-export const keptData = (store: Store): readonly Kept[] => [...store.values('kept/').values()] as Kept[];
-export const keep = (store: Store, retained: Kept): void => store.putValue(retainedKey(retained.name), retained);
-export const forgetKept = (store: Store, name: string): void => store.deleteValue(retainedKey(name));
+export const listRetainedData = (store: Store): readonly RetainedData[] =>
+  [...store.values('kept/').values()] as RetainedData[];
+export const putRetainedData = (store: Store, retained: RetainedData): void =>
+  store.putValue(retainedKey(retained.name), retained);
+export const deleteRetainedRecord = (store: Store, name: string): void => store.deleteValue(retainedKey(name));

@@ -3,10 +3,10 @@ import { dirname, join } from 'node:path';
 import { listMountSources } from '../../core/render/mount-sources.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
 import type { HookSubject } from '../hook-subject.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { listServiceFiles } from '../mounted-files/ownership.ts';
 import { isAtOrBelow, leavesRepository } from '../overlay/paths.ts';
-import { homeOf, projectPathOf } from '../resolve/paths.ts';
+import { getProjectPath, getStacksDir } from '../resolve/paths.ts';
 import type { MountedFolder } from './data-holders.ts';
 import type { SealedFile } from './sealed-files.ts';
 
@@ -17,7 +17,7 @@ export interface HostMounts {
 }
 
 export async function inspectHostMounts(
-  deps: House,
+  deps: Dependencies,
   subject: HookSubject,
   folders: readonly MountedFolder[],
   sealed: readonly SealedFile[],
@@ -27,7 +27,7 @@ export async function inspectHostMounts(
   const isSealed = (path: string): boolean => sealed.some(({ hostPath }) => hostPath === path);
   const sources = new Map<string, PayloadSource>();
   const omitted: HostMounts['omitted'][number][] = [];
-  for (const { path, overlay, isOfGit: isTracked } of folders) {
+  for (const { path, overlay, isTracked } of folders) {
     if (overlay === undefined) continue;
     const location = join(overlay, path);
     const isWritable = mounts.some((mount) => mount.path === location && mount.isWritable);
@@ -40,18 +40,18 @@ export async function inspectHostMounts(
     if (
       (kind === 'secret' || kind === 'config') &&
       !isSealed(path) &&
-      !isAtOrBelow(path, homeOf(deps.settings.stateDir))
+      !isAtOrBelow(path, getStacksDir(deps.settings.stateDir))
     )
       omitted.push({ message: `the ${kind} file ${path} stays on the host`, isWritable: false });
   for (const { path, hostPath } of await listServiceFiles(deps, subject.stack.name))
-    if (folders.some((mount) => mount.isOfGit && mount.path === path))
+    if (folders.some((mount) => mount.isTracked && mount.path === path))
       omitted.push({ message: `changes that a service made to the mounted file ${hostPath}`, isWritable: true });
   return { sources, omitted };
 }
 
 /** Returns the reason if the path cannot be captured. */
 async function findFolderSource(
-  deps: House,
+  deps: Dependencies,
   { stack, resolved }: HookSubject,
   overlay: string,
   path: string,
@@ -62,7 +62,7 @@ async function findFolderSource(
   if (!declared.some((mount) => mount.path === path)) return 'is mounted through a committed link';
   // A restore would give this stack a private copy of, say, a shared media library.
   const others = listOtherUsers(deps, stack.name, path);
-  if (others.length > 0 && !isAtOrBelow(path, projectPathOf(stack))) return `is shared with ${others.join(', ')}`;
+  if (others.length > 0 && !isAtOrBelow(path, getProjectPath(stack))) return `is shared with ${others.join(', ')}`;
   const location = join(overlay, path);
   const info = await deps.hostFiles.inspect(location);
   if (info && info.kind !== 'directory') return 'is a single mounted file';
@@ -73,7 +73,7 @@ async function findFolderSource(
 }
 
 /** The other deployed stacks that mount this overlay path or a part of it. */
-function listOtherUsers({ store }: House, stack: string, path: string): readonly string[] {
+function listOtherUsers({ store }: Dependencies, stack: string, path: string): readonly string[] {
   return store
     .allApplied()
     .filter((other) => other.stack !== stack && other.desired.overlay?.paths.some((used) => isAtOrBelow(used, path)))
@@ -81,7 +81,11 @@ function listOtherUsers({ store }: House, stack: string, path: string): readonly
 }
 
 /** Returns the plan lines for overlay mounts whose `restored` folders move to the state directory. */
-export function describeOverlayRestore(deps: House, stack: string, restored: readonly string[]): readonly string[] {
+export function describeOverlayRestore(
+  deps: Dependencies,
+  stack: string,
+  restored: readonly string[],
+): readonly string[] {
   const overlay = deps.store.applied(stack)?.desired.overlay;
   if (!overlay) return [];
   return overlay.paths

@@ -1,40 +1,40 @@
 // Builds the synthetic commit for a restore from the archived stack, the request's overrides and the current providers.
 
 import type { DerivedField, FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
-import { pathMistake } from '../../core/archive/safe-path.ts';
+import { checkArchivePath } from '../../core/archive/safe-path.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
 import { isHostPort } from '../../core/render/variant.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import { FILE_BYTES } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
-import { type Overrides, portsOver } from './overrides.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import type { OperationContext } from '../workbench.ts';
+import { mergePortOverrides, type RestoreOverrides } from './overrides.ts';
 import { FOLDER_KEY } from './pinned-layout.ts';
-import { readWhole } from './read-archive.ts';
+import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
-import { blobOid, type MadeCommit, type MadeFile, textFile } from './synthetic-commit.ts';
+import { computeBlobOid, createSyntheticFile, type SyntheticCommit, type SyntheticFile } from './synthetic-commit.ts';
 
-export interface MadeStackInput {
-  readonly bench: Workbench;
+export interface SyntheticStackInput {
+  readonly ctx: OperationContext;
   readonly archive: string;
   readonly manifest: Manifest;
   readonly derived: readonly DerivedField[];
   readonly target: string;
-  readonly overrides: Overrides;
+  readonly overrides: RestoreOverrides;
   /** The current fleet, or null if no commit is available. */
-  readonly live: FleetAt | null;
+  readonly live: FleetSnapshot | null;
   /** Maps the providers that are restored before this stack to their synthetic commits. */
-  readonly beside: ReadonlyMap<string, string>;
+  readonly plannedProviders: ReadonlyMap<string, string>;
   /** The file blobs are read from this store to compute their git IDs. */
   readonly archives: ArchiveStore;
   readonly signal: AbortSignal;
 }
 
-export interface MadeStack {
-  readonly made: MadeCommit;
+export interface SyntheticStack {
+  readonly synthetic: SyntheticCommit;
   /** Maps each plug to its provider, with the request's overrides applied. */
   readonly integrate: Readonly<Record<string, string>>;
   readonly lines: readonly string[];
@@ -47,7 +47,7 @@ const DEFAULT_COMPOSE = /^(?:docker-)?compose\.ya?ml$/;
 const dirname = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 const join = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
 
-export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
+export async function buildSyntheticStack(input: SyntheticStackInput): Promise<SyntheticStack> {
   const { manifest, target, overrides, live } = input;
   const lines: string[] = [];
   const declared = live?.fleet.stacks.get(manifest.stack) ?? null;
@@ -71,17 +71,20 @@ export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
   const document = buildStackDocument(input, { declared, isApp, integrate, isMissing });
   const docPath = isApp ? `stacks/${target}.yaml` : join(folder, 'stack.yaml');
 
-  const byPath = new Map<string, MadeFile>();
+  const byPath = new Map<string, SyntheticFile>();
   const folders = new Set<string>(isApp ? [] : [folder]);
   for (const provider of await collectProviderFiles(input, integrate, folders)) byPath.set(provider.path, provider);
   for (const file of stackFiles) byPath.set(file.path, file);
   for (const name of ['stack.yaml', 'stack.yml']) if (!isApp) byPath.delete(join(folder, name));
-  byPath.set(docPath, textFile(docPath, stringifyDocument(document)));
+  byPath.set(docPath, createSyntheticFile(docPath, stringifyDocument(document)));
   byPath.delete('fleet.yml');
-  byPath.set('fleet.yaml', textFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))));
+  byPath.set(
+    'fleet.yaml',
+    createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
+  );
   const { enclosed } = overrides;
-  const ports = portsOver(manifest.requestedPorts, overrides.ports);
-  const synthetic: MadeCommit = {
+  const ports = mergePortOverrides(manifest.requestedPorts, overrides.ports);
+  const synthetic: SyntheticCommit = {
     archive: input.archive,
     stack: target,
     subject: `archive ${input.archive.slice(0, 12)} of ${manifest.stack}`,
@@ -91,7 +94,7 @@ export async function madeStack(input: MadeStackInput): Promise<MadeStack> {
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
     ...collectMintExpressions(manifest, overrides),
   };
-  return { made: synthetic, integrate, lines };
+  return { synthetic, integrate, lines };
 }
 
 const DERIVED_FROM_FLEET = new Set<DerivedField>([
@@ -117,7 +120,7 @@ const DEFAULT_DESCRIPTIONS: Partial<Record<DerivedField, string>> = {
 function resolveIntegrations(
   manifest: Manifest,
   declared: LoadedStack | null,
-  { integrate = {}, skipIntegration = [] }: Overrides,
+  { integrate = {}, skipIntegration = [] }: RestoreOverrides,
 ): Record<string, string> {
   const original = declared
     ? declared.integrate
@@ -128,10 +131,10 @@ function resolveIntegrations(
 }
 
 async function collectStackFiles(
-  { manifest, derived, live, archives, signal, bench: ctx }: MadeStackInput,
+  { manifest, derived, live, archives, signal, ctx }: SyntheticStackInput,
   declared: LoadedStack | null,
   isApp: boolean,
-): Promise<readonly MadeFile[]> {
+): Promise<readonly SyntheticFile[]> {
   const fromFleet = (isApp ? derived.includes('app') : derived.includes('files')) && declared && live;
   if (fromFleet) {
     const directory = declared.layout.kind === 'app' ? declared.layout.app.directory : null;
@@ -139,13 +142,13 @@ async function collectStackFiles(
       directory === null
         ? declared.files
         : live.listing.entries.filter((entry) => entry.path.startsWith(`${directory}/`));
-    const files: MadeFile[] = entries.flatMap(({ path, mode, oid }) =>
+    const files: SyntheticFile[] = entries.flatMap(({ path, mode, oid }) =>
       mode === '160000' ? [] : [{ path, mode, oid }],
     );
     if (files.length > 0 || declared.layout.kind !== 'app') return files;
     const { name } = declared.layout.app;
-    return Object.entries(ctx.house.settings.bundled).flatMap(([path, text]) =>
-      path.startsWith(`${name}/`) ? [textFile(`apps/${path}`, text)] : [],
+    return Object.entries(ctx.deps.settings.bundled).flatMap(([path, text]) =>
+      path.startsWith(`${name}/`) ? [createSyntheticFile(`apps/${path}`, text)] : [],
     );
   }
   const name = manifest.app?.name ?? '';
@@ -156,28 +159,28 @@ async function collectStackFiles(
       }))
     : [...manifest.files];
   if (isApp) records.push(...manifest.files.filter(({ path }) => path.startsWith(SEALED_PREFIX)));
-  const files: MadeFile[] = [];
+  const files: SyntheticFile[] = [];
   for (const { path, mode, blob } of records) {
-    if (blob.sizeBytes > FILE_BYTES)
+    if (blob.sizeBytes > MAX_PROJECT_FILE_BYTES)
       throw new Fault('ARCHIVE_INVALID', `the archived project file ${path} is too large: ${blob.sizeBytes} bytes`);
-    const bytes = await readWhole(archives, blob.digest, blob.sizeBytes, signal);
-    const file = { path, mode: mode as MadeFile['mode'], oid: blobOid(bytes), blob: { ...blob } };
+    const bytes = await readArchiveBlob(archives, blob.digest, blob.sizeBytes, signal);
+    const file = { path, mode: mode as SyntheticFile['mode'], oid: computeBlobOid(bytes), blob: { ...blob } };
     if (path.startsWith(SEALED_PREFIX)) {
       const restoredPath = path.slice(SEALED_PREFIX.length);
-      const opened = await openContent(ctx.house, restoredPath, bytes);
-      files.push({ ...file, path: restoredPath, oid: blobOid(opened.bytes), sealed: { salt: opened.salt } });
+      const opened = await openContent(ctx.deps, restoredPath, bytes);
+      files.push({ ...file, path: restoredPath, oid: computeBlobOid(opened.bytes), sealed: { salt: opened.salt } });
     } else files.push(file);
   }
   return files;
 }
 
 /** Returns the folder where the loader discovers the project: the one with its Compose file or `.env`. */
-function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly MadeFile[]): string {
+function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly SyntheticFile[]): string {
   const layout = manifest.layout.kind === 'compose' ? manifest.layout : declared?.layout;
   if (layout?.kind !== 'compose')
     throw new Fault('ARCHIVE_INVALID', 'the archive contains neither an app nor a Compose project');
   const pinned = manifest.spec[FOLDER_KEY];
-  if (typeof pinned === 'string' && (pinned === '' || pathMistake(pinned) === null)) return pinned;
+  if (typeof pinned === 'string' && (pinned === '' || checkArchivePath(pinned) === null)) return pinned;
   if (pinned !== undefined) throw new Fault('ARCHIVE_HOSTILE', 'the manifest names an unsafe project folder');
   const has = (path: string): boolean => files.some((file) => file.path === path);
   for (let folder = layout.directory; ; folder = dirname(folder)) {
@@ -191,7 +194,7 @@ function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, fil
 }
 
 function buildStackDocument(
-  { manifest, target, overrides, live }: MadeStackInput,
+  { manifest, target, overrides, live }: SyntheticStackInput,
   facts: {
     readonly declared: LoadedStack | null;
     readonly isApp: boolean;
@@ -213,7 +216,7 @@ function buildStackDocument(
       : Object.fromEntries(
           Object.entries(manifest.vars).flatMap(([name, variable]) => {
             if (variable.kind !== 'secret' || overrides.secrets !== 'mint')
-              return [[name, varOf(variable, manifest, target)]];
+              return [[name, toRestoredVar(variable, manifest, target)]];
             const mint = findMintExpression(manifest, name);
             // If the Stack document has no expression for this secret, the app's default still applies.
             return mint !== null ? [[name, mint]] : isApp ? [] : [[name, '@secret!']];
@@ -253,7 +256,10 @@ function findMintExpression(manifest: Manifest, name: string): string | null {
 }
 
 /** Preserves the `@secret` expressions, so that a backup of the restored stack contains them too. */
-function collectMintExpressions(manifest: Manifest, { vars = {}, secrets }: Overrides): Pick<MadeCommit, 'minted'> {
+function collectMintExpressions(
+  manifest: Manifest,
+  { vars = {}, secrets }: RestoreOverrides,
+): Pick<SyntheticCommit, 'minted'> {
   if (secrets === 'mint') return {};
   const expressions = Object.entries(manifest.vars).flatMap(([name, { kind }]) => {
     const mint = kind === 'secret' && !Object.hasOwn(vars, name) ? findMintExpression(manifest, name) : null;
@@ -263,18 +269,18 @@ function collectMintExpressions(manifest: Manifest, { vars = {}, secrets }: Over
 }
 
 /** Returns the variable's value for the target's Stack document. Secrets refer to the target's vault scope. */
-export function varOf(variable: ManifestVar, manifest: Manifest, target: string): unknown {
+export function toRestoredVar(variable: ManifestVar, manifest: Manifest, target: string): unknown {
   if (variable.kind === 'plain') return variable.value;
   if (variable.kind === 'secret')
-    return `ref+vault://${scopeFor(variable.scope, manifest.stack, target)}/${variable.key}`;
+    return `ref+vault://${toTargetScope(variable.scope, manifest.stack, target)}/${variable.key}`;
   return variable.ref.replace(`ref+vault://stack/${manifest.stack}/`, `ref+vault://stack/${target}/`);
 }
 
 /** Maps the archived stack's vault scope to the target's. Group and fleet scopes are unchanged. */
-export const scopeFor = (scope: string, stack: string, target: string): string =>
+export const toTargetScope = (scope: string, stack: string, target: string): string =>
   scope === `stack/${stack}` ? `stack/${target}` : scope;
 
-async function buildFleetDocument({ live, bench: ctx }: MadeStackInput, folders: ReadonlySet<string>): Promise<Doc> {
+async function buildFleetDocument({ live, ctx }: SyntheticStackInput, folders: ReadonlySet<string>): Promise<Doc> {
   const defaults = (await readDocument(ctx, live, FLEET_FILES))['defaults'];
   return {
     apiVersion: 'windlass/v1',
@@ -289,11 +295,11 @@ async function buildFleetDocument({ live, bench: ctx }: MadeStackInput, folders:
  * NOT_FOUND.
  */
 async function collectProviderFiles(
-  { bench: ctx, live, beside: plannedProviders, target, manifest }: MadeStackInput,
+  { ctx, live, plannedProviders, target, manifest }: SyntheticStackInput,
   integrate: Readonly<Record<string, string>>,
   folders: Set<string>,
-): Promise<readonly MadeFile[]> {
-  const files: MadeFile[] = [];
+): Promise<readonly SyntheticFile[]> {
+  const files: SyntheticFile[] = [];
   const seen = new Set<string>([target]);
   const pending = Object.entries(integrate);
   for (let edge = pending.pop(); edge !== undefined; edge = pending.pop()) {
@@ -327,33 +333,37 @@ async function collectProviderFiles(
 }
 
 /** Rewrites a provider's document if it relies on fleet-wide `vars` or `dependsOn`. The synthetic commit has neither. */
-async function detachProvider(ctx: Workbench, snapshot: FleetAt, stack: LoadedStack): Promise<readonly MadeFile[]> {
+async function detachProvider(
+  ctx: OperationContext,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+): Promise<readonly SyntheticFile[]> {
   if (stack.dependsOn.length === 0 && !(await readDocument(ctx, snapshot, FLEET_FILES))['vars']) return [];
   const { dependsOn: _dependsOn, ...document } = await readDocument(ctx, snapshot, [stack.place.file]);
   if (document['kind'] !== 'Stack') return [];
-  return [textFile(stack.place.file, stringifyDocument({ ...document, vars: stack.vars }))];
+  return [createSyntheticFile(stack.place.file, stringifyDocument({ ...document, vars: stack.vars }))];
 }
 
 async function readDocument(
-  { house: deps }: Workbench,
-  snapshot: FleetAt | null,
+  { deps }: OperationContext,
+  snapshot: FleetSnapshot | null,
   paths: readonly string[],
 ): Promise<Doc> {
   const entry = snapshot?.listing.entries.find(({ path }) => paths.includes(path));
   if (!entry) return {};
-  const text = Buffer.from(await deps.source.blob(entry.oid, FILE_BYTES)).toString('utf8');
+  const text = Buffer.from(await deps.source.blob(entry.oid, MAX_PROJECT_FILE_BYTES)).toString('utf8');
   return (parseDocument(entry.path, text).parsed?.value as Doc | null | undefined) ?? {};
 }
 
 async function findProviderSnapshot(
-  ctx: Workbench,
-  live: FleetAt | null,
+  ctx: OperationContext,
+  live: FleetSnapshot | null,
   plannedProviders: ReadonlyMap<string, string>,
   name: string,
-): Promise<FleetAt | null> {
+): Promise<FleetSnapshot | null> {
   const synthetic = plannedProviders.get(name);
   if (synthetic !== undefined) return ctx.reader.read(synthetic);
   if (live?.fleet.stacks.has(name)) return live;
-  const applied = ctx.house.store.applied(name);
+  const applied = ctx.deps.store.applied(name);
   return applied ? ctx.reader.read(applied.revision) : null;
 }

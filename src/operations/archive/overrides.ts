@@ -2,7 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import { isHostPort } from '../../core/render/variant.ts';
 
-export interface Overrides {
+export interface RestoreOverrides {
   readonly vars?: Readonly<Record<string, unknown>>;
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   readonly integrate?: Readonly<Record<string, string>>;
@@ -19,23 +19,23 @@ export interface Overrides {
  * Merges a request's ports over those of an earlier request. A bare host port keeps the earlier bind address, which the
  * stack's files do not contain. Throws USAGE if a port is ambiguous.
  */
-export function portsOver(
-  earlier: Overrides['ports'] = {},
-  requested: Overrides['ports'] = {},
-): NonNullable<Overrides['ports']> {
+export function mergePortOverrides(
+  earlier: RestoreOverrides['ports'] = {},
+  requested: RestoreOverrides['ports'] = {},
+): NonNullable<RestoreOverrides['ports']> {
   const ports = { ...earlier, ...requested };
   for (const [service, previous] of Object.entries(earlier)) {
     const next = requested[service] ?? [];
     if (!isHostPort(next) || isHostPort(previous)) continue;
-    refuseBarePorts({ [service]: next }, () => previous.length === 1);
+    rejectAmbiguousPorts({ [service]: next }, () => previous.length === 1);
     ports[service] = previous.map((mapping) => mapping.replace(/(?:[\d-]*:)?([^:]+)$/, `${next[0]}:$1`));
   }
   return ports;
 }
 
 /** Throws USAGE for a bare host port, unless `isUnambiguous` confirms that the service publishes exactly one port. */
-export function refuseBarePorts(
-  ports: Overrides['ports'],
+export function rejectAmbiguousPorts(
+  ports: RestoreOverrides['ports'],
   isUnambiguous: (service: string, port: number) => boolean,
 ): void {
   for (const [service, published] of Object.entries(ports ?? {}))

@@ -1,24 +1,24 @@
 // Plans a clone or move and checks for conflicts with the source stack.
-import { anonymousMounts } from '../../core/diff/containers.ts';
+import { listAnonymousMounts } from '../../core/diff/containers.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Clone } from '../../core/spec/request.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
-import { deployedSubject, stackAt } from '../hook-subject.ts';
-import { isOfVault } from '../resolve/cache.ts';
-import { FILE_BYTES } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
-import { liveFleet } from './current-fleet.ts';
-import { anonymousWords } from './data-holders.ts';
-import { isElsewhere, isInMemory } from './discards.ts';
-import { portsOver, refuseBarePorts } from './overrides.ts';
-import { planRestore, restoreDigest } from './plan-restore.ts';
-import { containersOf } from './project-containers.ts';
-import { toolsOf } from './read-archive.ts';
+import { loadDeployedSubject, loadStackAtRevision } from '../hook-subject.ts';
+import { usesVaultSecrets } from '../resolve/cache.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import type { OperationContext } from '../workbench.ts';
+import { readCurrentFleet } from './current-fleet.ts';
+import { describeAnonymousVolume } from './data-holders.ts';
+import { isStoredOutsideDocker, isTmpfsVolume } from './discards.ts';
+import { mergePortOverrides, rejectAmbiguousPorts } from './overrides.ts';
+import { computeRestoreDigest, planRestore } from './plan-restore.ts';
+import { observeProjectContainers } from './project-containers.ts';
+import { requireArchiveTools } from './read-archive.ts';
 import type { RestorePlan, RestoreRequest } from './restore-plan.ts';
-import { sharedData } from './shared-data.ts';
-import { madeCommit } from './synthetic-commit.ts';
+import { findSharedDataConflict } from './shared-data.ts';
+import { getSyntheticCommit } from './synthetic-commit.ts';
 
 export type CloneRequest = Pick<
   Clone,
@@ -42,27 +42,31 @@ export interface ClonePlan {
   readonly lines: readonly string[];
 }
 
-export type ClonePlanned =
+export type ClonePlanResult =
   | { readonly kind: 'plan'; readonly plan: ClonePlan }
   /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };
 
-export const cloneDigest = ({ lines: _lines, restore: restorePlan, ...content }: ClonePlan): string =>
-  sha256(canonicalJson({ ...content, restore: restorePlan && restoreDigest(restorePlan) }));
+export const computeCloneDigest = ({ lines: _lines, restore: restorePlan, ...content }: ClonePlan): string =>
+  sha256(canonicalJson({ ...content, restore: restorePlan && computeRestoreDigest(restorePlan) }));
 
 /** Plans a clone or move without changing any stack. Throws a Fault if the request cannot run. */
-export async function planClone(ctx: Workbench, request: CloneRequest, signal: AbortSignal): Promise<ClonePlanned> {
-  const { house: deps } = ctx;
+export async function planClone(
+  ctx: OperationContext,
+  request: CloneRequest,
+  signal: AbortSignal,
+): Promise<ClonePlanResult> {
+  const { deps } = ctx;
   const { store } = deps;
-  const { payloads } = toolsOf(deps);
-  const wait = (why: string): ClonePlanned => ({ kind: 'wait', why });
+  const { payloads } = requireArchiveTools(deps);
+  const wait = (why: string): ClonePlanResult => ({ kind: 'wait', why });
   const operation = request.kind === 'Move' ? 'move' : 'clone';
   const { stack, target, archive = null, vars, integrate, skipIntegration } = request;
   if (request.node !== undefined && request.node !== 'local')
     return wait(`this version does not support a ${operation} to node ${request.node}`);
   if (target === undefined || target === stack)
     return wait(`cannot ${operation} ${stack} without a new name: set \`target\``);
-  const owner = await takenBy(ctx, target);
+  const owner = await findNameConflict(ctx, target);
   if (owner !== null) return wait(`the name ${target} is already used by ${owner}`);
   const applied = store.applied(stack);
   if (!applied && (archive === null || operation === 'move'))
@@ -71,31 +75,33 @@ export async function planClone(ctx: Workbench, request: CloneRequest, signal: A
     const consumer = await findConsumer(ctx, stack);
     if (consumer !== null)
       return wait(`stack ${consumer} integrates ${stack}: remove that integration before the move`);
-    for (const container of await containersOf(ctx, stack)) {
-      const [path] = anonymousMounts(container);
+    for (const container of await observeProjectContainers(ctx, stack)) {
+      const [path] = listAnonymousMounts(container);
       if (path)
         return wait(
-          `${anonymousWords(container.service, path)} would not be moved: first copy its data to a named volume, then mount that volume in git`,
+          `${describeAnonymousVolume(container.service, path)} would not be moved: first copy its data to a named volume, then mount that volume in git`,
         );
     }
     for (const { name, external } of applied?.desired.volumes ?? []) {
       const volume = external ? null : await payloads.inspectVolume(name, signal);
-      if (volume && isElsewhere(volume) && !isInMemory(volume))
+      if (volume && isStoredOutsideDocker(volume) && !isTmpfsVolume(volume))
         return wait(
           `volume ${name} is stored outside Docker and would be copied to the local disk: declare it external to leave it in place`,
         );
     }
   } else if (applied) {
     // A clone's hooks act on its providers, so they would set the clone's new passwords in the original's database.
-    for (const [plug, provider] of Object.entries((await stackAt(ctx, applied.revision, stack)).stack.integrate))
+    for (const [plug, provider] of Object.entries(
+      (await loadStackAtRevision(ctx, applied.revision, stack)).stack.integrate,
+    ))
       if (integrate?.[plug] === undefined && !skipIntegration?.includes(plug))
         return wait(
           `${target} would use the data that ${stack} stores in ${provider}: clone ${provider} first and create a new request with --integrate ${plug}=ITS-CLONE, or use ${plug}=${provider} to share the data`,
         );
   }
   // A move keeps the source's current ports, even if the requested archive is older.
-  const currentPorts = operation === 'move' && applied ? madeCommit(store, applied.revision)?.ports : undefined;
-  const ports = currentPorts || request.ports ? portsOver(currentPorts, request.ports) : undefined;
+  const currentPorts = operation === 'move' && applied ? getSyntheticCommit(store, applied.revision)?.ports : undefined;
+  const ports = currentPorts || request.ports ? mergePortOverrides(currentPorts, request.ports) : undefined;
   const overrides = {
     ...(vars ? { vars } : {}),
     ...(ports ? { ports } : {}),
@@ -112,9 +118,9 @@ export async function planClone(ctx: Workbench, request: CloneRequest, signal: A
     if (result.kind === 'wait') return result;
     restorePlan = result.plan;
   } else {
-    if (isOfVault(deps, stack)) await deps.vault?.check();
+    if (usesVaultSecrets(deps, stack)) await deps.vault?.check();
     // Check for conflicts now. The restore planner would only find them after the backup has been taken.
-    refuseBarePorts(
+    rejectAmbiguousPorts(
       ports,
       (service) => applied?.desired.services.find(({ name }) => name === service)?.ports.length === 1,
     );
@@ -130,7 +136,12 @@ export async function planClone(ctx: Workbench, request: CloneRequest, signal: A
       );
     // Overridden variables may change the mounts. The restore planner checks that case once the archive exists.
     if (running && !vars) {
-      const shared = await sharedData(ctx, stack, (await deployedSubject(ctx, running, signal)).resolved, signal);
+      const shared = await findSharedDataConflict(
+        ctx,
+        stack,
+        (await loadDeployedSubject(ctx, running, signal)).resolved,
+        signal,
+      );
       if (shared !== null) return wait(shared);
     }
     const fixed = applied ? await findFixedContainerName(ctx, applied) : null;
@@ -150,7 +161,7 @@ export async function planClone(ctx: Workbench, request: CloneRequest, signal: A
     restore: restorePlan,
     lines: [],
   };
-  const declared = operation === 'move' ? (await liveFleet(ctx))?.fleet.stacks.get(stack) : undefined;
+  const declared = operation === 'move' ? (await readCurrentFleet(ctx))?.fleet.stacks.get(stack) : undefined;
   return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared) } };
 }
 
@@ -192,14 +203,14 @@ function describeClonePlan(
  * Finds a service with a literal `container_name`, which would collide under any stack name. The restore planner checks
  * interpolated names once the archive exists.
  */
-async function findFixedContainerName(ctx: Workbench, { stack, revision, desired }: Applied) {
+async function findFixedContainerName(ctx: OperationContext, { stack, revision, desired }: Applied) {
   const fixed = desired.services.filter(({ replicas, containerName }) => replicas > 0 && containerName !== null);
   if (fixed.length === 0) return null;
-  const { layout, files } = (await stackAt(ctx, revision, stack)).stack;
+  const { layout, files } = (await loadStackAtRevision(ctx, revision, stack)).stack;
   const texts = layout.kind === 'app' ? [layout.app.template.text] : [];
   for (const path of layout.kind === 'compose' ? layout.files : []) {
     const file = files.find((candidate) => candidate.path === path);
-    if (file) texts.push(Buffer.from(await ctx.house.source.blob(file.oid, FILE_BYTES)).toString('utf8'));
+    if (file) texts.push(Buffer.from(await ctx.deps.source.blob(file.oid, MAX_PROJECT_FILE_BYTES)).toString('utf8'));
   }
   const documents = texts.map(
     (text) =>
@@ -219,11 +230,11 @@ async function findFixedContainerName(ctx: Workbench, { stack, revision, desired
  * Describes what already uses a stack name, or returns null. Leftover volumes count, since the new stack would mount
  * them.
  */
-export async function takenBy(ctx: Workbench, target: string): Promise<string | null> {
-  const { store } = ctx.house;
+export async function findNameConflict(ctx: OperationContext, target: string): Promise<string | null> {
+  const { store } = ctx.deps;
   if (store.applied(target)) return 'a deployed stack';
   if (store.attempt(target)) return 'an unfinished deploy';
-  const { observed } = await ctx.look.fresh('known');
+  const { observed } = await ctx.observer.observe('known');
   const container = observed.containers.find((container) => container.project === target);
   if (container) return `container ${container.name}`;
   const volume = observed.volumes.find((candidate) => candidate.project === target);
@@ -231,12 +242,12 @@ export async function takenBy(ctx: Workbench, target: string): Promise<string | 
 }
 
 /** Finds a declared or deployed stack that integrates the provider. */
-async function findConsumer(ctx: Workbench, provider: string): Promise<string | null> {
+async function findConsumer(ctx: OperationContext, provider: string): Promise<string | null> {
   const uses = (consumer: { readonly integrate: Readonly<Record<string, string>> } | undefined): boolean =>
     consumer !== undefined && Object.values(consumer.integrate).includes(provider);
-  const live = await liveFleet(ctx);
+  const live = await readCurrentFleet(ctx);
   for (const consumer of live?.fleet.stacks.values() ?? []) if (uses(consumer)) return consumer.name;
-  for (const { stack, revision } of ctx.house.store.allApplied())
+  for (const { stack, revision } of ctx.deps.store.allApplied())
     if (stack !== provider && uses((await ctx.reader.read(revision)).fleet.stacks.get(stack))) return stack;
   return null;
 }

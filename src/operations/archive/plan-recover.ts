@@ -1,20 +1,20 @@
 // Plans every restore of a group recovery up front, each as if its providers had already been recovered.
-import type { ReadArchive } from '../../core/archive/manifest.ts';
-import { type RecoverEdge, type RecoverNode, recoverOrder } from '../../core/archive/recover-order.ts';
+import type { ParsedArchive } from '../../core/archive/manifest.ts';
+import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../core/archive/recover-order.ts';
 import { indexObserved } from '../../core/diff/index-observed.ts';
 import type { Recover } from '../../core/spec/request.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Observed } from '../../core/state/observed.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
-import { clashesOf } from '../ports-claimed.ts';
-import { Workbench } from '../workbench.ts';
+import { findClaimConflicts } from '../ports-claimed.ts';
+import { OperationContext } from '../workbench.ts';
 import { ArchiveSource } from './archive-source.ts';
-import { planRestore, restoreDigest } from './plan-restore.ts';
-import { groupOf, readArchive, toolsOf } from './read-archive.ts';
+import { computeRestoreDigest, planRestore } from './plan-restore.ts';
+import { readArchive, readArchiveGroup, requireArchiveTools } from './read-archive.ts';
 import type { RestorePlan } from './restore-plan.ts';
-import { checkRoom } from './room.ts';
-import { commitIdOf, type MadeFile } from './synthetic-commit.ts';
-import { openVaultValues, vaultWith, vaultWrites } from './vault-values.ts';
+import { checkRestoreSpace } from './room.ts';
+import { computeSyntheticId, type SyntheticFile } from './synthetic-commit.ts';
+import { openVaultValues, planVaultWrites, previewVault } from './vault-values.ts';
 
 export type RecoverRequest = Pick<
   Recover,
@@ -38,45 +38,45 @@ export interface RecoverPlan {
   readonly lines: readonly string[];
 }
 
-export type RecoverPlanned =
+export type RecoverPlanResult =
   | { readonly kind: 'plan'; readonly plan: RecoverPlan }
   /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };
 
-export const recoverDigest = ({ archive, layers }: RecoverPlan): string =>
+export const computeRecoverDigest = ({ archive, layers }: RecoverPlan): string =>
   sha256(
     canonicalJson({
       operation: 'recover',
       archive,
-      layers: layers.map((layer) => layer.map((step) => ({ ...step, restore: restoreDigest(step.restore) }))),
+      layers: layers.map((layer) => layer.map((step) => ({ ...step, restore: computeRestoreDigest(step.restore) }))),
     }),
   );
 
-export const stepsOf = ({ layers }: RecoverPlan): readonly RecoverStep[] => layers.flat();
+export const listRecoverSteps = ({ layers }: RecoverPlan): readonly RecoverStep[] => layers.flat();
 
 /**
  * Changes no stack. Throws ARCHIVE_* for a damaged or untrusted archive, NOT_FOUND for a provider that is not present,
  * recovered or skipped, or the Fault of another failed check.
  */
 export async function planRecover(
-  ctx: Workbench,
+  ctx: OperationContext,
   request: RecoverRequest,
   signal: AbortSignal,
-): Promise<RecoverPlanned> {
-  const { house: deps } = ctx;
-  const { archives } = toolsOf(deps);
-  const { members, edges } = await groupOf(archives, request.archive);
-  const parsedByStack = new Map<string, ReadArchive>();
+): Promise<RecoverPlanResult> {
+  const { deps } = ctx;
+  const { archives } = requireArchiveTools(deps);
+  const { members, edges } = await readArchiveGroup(archives, request.archive);
+  const parsedByStack = new Map<string, ParsedArchive>();
   for (const { stack, archive } of members)
     if (request.stacks.includes(stack)) parsedByStack.set(stack, await readArchive(archives, archive));
-  const order = recoverOrder({
+  const order = orderRecovery({
     members,
     edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges)),
     stacks: request.stacks,
     ...(request.rename ? { rename: request.rename } : {}),
     ...(request.skipIntegration ? { skipIntegration: request.skipIntegration } : {}),
   });
-  await checkRoom(
+  await checkRestoreSpace(
     ctx,
     [...parsedByStack].map(([stack, { manifest }]) => ({
       manifest,
@@ -88,7 +88,7 @@ export async function planRecover(
 
   const source = new ArchiveSource(deps, archives.store);
   const plannedProviders = new Map<string, string>();
-  const providerFiles = new Map<string, MadeFile>();
+  const providerFiles = new Map<string, SyntheticFile>();
   let { vault } = deps;
   const layers: RecoverStep[][] = [];
   const plannedStacks: { readonly name: string; readonly resolved: { readonly desired: Desired } }[] = [];
@@ -96,7 +96,7 @@ export async function planRecover(
     const steps: RecoverStep[] = [];
     for (const node of layer) {
       const planned = await planMember(
-        new Workbench({ ...deps, source, vault }),
+        new OperationContext({ ...deps, source, vault }),
         node,
         request,
         plannedProviders,
@@ -107,20 +107,20 @@ export async function planRecover(
       plannedStacks.push({ name: node.target, resolved: { desired: planned.desired } });
       steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan });
       for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
-      plannedProviders.set(node.target, source.offer(plan.made, null));
+      plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
       const manifest = parsedByStack.get(node.stack)?.manifest;
       if (manifest && vault) {
         const values = await openVaultValues(deps, manifest, signal);
         const baseVault = vault;
         const content = { values, stack: node.stack, target: node.target, group: manifest.group };
-        const { writes } = await vaultWrites(content, (key, scope) => baseVault.find(key, [scope]));
-        vault = vaultWith(baseVault, writes, deps.clock);
+        const { writes } = await planVaultWrites(content, (key, scope) => baseVault.find(key, [scope]));
+        vault = previewVault(baseVault, writes, deps.clock);
       }
     }
     layers.push(steps);
   }
   // Each plan was already checked against the running containers. Now check the plans against each other.
-  const [conflict] = clashesOf(plannedStacks, indexObserved(EMPTY_ENGINE)).values();
+  const [conflict] = findClaimConflicts(plannedStacks, indexObserved(EMPTY_ENGINE)).values();
   if (conflict) throw conflict;
   const steps = layers.flat();
   const lines = [
@@ -133,13 +133,17 @@ export async function planRecover(
 const EMPTY_ENGINE: Observed = { engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] };
 
 /** Uses the integrations in the stack's manifest, or those in the group's manifest for an older archive. */
-function listEdges(consumer: string, { manifest, derived }: ReadArchive, group: readonly RecoverEdge[]): RecoverEdge[] {
+function listEdges(
+  consumer: string,
+  { manifest, derived }: ParsedArchive,
+  group: readonly RecoverEdge[],
+): RecoverEdge[] {
   if (derived.includes('integrate')) return group.filter((edge) => edge.consumer === consumer);
   return Object.entries(manifest.integrate).map(([plug, { provider }]) => ({ consumer, plug, provider }));
 }
 
 const planMember = (
-  ctx: Workbench,
+  ctx: OperationContext,
   node: RecoverNode,
   { ports, skipIntegration, safety, then }: RecoverRequest,
   plannedProviders: ReadonlyMap<string, string>,
@@ -159,7 +163,7 @@ const planMember = (
 };
 
 /** Embeds the providers' files in the consumer's commit, so that a provider can later move to another revision. */
-function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string, MadeFile>): RestorePlan {
+function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string, SyntheticFile>): RestorePlan {
   const files = plan.made.files.map((file) => {
     const found = file.blob || file.text !== undefined ? undefined : providerFiles.get(file.oid);
     if (!found) return file;
@@ -167,5 +171,5 @@ function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string
     return { ...file, ...(blob ? { blob } : {}), ...(text === undefined ? {} : { text }) };
   });
   const synthetic = { ...plan.made, files };
-  return { ...plan, made: synthetic, commit: commitIdOf(synthetic) };
+  return { ...plan, made: synthetic, commit: computeSyntheticId(synthetic) };
 }

@@ -1,53 +1,62 @@
 // Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
 
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { projectContainers } from '../../core/diff/containers.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { DesiredVolume } from '../../core/state/desired.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
 import type { Payloads } from '../../ports/payloads.ts';
-import { restingClash } from '../ports-claimed.ts';
-import { isOfVault } from '../resolve/cache.ts';
-import { treeDirOf } from '../resolve/paths.ts';
-import { Workbench } from '../workbench.ts';
+import { findQuiescedPortConflict } from '../ports-claimed.ts';
+import { usesVaultSecrets } from '../resolve/cache.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import { OperationContext } from '../workbench.ts';
 import { ArchiveSource } from './archive-source.ts';
-import { mountsOf } from './data-holders.ts';
-import { isElsewhere, isInMemory, replacedBy, volumesMade } from './discards.ts';
-import { generationFolder, generationOf, generationVolume, mergeGenerations, newestGeneration, originalFolder, recallGeneration } from './generations.ts';
-import { describeOverlayRestore } from './host-mounts.ts';
-import { madeStack, scopeFor } from './made-stack.ts';
-import { type Overrides, refuseBarePorts } from './overrides.ts';
-import { putWrongWithOthers } from './proof.ts';
-import { stacksAtRest } from './quiesce.ts';
-import { checkRoom } from './room.ts';
-import { sharedData, splitVolume } from './shared-data.ts';
-import { copiesTold, openVaultValues, vaultWith, vaultWrites } from './vault-values.ts';
-import { liveFleet } from './current-fleet.ts';
-import { judge } from './deploy-restored.ts';
+import { readCurrentFleet } from './current-fleet.ts';
+import { listDataMounts } from './data-holders.ts';
+import { evaluateForRestore } from './deploy-restored.ts';
 import { describeGitDifferences, describeImageChanges, describeRestorePlan } from './describe-plan.ts';
-import { readArchive, toolsOf } from './read-archive.ts';
-import type { RestorePlan, RestorePlanned, RestoreRequest, StagedFolder, StagedVolume } from './restore-plan.ts';
+import { isStoredOutsideDocker, isTmpfsVolume, listReplacedData, listVolumesToCreate } from './discards.ts';
+import {
+  findNewestGeneration,
+  generationFolder,
+  generationVolume,
+  getGeneration,
+  mergeGenerations,
+  rediscoverGeneration,
+  stripGenerationPrefix,
+} from './generations.ts';
+import { describeOverlayRestore } from './host-mounts.ts';
+import { buildSyntheticStack, toTargetScope } from './made-stack.ts';
+import { type RestoreOverrides, rejectAmbiguousPorts } from './overrides.ts';
+import { markAffectedArchives } from './proof.ts';
+import { listQuiescedStacks } from './quiesce.ts';
+import { readArchive, requireArchiveTools } from './read-archive.ts';
+import type { RestorePlan, RestorePlanResult, RestoreRequest, StagedFolder, StagedVolume } from './restore-plan.ts';
+import { checkRestoreSpace } from './room.ts';
+import { findReplacedVolumeConflict, findSharedDataConflict } from './shared-data.ts';
+import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from './vault-values.ts';
 
 /** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
-export const restoreDigest = ({ lines: _lines, ...content }: RestorePlan): string => sha256(canonicalJson(content));
+export const computeRestoreDigest = ({ lines: _lines, ...content }: RestorePlan): string =>
+  sha256(canonicalJson(content));
 
 /**
  * Changes no stack, but records an archive that it finds damaged. Throws ARCHIVE_* for a damaged or untrusted archive,
  * or the Fault of another failed check.
  */
 export async function planRestore(
-  ctx: Workbench,
+  ctx: OperationContext,
   request: RestoreRequest,
   signal: AbortSignal,
   /** Maps the providers that are restored first to their synthetic commits, which the context's source must serve. */
   plannedProviders: ReadonlyMap<string, string> = new Map(),
   /** The stacks that stay stopped while the target exists. Their ports count as free. */
   stopped: readonly Applied[] = [],
-): Promise<RestorePlanned> {
-  const { house: deps } = ctx;
-  const { archives, payloads } = toolsOf(deps);
+): Promise<RestorePlanResult> {
+  const { deps } = ctx;
+  const { archives, payloads } = requireArchiveTools(deps);
   const { store } = deps;
   const target = request.target ?? request.stack;
   const { id, manifest, derived } = await readArchive(archives, request.archive);
@@ -58,13 +67,13 @@ export async function planRestore(
   const safety = store.applied(target) !== null && request.safety !== 'none';
   // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
   // vault only if it is needed: the stack being restored may be the vault server itself.
-  if (manifest.vault.keys.length > 0 || (safety && isOfVault(deps, target))) await deps.vault?.check();
-  const spaceWarnings = await checkRoom(ctx, [{ manifest, target, safety }], signal);
+  if (manifest.vault.keys.length > 0 || (safety && usesVaultSecrets(deps, target))) await deps.vault?.check();
+  const spaceWarnings = await checkRestoreSpace(ctx, [{ manifest, target, safety }], signal);
   const verified = await archives.store.verify(id, signal);
   if (verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
     // Report the damage even if the other affected archives cannot be marked.
-    const markingError = await putWrongWithOthers(store, primary, id, verified.wrong, deps.clock.nowMs()).then(
+    const markingError = await markAffectedArchives(store, primary, id, verified.wrong, deps.clock.nowMs()).then(
       () => '',
       (error: unknown) =>
         `; could not check which other archives are affected: ${asFault(error, 'ARCHIVE_FAILED').message}`,
@@ -81,20 +90,20 @@ export async function planRestore(
   const isMinted = request.secrets === 'mint';
   const values = isMinted ? [] : await openVaultValues(deps, manifest, signal);
 
-  const live = await liveFleet(ctx);
+  const live = await readCurrentFleet(ctx);
   const {
-    made: synthetic,
+    synthetic,
     integrate,
     lines: commitNotes,
-  } = await madeStack({
-    bench: ctx,
+  } = await buildSyntheticStack({
+    ctx,
     archive: id,
     manifest,
     derived,
     target,
     overrides: request,
     live,
-    beside: plannedProviders,
+    plannedProviders,
     archives: archives.store,
     signal,
   });
@@ -105,13 +114,13 @@ export async function planRestore(
   if (waiting !== undefined) return { kind: 'wait', why: `provider ${waiting} is not deployed yet` };
 
   const applied = store.applied(target);
-  recallGeneration(store, target, treeDirOf(deps.settings.stateDir, target), await ctx.look.fresh('known'));
+  rediscoverGeneration(store, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
   const staged = await allocateGeneration(
     deps,
     payloads,
     manifest,
     target,
-    newestGeneration(deps.store, target),
+    findNewestGeneration(deps.store, target),
     signal,
   );
   const generation: Generation = {
@@ -119,15 +128,15 @@ export async function planRestore(
     folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
   };
   const planSource = new ArchiveSource(deps, archives.store);
-  const commit = planSource.offer(synthetic, mergeGenerations(generationOf(store, target), generation));
+  const commit = planSource.addPlannedCommit(synthetic, mergeGenerations(getGeneration(store, target), generation));
   const { vault } = deps;
   const content = { values, stack: manifest.stack, target, group: manifest.group };
-  const { writes } = await vaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
-  const planDeps = { ...deps, source: planSource, vault: vault && vaultWith(vault, writes, deps.clock) };
-  for (const { item, state } of copiesTold(writes)) lines.push(`${item} ${state}`);
-  const evaluated = await judge(new Workbench(planDeps), target, commit, stopped);
-  const quiesced = stacksAtRest(ctx).flatMap((name) => store.applied(name) ?? []);
-  const conflict = restingClash(
+  const { writes } = await planVaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
+  const planDeps = { ...deps, source: planSource, vault: vault && previewVault(vault, writes, deps.clock) };
+  for (const { item, state } of describeSecretCopies(writes)) lines.push(`${item} ${state}`);
+  const evaluated = await evaluateForRestore(new OperationContext(planDeps), target, commit, stopped);
+  const quiesced = listQuiescedStacks(ctx).flatMap((name) => store.applied(name) ?? []);
+  const conflict = findQuiescedPortConflict(
     evaluated,
     quiesced.map((state) => ({ name: state.stack, resolved: state })),
   );
@@ -149,13 +158,17 @@ export async function planRestore(
   const devices = manifest.volumes
     .filter(
       (volume) =>
-        !request.enclosed && !volume.external && volume.payload === null && isElsewhere(volume) && !isInMemory(volume),
+        !request.enclosed &&
+        !volume.external &&
+        volume.payload === null &&
+        isStoredOutsideDocker(volume) &&
+        !isTmpfsVolume(volume),
     )
     .map(({ name }) => name);
   for (const other of others) {
     const why = stopped.some(({ stack }) => stack === other)
       ? null
-      : await sharedData(ctx, other, evaluated.resolved, signal, devices);
+      : await findSharedDataConflict(ctx, other, evaluated.resolved, signal, devices);
     if (why !== null) return { kind: 'wait', why };
   }
   // The approvers signed for a safety archive, but only a stack with applied state can be backed up.
@@ -163,17 +176,17 @@ export async function planRestore(
     !applied &&
     !evaluated.attempt &&
     request.safety !== 'none' &&
-    projectContainers(evaluated.index, target).length > 0
+    listProjectContainers(evaluated.index, target).length > 0
   )
     return {
       kind: 'wait',
       why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
     };
-  const sharedVolume = splitVolume(evaluated);
+  const sharedVolume = findReplacedVolumeConflict(evaluated);
   if (sharedVolume !== null) return { kind: 'wait', why: sharedVolume };
   const { desired, unminted } = evaluated.resolved;
   if (unminted.length > 0) await vault?.check();
-  refuseBarePorts(request.ports, (service, port) => {
+  rejectAmbiguousPorts(request.ports, (service, port) => {
     const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
     return ports.length === 1 && ports[0]?.published === port;
   });
@@ -186,8 +199,10 @@ export async function planRestore(
     else lines.push(`skipping archived volume ${volume.key}: the stack does not mount it`);
   }
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
-  const model = await evaluated.resolved.shown(signal);
-  const mounted = new Set(mountsOf(deps.settings.stateDir, evaluated.stack, model).folders.map(({ path }) => path));
+  const model = await evaluated.resolved.modelText(signal);
+  const mounted = new Set(
+    listDataMounts(deps.settings.stateDir, evaluated.stack, model).folders.map(({ path }) => path),
+  );
   const folders: StagedFolder[] = [];
   for (const folder of staged.folders) {
     if (mounted.has(folder.to)) folders.push(folder);
@@ -211,13 +226,13 @@ export async function planRestore(
       volumes: Object.fromEntries(volumes.map(({ key, name }) => [key, name])),
       folders: Object.fromEntries(folders.map(({ path, to }) => [path, to])),
     },
-    replaced: replacedBy(deps, applied, {
+    replaced: listReplacedData(deps, applied, {
       volumes: Object.keys(generation.volumes),
       folders: folders.map(({ path }) => path),
     }),
     vaultKeys: isMinted
       ? []
-      : manifest.vault.keys.map(({ scope, key }) => ({ scope: scopeFor(scope, manifest.stack, target), key })),
+      : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
     lines: [],
   };
   const description = [
@@ -235,7 +250,7 @@ export async function planRestore(
 }
 
 /** These overrides may change the mounts, so the plan reports an unmounted payload instead of rejecting it. */
-const mayChangeMounts = ({ vars = {}, integrate = {}, skipIntegration = [] }: Overrides): boolean =>
+const mayChangeMounts = ({ vars = {}, integrate = {}, skipIntegration = [] }: RestoreOverrides): boolean =>
   Object.keys(vars).length + Object.keys(integrate).length + skipIntegration.length > 0;
 
 /** Skipping such a payload silently would let the operator believe that it was restored. */
@@ -262,23 +277,23 @@ function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVol
 
 /** Picks unused volume and folder names, in a generation newer than the live one. */
 async function allocateGeneration(
-  { files, settings }: Workbench['house'],
+  { files, settings }: OperationContext['deps'],
   payloads: Payloads,
   manifest: Manifest,
   target: string,
   newestNumber: number,
   signal: AbortSignal,
 ) {
-  const volumes = volumesMade(manifest);
+  const volumes = listVolumesToCreate(manifest);
   for (const volume of volumes)
-    if (isElsewhere(volume) && target === manifest.stack)
+    if (isStoredOutsideDocker(volume) && target === manifest.stack)
       throw new Fault(
         'PAYLOAD_NO_WAY',
         `cannot restore volume ${volume.key} in place: it is stored outside Docker (driver ${volume.driver}${volume.driverOpts['device'] ? `, device ${volume.driverOpts['device']}` : ''}), so a new volume would point to the live data; use --target to restore it to a local volume under another name`,
         { data: { volume: volume.name, cure: 'restore it under another name, and copy the data from there' } },
       );
-  const tree = treeDirOf(settings.stateDir, target);
-  const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => originalFolder(name));
+  const tree = getTreeDir(settings.stateDir, target);
+  const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name));
   let number = newestNumber + 1;
   for (; ; number++) {
     // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
@@ -294,7 +309,7 @@ async function allocateGeneration(
       key: volume.key,
       name: generationVolume(target, volume.key, number),
       payload: volume.payload,
-      driverOpts: isElsewhere(volume) ? {} : { ...volume.driverOpts },
+      driverOpts: isStoredOutsideDocker(volume) ? {} : { ...volume.driverOpts },
       labels: Object.fromEntries(
         Object.entries(volume.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
       ),
@@ -302,7 +317,7 @@ async function allocateGeneration(
     folders: manifest.payloads
       .filter((payload) => payload.kind === 'bind')
       .map((payload) => {
-        const path = originalFolder(payload.name);
+        const path = stripGenerationPrefix(payload.name);
         return { path, to: generationFolder(number, path), payload: payload.name };
       }),
   };

@@ -1,7 +1,7 @@
 // Reads the current containers of a Compose project from the engine.
-import { projectContainers } from '../../core/diff/containers.ts';
-import type { Workbench } from '../workbench.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { OperationContext } from '../workbench.ts';
 
-export async function containersOf(ctx: Workbench, project: string) {
-  return projectContainers(await ctx.look.fresh('known'), project);
+export async function observeProjectContainers(ctx: OperationContext, project: string) {
+  return listProjectContainers(await ctx.observer.observe('known'), project);
 }

@@ -1,37 +1,37 @@
 // Records which archives are verified or damaged, so that retention never keeps a damaged archive instead of a good
 // one.
-import { blobsOf, readManifest } from '../../core/archive/manifest.ts';
+import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveStore, Verification } from '../../ports/archive.ts';
+import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
-import { drilledAtMs, drilledKey } from './drill-record.ts';
+import type { Dependencies } from '../house.ts';
+import { drilledKey, getDrilledTime } from './drill-record.ts';
 
 /** The state key for the time at which an archive last passed `backups verify`. */
-export const readKey = (id: string): string => `archive-verified/${id}`;
+export const verifiedKey = (id: string): string => `archive-verified/${id}`;
 
 /** The state key for the time at which damage was found. A successful verification or import deletes it. */
 export const damagedKey = (id: string): string => `archive-damaged/${id}`;
 
-export function putRight(store: Store, id: string, atMs: number): void {
-  store.putValue(readKey(id), atMs);
+export function markVerified(store: Store, id: string, atMs: number): void {
+  store.putValue(verifiedKey(id), atMs);
   store.deleteValue(damagedKey(id));
 }
 
 function markDamaged(store: Store, id: string, atMs: number): void {
   store.putValue(damagedKey(id), atMs);
-  forgetProof(store, id);
+  clearVerification(store, id);
 }
 
 /**
  * Marks the archive as damaged, along with every archive in `primary` that shares a damaged blob. Throws if a manifest
  * cannot be read, because that archive may be affected too.
  */
-export async function putWrongWithOthers(
+export async function markAffectedArchives(
   store: Store,
   primary: Pick<ArchiveStore, 'list' | 'manifest'>,
   id: string,
-  damagedBlobs: Verification['wrong'],
+  damagedBlobs: ArchiveIntegrity['wrong'],
   atMs: number,
 ): Promise<void> {
   // Mark this archive first, because listing the others may fail.
@@ -49,23 +49,24 @@ export async function putWrongWithOthers(
       if (error instanceof Fault && (error.code === 'ARCHIVE_MISSING' || error.code === 'ARCHIVE_DAMAGED')) return null;
       throw error;
     });
-    if (stored !== null && blobsOf(readManifest(stored.bytes)).some((blob) => digests.has(blob.digest)))
+    if (stored !== null && listManifestBlobs(readManifest(stored.bytes)).some((blob) => digests.has(blob.digest)))
       affected.push(entry.id);
   }
   for (const affectedId of affected) markDamaged(store, affectedId, atMs);
 }
 
-export function forgetProof(store: Store, id: string): void {
-  for (const key of [readKey(id), drilledKey(id)]) store.deleteValue(key);
+export function clearVerification(store: Store, id: string): void {
+  for (const key of [verifiedKey(id), drilledKey(id)]) store.deleteValue(key);
 }
 
 /** Returns when the archive last passed `backups verify`, or null if it never has. */
-export const readAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null =>
-  (store.value(readKey(id)) as number | undefined) ?? null;
+export const getLastVerifyTime = ({ store }: Pick<Dependencies, 'store'>, id: string): number | null =>
+  (store.value(verifiedKey(id)) as number | undefined) ?? null;
 
 /** Returns when the archive was found damaged, or null. A successful verification or import clears the mark. */
-export const damagedAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null =>
+export const getDamagedTime = ({ store }: Pick<Dependencies, 'store'>, id: string): number | null =>
   (store.value(damagedKey(id)) as number | undefined) ?? null;
 
 /** Returns when the archive last passed a drill. Only a drill proves that it can be restored. */
-export const verifiedAtMs = ({ store }: Pick<House, 'store'>, id: string): number | null => drilledAtMs(store, id);
+export const getLastDrillTime = ({ store }: Pick<Dependencies, 'store'>, id: string): number | null =>
+  getDrilledTime(store, id);

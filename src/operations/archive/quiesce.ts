@@ -1,8 +1,8 @@
 // Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
 // crash.
-import { projectContainers } from '../../core/diff/containers.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Quiesce } from '../../core/spec/backup.ts';
-import type { Workbench } from '../workbench.ts';
+import type { OperationContext } from '../workbench.ts';
 
 interface QuiescedContainer {
   readonly id: string;
@@ -24,32 +24,33 @@ interface MoveMarker {
 const movingKey = (stack: string): string => `moving/${stack}`;
 
 /** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
-export const stacksAtRest = ({ house: { store } }: Workbench): readonly string[] =>
+export const listQuiescedStacks = ({ deps: { store } }: OperationContext): readonly string[] =>
   [...store.values('quiesced/').keys()]
     .map((key) => key.slice('quiesced/'.length))
     .filter((stack) => store.value(movingKey(stack)) === undefined);
 
 /** Also reads the older format, which stored only the move's ID. */
-function getMoveMarker({ house: { store } }: Workbench, stack: string): MoveMarker | null {
+function getMoveMarker({ deps: { store } }: OperationContext, stack: string): MoveMarker | null {
   const stored = store.value(movingKey(stack)) as MoveMarker | string | undefined;
   return typeof stored === 'string' ? { move: stored, starts: {} } : (stored ?? null);
 }
 
 /** Returns the ID of the move that stopped the stack, or null. */
-export const movedBy = (ctx: Workbench, stack: string): string | null => getMoveMarker(ctx, stack)?.move ?? null;
+export const getActiveMove = (ctx: OperationContext, stack: string): string | null =>
+  getMoveMarker(ctx, stack)?.move ?? null;
 
 /**
  * Returns true if any of the services started after the move stopped it, even if it has exited since. Depending on the
  * restart policy, a restart of Docker or the host also starts stopped containers.
  */
-export async function hasStarted(
-  ctx: Workbench,
+export async function hasRestartedSinceMove(
+  ctx: OperationContext,
   stack: string,
   project: string,
   services: ReadonlySet<string>,
 ): Promise<boolean> {
   const moving = getMoveMarker(ctx, stack);
-  const containers = projectContainers(await ctx.look.fresh([project]), project);
+  const containers = listProjectContainers(await ctx.observer.observe([project]), project);
   return containers.some(({ id, service, oneOff, state, detail }) => {
     if (!services.has(service) || oneOff) return false;
     if (state === 'running' || state === 'restarting') return true;
@@ -59,19 +60,23 @@ export async function hasStarted(
 }
 
 /** Releases the stack from an abandoned move, so that normal recovery restarts its containers. */
-export const forgetMove = ({ house: { store } }: Workbench, stack: string): void => store.deleteValue(movingKey(stack));
+export const abandonMove = ({ deps: { store } }: OperationContext, stack: string): void =>
+  store.deleteValue(movingKey(stack));
 
 /** `modes` lists the services in start order. With `move`, the containers stay quiesced until that move ends. */
-export async function rest(
-  ctx: Workbench,
+export async function quiesceStack(
+  ctx: OperationContext,
   stack: string,
   project: string,
   modes: ReadonlyMap<string, Quiesce>,
   signal: AbortSignal,
   move?: string,
 ): Promise<void> {
-  const { store, runtime } = ctx.house;
-  const containers = projectContainers(await ctx.look.fresh(move === undefined ? 'known' : [project]), project);
+  const { store, engine: runtime } = ctx.deps;
+  const containers = listProjectContainers(
+    await ctx.observer.observe(move === undefined ? 'known' : [project]),
+    project,
+  );
   const running = containers.filter((container) => container.state === 'running' || container.state === 'restarting');
   const quiesced: QuiescedContainer[] = [];
   for (const [service, mode] of modes)
@@ -96,21 +101,21 @@ export async function rest(
   }
 }
 
-const listQuiescedContainers = ({ house: { store } }: Workbench, stack: string): readonly QuiescedContainer[] =>
+const listQuiescedContainers = ({ deps: { store } }: OperationContext, stack: string): readonly QuiescedContainer[] =>
   (store.value(quiescedKey(stack)) as readonly QuiescedContainer[] | undefined) ?? [];
 
 /** Returns the operation that quiesced the stack, for use in messages. */
-export const restedBy = (ctx: Workbench, stack: string): 'backup' | 'restart' =>
+export const getQuiesceCause = (ctx: OperationContext, stack: string): 'backup' | 'restart' =>
   listQuiescedContainers(ctx, stack).every(({ by }) => by === 'restart') ? 'restart' : 'backup';
 
 /** Records the containers as quiesced while `restart` runs, so that recovery starts them if it is interrupted. */
-export async function throughRest(
-  ctx: Workbench,
+export async function withQuiesceRecord(
+  ctx: OperationContext,
   stack: string,
   ids: readonly string[],
   restart: () => Promise<void>,
 ): Promise<void> {
-  const { store } = ctx.house;
+  const { store } = ctx.deps;
   const previous = listQuiescedContainers(ctx, stack);
   const quiesced = ids.map((id): QuiescedContainer => ({ id, how: 'stop', by: 'restart' }));
   store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
@@ -123,15 +128,20 @@ export async function throughRest(
  * Restarts the quiesced containers, unless a move other than `move` stopped them. It is idempotent and skips removed
  * containers.
  */
-export async function wake(ctx: Workbench, stack: string, signal: AbortSignal, move?: string): Promise<void> {
-  const { store, runtime } = ctx.house;
-  const moving = movedBy(ctx, stack);
+export async function unquiesceStack(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+  move?: string,
+): Promise<void> {
+  const { store, engine: runtime } = ctx.deps;
+  const moving = getActiveMove(ctx, stack);
   if (moving !== null && moving !== move) return;
   const quiesced = listQuiescedContainers(ctx, stack);
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
   if (moving !== null) store.deleteValue(movingKey(stack));
   if (quiesced.length === 0) return;
-  const { containers } = (await ctx.look.fresh('known')).observed;
+  const { containers } = (await ctx.observer.observe('known')).observed;
   for (const { id } of quiesced) {
     const observed = containers.find((container) => container.id === id);
     if (observed?.state === 'paused') await runtime.unpause(id, signal);
@@ -141,7 +151,7 @@ export async function wake(ctx: Workbench, stack: string, signal: AbortSignal, m
 }
 
 /** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
-export function leaveAtRest({ house: { store } }: Workbench, stack: string): void {
+export function deleteQuiesceRecords({ deps: { store } }: OperationContext, stack: string): void {
   store.deleteValue(quiescedKey(stack));
   store.deleteValue(movingKey(stack));
 }

@@ -1,14 +1,14 @@
 // Reads trusted manifests and small blobs from the archive store.
 
-import { type ReadArchive, readManifest } from '../../core/archive/manifest.ts';
+import { type ParsedArchive, readManifest } from '../../core/archive/manifest.ts';
 import type { RecoverEdge } from '../../core/archive/recover-order.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive.ts';
-import type { ArchiveHouse } from '../../ports/archive-house.ts';
+import type { ArchiveBackend } from '../../ports/archive-house.ts';
 import type { Payloads } from '../../ports/payloads.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 
-export async function readWhole(
+export async function readArchiveBlob(
   archives: ArchiveStore,
   digest: string,
   sizeBytes: number,
@@ -25,18 +25,18 @@ export async function readWhole(
 }
 
 interface ArchiveTools {
-  readonly archives: ArchiveHouse;
+  readonly archives: ArchiveBackend;
   readonly payloads: Payloads;
 }
 
-export function toolsOf({ archives, payloads }: House): ArchiveTools {
+export function requireArchiveTools({ archives, payloads }: Dependencies): ArchiveTools {
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   if (!payloads) throw new Fault('USAGE', 'this process has no access to volume data');
   return { archives, payloads };
 }
 
 /** Reads a stack's manifest. Throws ARCHIVE_UNTRUSTED if its signing key is not trusted. */
-export async function readArchive(archives: ArchiveHouse, id: string): Promise<ReadArchive> {
+export async function readArchive(archives: ArchiveBackend, id: string): Promise<ParsedArchive> {
   const { bytes, signature } = await archives.store.manifest(id);
   archives.check(bytes, signature);
   const parsed = readManifest(bytes);
@@ -46,7 +46,7 @@ export async function readArchive(archives: ArchiveHouse, id: string): Promise<R
 }
 
 /** Treats a single stack's archive as a group of one. Throws ARCHIVE_UNTRUSTED if the signing key is not trusted. */
-export async function groupOf(archives: ArchiveHouse, id: string) {
+export async function readArchiveGroup(archives: ArchiveBackend, id: string) {
   const { bytes, signature } = await archives.store.manifest(id);
   archives.check(bytes, signature);
   const parsed = readManifest(bytes);

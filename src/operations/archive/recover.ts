@@ -1,13 +1,13 @@
 // Restores the stacks of a group archive, providers first. A failed stack blocks only the stacks that depend on it.
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
-import type { House } from '../house.ts';
-import type { Workbench } from '../workbench.ts';
-import { around } from './around.ts';
-import { type RecoverPlan, stepsOf } from './plan-recover.ts';
+import type { Dependencies } from '../house.ts';
+import type { OperationContext } from '../workbench.ts';
+import { withTransferHooks } from './around.ts';
+import { listRecoverSteps, type RecoverPlan } from './plan-recover.ts';
 import type { RestoreOptions } from './restore.ts';
-import { restoreRecord, unfinishedRestores } from './restore-record.ts';
-import { isPassing, restoreToEnd } from './restore-to-end.ts';
+import { getRestoreRecord, listUnfinishedRestores } from './restore-record.ts';
+import { isTransientRestoreError, runOrResumeRestore } from './restore-to-end.ts';
 
 export interface RecoverOutcome {
   readonly state: 'waits' | 'done' | 'failed' | 'blocked';
@@ -29,7 +29,7 @@ export interface RecoverRecord {
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
 const recoverKey = (id: string): string => `recover/${id}`;
 
-export const recoverRecord = (deps: Pick<House, 'store'>, id: string): RecoverRecord | null =>
+export const getRecoverRecord = (deps: Pick<Dependencies, 'store'>, id: string): RecoverRecord | null =>
   (deps.store.value(recoverKey(id)) as RecoverRecord | undefined) ?? null;
 
 /**
@@ -38,14 +38,14 @@ export const recoverRecord = (deps: Pick<House, 'store'>, id: string): RecoverRe
  * resume.
  */
 export async function recover(
-  ctx: Workbench,
+  ctx: OperationContext,
   plan: RecoverPlan,
   options: RestoreOptions & { readonly id: string },
 ): Promise<string> {
-  const { store, clock, redact } = ctx.house;
+  const { store, clock, redact } = ctx.deps;
   const { id, signal } = options;
-  const steps = stepsOf(plan);
-  let record = recoverRecord(ctx.house, id) ?? beginRecovery(ctx.house, id, plan);
+  const steps = listRecoverSteps(plan);
+  let record = getRecoverRecord(ctx.deps, id) ?? beginRecovery(ctx.deps, id, plan);
   const save = (change: Partial<RecoverRecord>): void => {
     record = { ...record, ...change };
     store.putValue(recoverKey(id), record);
@@ -59,7 +59,7 @@ export async function recover(
   };
 
   if (record.endedAtMs === 0) {
-    for (const { target } of steps) holdTarget(ctx.house, id, target);
+    for (const { target } of steps) holdTarget(ctx.deps, id, target);
     for (const step of steps) {
       const { target } = step;
       if (getOutcome(target).state !== 'waits') continue;
@@ -77,13 +77,13 @@ export async function recover(
         add: (phase: string) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
       };
       try {
-        await around(
+        await withTransferHooks(
           ctx,
           'recover',
           { from: target, to: target },
-          { ...options, startedAtMs: record.startedAtMs, memory: completedPhases },
+          { ...options, startedAtMs: record.startedAtMs, completedPhases },
           () =>
-            restoreToEnd(ctx, step.restore, {
+            runOrResumeRestore(ctx, step.restore, {
               ...options,
               id: toRestoreId(id, target),
               note: (line) => options.note?.(`${target}: ${line}`),
@@ -93,11 +93,11 @@ export async function recover(
       } catch (error) {
         const fault = asFault(error, 'RESTORE_FAILED');
         // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
-        if (signal.aborted || isPassing(fault.code) || fault.code === 'LOCK_HELD') throw fault;
+        if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
         updateOutcome(target, { state: 'failed', message: redact(fault.message) });
       }
     }
-    for (const { target } of steps) releaseTarget(ctx.house, record, target);
+    for (const { target } of steps) releaseTarget(ctx.deps, record, target);
     save({ endedAtMs: clock.nowMs() });
   }
   const summary = steps
@@ -111,9 +111,9 @@ export async function recover(
 
 const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);
 
-function beginRecovery(deps: House, id: string, plan: RecoverPlan): RecoverRecord {
+function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): RecoverRecord {
   const { store, clock } = deps;
-  const steps = stepsOf(plan);
+  const steps = listRecoverSteps(plan);
   for (const { target, restore: restorePlan } of steps)
     if ((store.applied(target)?.desired.digest ?? null) !== restorePlan.live)
       throw new Fault('PLAN_STALE', `stack ${target} has changed since the plan was created`);
@@ -129,12 +129,12 @@ function beginRecovery(deps: House, id: string, plan: RecoverPlan): RecoverRecor
   return record;
 }
 
-const getCurrentHold = ({ store }: House, target: string): Hold | null =>
+const getCurrentHold = ({ store }: Dependencies, target: string): Hold | null =>
   store.holds(target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
 
 /** Keeps other deploys away from a waiting target. Once its restore has started, the restore manages the hold. */
-function holdTarget(deps: House, id: string, target: string): void {
-  if (restoreRecord(deps, toRestoreId(id, target)) !== null) return;
+function holdTarget(deps: Dependencies, id: string, target: string): void {
+  if (getRestoreRecord(deps, toRestoreId(id, target)) !== null) return;
   const { store, clock } = deps;
   store.putHold(target, {
     kind: 'held',
@@ -146,11 +146,11 @@ function holdTarget(deps: House, id: string, target: string): void {
 }
 
 /** Reinstates the previous hold, unless a restore has replaced the recovery's hold. */
-function releaseTarget(deps: House, { id, holdsBefore }: RecoverRecord, target: string): void {
+function releaseTarget(deps: Dependencies, { id, holdsBefore }: RecoverRecord, target: string): void {
   const hold = getCurrentHold(deps, target);
   // A successful restore either removes the hold or sets one with a cause.
   if (hold === null || hold.because !== undefined) return;
-  const isRollingBack = unfinishedRestores(deps).some(
+  const isRollingBack = listUnfinishedRestores(deps).some(
     (restore) => restore.plan.target === target && restore.id.startsWith(toRestoreId(id, target)),
   );
   if (isRollingBack) return;

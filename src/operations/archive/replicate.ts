@@ -2,10 +2,10 @@
 import { readManifest } from '../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
-import type { ArchiveStore, Listed } from '../../ports/archive.ts';
+import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive.ts';
 import type { Replica } from '../../ports/archive-house.ts';
-import type { House } from '../house.ts';
-import { type Copied, copyArchive } from './copy-archive.ts';
+import type { Dependencies } from '../house.ts';
+import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
 import { damagedKey } from './proof.ts';
 
 /** Tracks consecutive replication failures. */
@@ -33,7 +33,10 @@ const failingKey = (name: string): string => `replica-failing/${name}`;
 const replicatedPrefix = (name: string): string => `replica-has/${name}/`;
 
 /** Reads only the stored state and contacts no replica. */
-export function replicaStatuses({ archives, store }: Pick<House, 'archives' | 'store'>): readonly ReplicaStatus[] {
+export function listReplicaStatuses({
+  archives,
+  store,
+}: Pick<Dependencies, 'archives' | 'store'>): readonly ReplicaStatus[] {
   return (archives?.replicas ?? []).map(({ name }) => ({
     name,
     lastMs: (store.value(lastKey(name)) as number | undefined) ?? null,
@@ -47,13 +50,13 @@ export function replicaStatuses({ archives, store }: Pick<House, 'archives' | 's
 /**
  * Returns true if a backup or group is not known to be in the replica. Safety archives are not replicated by default.
  */
-export const lacksAny = (status: ReplicaStatus, listed: readonly Listed[]): boolean =>
+export const isReplicaBehind = (status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
   listed.some((entry) => shouldReplicate(entry) && !status.has.has(entry.id));
 
-const shouldReplicate = (entry: Listed): boolean =>
+const shouldReplicate = (entry: ArchiveStoreEntry): boolean =>
   entry.kind === 'group' || (entry.kind === 'archive' && entry.purpose === 'backup');
 
-export interface Replicated extends Copied {
+export interface ReplicationResult extends ArchiveCopyResult {
   readonly replica: string;
   /** Archives and groups that were copied. */
   readonly archives: readonly string[];
@@ -79,7 +82,11 @@ const PER_ARCHIVE_ERRORS: ReadonlySet<string> = new Set([
 ]);
 
 /** Copies the missing archives, newest first. Progress is stored after each one, so it survives a later error. */
-export async function replicate(deps: House, replica: Replica, options: ReplicateOptions): Promise<Replicated> {
+export async function replicate(
+  deps: Dependencies,
+  replica: Replica,
+  options: ReplicateOptions,
+): Promise<ReplicationResult> {
   const { archives, store, clock } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const { signal, note = () => {} } = options;
@@ -131,14 +138,14 @@ const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> 
 /**
  * Replicates and stores the result. It asks the caller to report a first failure, a changed error code and a recovery.
  */
-export async function replicateOnRecord(
-  deps: House,
+export async function replicateAndRecord(
+  deps: Dependencies,
   replica: Replica,
   options: ReplicateOptions,
-): Promise<{ readonly done: Replicated | null; readonly fault: Fault | null; readonly isNews: boolean }> {
+): Promise<{ readonly done: ReplicationResult | null; readonly fault: Fault | null; readonly shouldReport: boolean }> {
   const { store, clock } = deps;
   const previous = (store.value(failingKey(replica.name)) as FailingReplica | undefined) ?? null;
-  let done: Replicated | null = null;
+  let done: ReplicationResult | null = null;
   let fault: Fault | null = null;
   try {
     done = await replicate(deps, replica, options);
@@ -147,12 +154,12 @@ export async function replicateOnRecord(
       fault = new Fault('ARCHIVE_FAILED', `archive ${first.id.slice(0, 12)} could not be copied: ${first.message}`);
   } catch (error) {
     fault = asFault(error, 'ARCHIVE_FAILED');
-    if (options.signal.aborted || fault.code === 'CANCELLED') return { done, fault, isNews: false };
+    if (options.signal.aborted || fault.code === 'CANCELLED') return { done, fault, shouldReport: false };
   }
   if (fault === null) {
     store.putValue(lastKey(replica.name), clock.nowMs());
     store.deleteValue(failingKey(replica.name));
-    return { done, fault, isNews: previous !== null };
+    return { done, fault, shouldReport: previous !== null };
   }
   const failures = (previous?.failures ?? 0) + 1;
   const failing: FailingReplica = {
@@ -163,20 +170,20 @@ export async function replicateOnRecord(
     message: deps.redact(fault.message),
   };
   store.putValue(failingKey(replica.name), failing);
-  return { done, fault, isNews: previous?.code !== fault.code };
+  return { done, fault, shouldReport: previous?.code !== fault.code };
 }
 
 /**
  * Copies an archive from a replica to the primary store and repairs damaged blobs. `extraKeys` are trusted for this
  * call only. Throws ARCHIVE_UNTRUSTED or a store's Fault.
  */
-export async function bringBack(
-  deps: House,
+export async function fetchFromReplica(
+  deps: Dependencies,
   replica: Replica,
   id: string,
   signal: AbortSignal,
   extraKeys: readonly string[] = [],
-): Promise<Copied> {
+): Promise<ArchiveCopyResult> {
   const { archives, clock } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const to = archives.own ?? archives.store;
@@ -195,7 +202,7 @@ export async function bringBack(
 }
 
 /** Throws USAGE, listing the configured replicas, if the name is unknown. */
-export function replicaNamed({ archives }: Pick<House, 'archives'>, name: string): Replica {
+export function requireReplica({ archives }: Pick<Dependencies, 'archives'>, name: string): Replica {
   const replicas = archives?.replicas ?? [];
   const found = replicas.find((replica) => replica.name === name);
   if (found) return found;

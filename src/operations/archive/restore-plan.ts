@@ -2,11 +2,11 @@
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import type { Replaced } from './discards.ts';
-import type { Overrides } from './overrides.ts';
-import type { MadeCommit } from './synthetic-commit.ts';
+import type { ReplacedData } from './discards.ts';
+import type { RestoreOverrides } from './overrides.ts';
+import type { SyntheticCommit } from './synthetic-commit.ts';
 
-export interface RestoreRequest extends Overrides {
+export interface RestoreRequest extends RestoreOverrides {
   readonly stack: string;
   /** Defaults to `stack`, which restores in place. */
   readonly target?: string;
@@ -45,7 +45,7 @@ export interface RestorePlan {
   readonly target: string;
   readonly commit: string;
   /** The synthetic commit to deploy. `commit` is its ID. */
-  readonly made: MadeCommit;
+  readonly made: SyntheticCommit;
   /** The digest of the deployed target stack, or null if it is not deployed. */
   readonly live: string | null;
   readonly safety: boolean;
@@ -57,14 +57,14 @@ export interface RestorePlan {
   /** The volumes and folders that will hold the restored data. */
   readonly generation: Generation;
   /** The live data that the restore replaces. */
-  readonly replaced: readonly Replaced[];
+  readonly replaced: readonly ReplacedData[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
 }
 
-export type RestorePlanned =
+export type RestorePlanResult =
   | { readonly kind: 'plan'; readonly plan: RestorePlan; readonly desired: Desired }
   /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };

@@ -1,8 +1,8 @@
 // The stored progress of restores, which lets them resume after a crash.
 import type { Generation } from '../../core/render/variant.ts';
 import type { Hold } from '../../core/state/applied.ts';
-import type { House } from '../house.ts';
-import { generationOf } from './generations.ts';
+import type { Dependencies } from '../house.ts';
+import { getGeneration } from './generations.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
 export type RestorePhase =
@@ -42,27 +42,27 @@ export interface RestoreRecord {
   readonly items: Readonly<Record<string, string>>;
 }
 
-export const recordKey = (id: string): string => `restore/${id}`;
+export const restoreKey = (id: string): string => `restore/${id}`;
 /** The pin on the archive that a stack runs from. The text is stored and parsed, so it must not change. */
 export const restorePin = (target: string): string => `the stack ${target} is restored from it`;
 
-export const restoreRecord = (deps: Pick<House, 'store'>, id: string): RestoreRecord | null =>
-  (deps.store.value(recordKey(id)) as RestoreRecord | undefined) ?? null;
+export const getRestoreRecord = (deps: Pick<Dependencies, 'store'>, id: string): RestoreRecord | null =>
+  (deps.store.value(restoreKey(id)) as RestoreRecord | undefined) ?? null;
 
 /**
  * An interrupted restore with this ID prefix belongs to a drill and is cleaned up, not resumed. No request ID can
  * match.
  */
-export const DRILL_IDS = 'drill/';
+export const DRILL_RESTORE_PREFIX = 'drill/';
 
 /** Lists the running and interrupted restores, oldest first. Drills are excluded. */
-export const unfinishedRestores = ({ store }: Pick<House, 'store'>): readonly RestoreRecord[] =>
+export const listUnfinishedRestores = ({ store }: Pick<Dependencies, 'store'>): readonly RestoreRecord[] =>
   ([...store.values('restore/').values()] as RestoreRecord[])
-    .filter((unfinished) => unfinished.endedAtMs === 0 && !unfinished.id.startsWith(DRILL_IDS))
+    .filter((unfinished) => unfinished.endedAtMs === 0 && !unfinished.id.startsWith(DRILL_RESTORE_PREFIX))
     .sort((a, b) => a.startedAtMs - b.startedAtMs);
 
 export const createRestoreRecord = (
-  { store, clock }: House,
+  { store, clock }: Dependencies,
   id: string,
   plan: RestorePlan,
   volumes: readonly string[],
@@ -73,7 +73,7 @@ export const createRestoreRecord = (
   startedAtMs: clock.nowMs(),
   endedAtMs: 0,
   before: {
-    generation: generationOf(store, plan.target),
+    generation: getGeneration(store, plan.target),
     hold: store.holds(plan.target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null,
     volumes,
   },

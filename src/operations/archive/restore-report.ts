@@ -1,12 +1,12 @@
 // Compares a restored stack with its manifest, field by field. The report never contains a secret.
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { projectContainers } from '../../core/diff/containers.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { parseMint } from '../../core/spec/ref.ts';
 import type { PublishedPort, VolumeOwner } from '../../core/state/desired.ts';
 import { canonicalJson } from '../../engine/digest.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import type { Workbench } from '../workbench.ts';
-import { scopeFor, varOf } from './made-stack.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import type { OperationContext } from '../workbench.ts';
+import { toRestoredVar, toTargetScope } from './made-stack.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import { openVaultValues } from './vault-values.ts';
 
@@ -17,13 +17,13 @@ export interface RestoreReport {
 }
 
 export async function reportRestore(
-  ctx: Workbench,
+  ctx: OperationContext,
   plan: RestorePlan,
   manifest: Manifest,
-  { stack, resolved }: Judged,
+  { stack, resolved }: EvaluatedStack,
   signal: AbortSignal,
 ): Promise<RestoreReport> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   let same = 0;
   const differing: string[] = [];
   const compare = (field: string, archived: unknown, current: unknown, showValues = true): void => {
@@ -60,10 +60,10 @@ export async function reportRestore(
     const [archived, current] = [manifest.vars[name], stack.vars[name]];
     if (archived === undefined) differing.push(`var ${name}: not in the archive`);
     else if (archived.kind === 'secret' && isMinted(current)) differing.push(`var ${name}: regenerated`);
-    else compare(`var ${name}`, varOf(archived, manifest, plan.target), current, false);
+    else compare(`var ${name}`, toRestoredVar(archived, manifest, plan.target), current, false);
   }
   if (manifest.app && stack.layout.kind === 'app') compare('app', manifest.app.version, stack.layout.app.version);
-  const containers = projectContainers(await ctx.look.fresh('known'), resolved.desired.project);
+  const containers = listProjectContainers(await ctx.observer.observe('known'), resolved.desired.project);
   for (const { service, reference, imageId } of manifest.images) {
     const running = containers.filter((container) => container.service === service);
     if (imageId === null) continue;
@@ -87,7 +87,9 @@ export async function reportRestore(
   );
   if (deps.vault && plan.vaultKeys.length > 0)
     for (const { scope, key, value } of await openVaultValues(deps, manifest, signal)) {
-      const targetScope = scopeFor(scope, plan.stack, plan.target) as Parameters<typeof deps.vault.find>[1][number];
+      const targetScope = toTargetScope(scope, plan.stack, plan.target) as Parameters<
+        typeof deps.vault.find
+      >[1][number];
       compare(`secret ${key} of ${targetScope}`, value, await deps.vault.find(key, [targetScope]), false);
     }
   // Staging has already read back and verified each payload.
@@ -102,5 +104,5 @@ const formatPort = ({ hostIp, published, target, protocol }: PublishedPort): str
 
 const isMinted = (value: unknown): boolean => typeof value === 'string' && parseMint(value) !== null;
 
-export const formatReport = ({ same, differing }: RestoreReport): string =>
+export const formatRestoreReport = ({ same, differing }: RestoreReport): string =>
   `${same} fields match the archive${differing.length === 0 ? ', none differs' : `; ${differing.length} differ: ${differing.join('; ')}`}`;

@@ -3,38 +3,43 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import { takeUpHooks } from '../hooks/resume-interrupted.ts';
-import type { House } from '../house.ts';
-import { forgetInstalling } from '../inventory.ts';
-import { type HeldLeases, holdLeases } from '../leases.ts';
-import { restoredHold } from '../request-holds.ts';
-import { treeDirOf } from '../resolve/paths.ts';
-import { settleStack } from '../settle-stack.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import type { Dependencies } from '../house.ts';
+import { clearInstalling } from '../inventory.ts';
+import { acquireLeases, type HeldLeases } from '../leases.ts';
+import { createRestoredHold } from '../request-holds.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import { updateStackStatus } from '../settle-stack.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
-import { needsWork, type Workbench } from '../workbench.ts';
-import { liveFleet } from './current-fleet.ts';
-import { deployAs, judge } from './deploy-restored.ts';
+import { needsWork, type OperationContext } from '../workbench.ts';
+import { readCurrentFleet } from './current-fleet.ts';
+import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { isInOverlay } from './discards.ts';
-import { bootName, dropFirstBoot, firstBoot } from './first-boot.ts';
-import { keep, mergeGenerations, putGeneration } from './generations.ts';
-import { wake } from './quiesce.ts';
-import { readArchive, toolsOf } from './read-archive.ts';
+import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
+import { mergeGenerations, putGeneration, putRetainedData } from './generations.ts';
+import { unquiesceStack } from './quiesce.ts';
+import { readArchive, requireArchiveTools } from './read-archive.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import {
   createRestoreRecord,
+  getRestoreRecord,
+  listUnfinishedRestores,
   type RestorePhase,
   type RestoreRecord,
-  recordKey,
+  restoreKey,
   restorePin,
-  restoreRecord,
-  unfinishedRestores,
 } from './restore-record.ts';
-import { formatReport, reportRestore } from './restore-report.ts';
-import { GRACE_MS, safetyPin } from './retained-data.ts';
+import { formatRestoreReport, reportRestore } from './restore-report.ts';
+import { RESTORE_GRACE_MS, safetyPin } from './retained-data.ts';
 import { protectSealed, restoreSealedIn } from './sealed-files.ts';
-import { commitIdOf, forgetMade, putMade, releaseMadePins } from './synthetic-commit.ts';
-import { copiesTold, openVaultValues, type VaultBefore, vaultWrites } from './vault-values.ts';
+import {
+  computeSyntheticId,
+  deleteSyntheticCommits,
+  putSyntheticCommit,
+  releaseRestorePins,
+} from './synthetic-commit.ts';
+import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
@@ -55,30 +60,30 @@ function getRunningRestores(store: Store): Set<string> {
   return ids;
 }
 
-export const isRunningHere = ({ store }: Pick<House, 'store'>, id: string): boolean =>
+export const isRestoreRunning = ({ store }: Pick<Dependencies, 'store'>, id: string): boolean =>
   getRunningRestores(store).has(id);
 
 /**
  * Throws PLAN_STALE if the target has changed since planning, or LOCK_HELD. A failed restore rolls back and then
  * throws.
  */
-export async function restore(ctx: Workbench, plan: RestorePlan, options: RestoreOptions): Promise<void> {
-  const { store, clock } = ctx.house;
-  if (commitIdOf(plan.made) !== plan.commit)
+export async function restore(ctx: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
+  const { store, clock } = ctx.deps;
+  if (computeSyntheticId(plan.made) !== plan.commit)
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
   if ((store.applied(plan.target)?.desired.digest ?? null) !== plan.live)
     throw new Fault('PLAN_STALE', `stack ${plan.target} has changed since the plan was created`);
-  const other = unfinishedRestores(ctx.house).find((unfinished) => unfinished.plan.target === plan.target);
+  const other = listUnfinishedRestores(ctx.deps).find((unfinished) => unfinished.plan.target === plan.target);
   if (other) throw new Fault('LOCK_HELD', `cannot restore ${plan.target}: restore ${other.id} has not finished`);
   const id = options.id ?? clock.id();
-  if (restoreRecord(ctx.house, id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
+  if (getRestoreRecord(ctx.deps, id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
   const volumes = await listProjectVolumes(ctx, plan.target);
   // `first` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
-  const leases = holdLeases(ctx.house, listLeasedStacks(plan), () => {}, { first: true });
+  const leases = acquireLeases(ctx.deps, listLeasedStacks(plan), () => {}, { outermost: true });
   let record: RestoreRecord;
   try {
-    record = createRestoreRecord(ctx.house, id, plan, volumes);
-    store.putValue(recordKey(id), record);
+    record = createRestoreRecord(ctx.deps, id, plan, volumes);
+    store.putValue(restoreKey(id), record);
   } catch (error) {
     leases.release();
     throw error;
@@ -87,35 +92,39 @@ export async function restore(ctx: Workbench, plan: RestorePlan, options: Restor
 }
 
 /** Completes or rolls back an interrupted restore. It does nothing if the restore has already ended. */
-export async function resumeRestore(ctx: Workbench, id: string, options: Omit<RestoreOptions, 'id'>): Promise<void> {
-  const record = restoreRecord(ctx.house, id);
+export async function resumeRestore(
+  ctx: OperationContext,
+  id: string,
+  options: Omit<RestoreOptions, 'id'>,
+): Promise<void> {
+  const record = getRestoreRecord(ctx.deps, id);
   if (!record) throw new Fault('NOT_FOUND', `restore ${id} not found`);
   if (record.endedAtMs > 0) return;
-  if (isRunningHere(ctx.house, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
+  if (isRestoreRunning(ctx.deps, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
   // Do not overlap with the startup recovery of the stack's hooks and quiesced services.
-  const leases = holdLeases(ctx.house, listLeasedStacks(record.plan), () => {}, { first: true });
+  const leases = acquireLeases(ctx.deps, listLeasedStacks(record.plan), () => {}, { outermost: true });
   await new RestoreRun(ctx, record, leases, options).run();
 }
 
-async function listProjectVolumes(ctx: Workbench, project: string): Promise<readonly string[]> {
-  const { volumes } = (await ctx.look.fresh('known')).observed;
+async function listProjectVolumes(ctx: OperationContext, project: string): Promise<readonly string[]> {
+  const { volumes } = (await ctx.observer.observe('known')).observed;
   return volumes.filter((volume) => volume.project === project).map((volume) => volume.name);
 }
 
-const listLeasedStacks = (plan: RestorePlan): readonly string[] => [plan.target, bootName(plan.target)];
+const listLeasedStacks = (plan: RestorePlan): readonly string[] => [plan.target, toFirstBootName(plan.target)];
 
 /** Every phase is recorded and can be repeated, so a crash never leaves the stack on a mix of old and new data. */
 class RestoreRun {
-  readonly #ctx: Workbench;
-  readonly #deps: House;
+  readonly #ctx: OperationContext;
+  readonly #deps: Dependencies;
   readonly #options: RestoreOptions;
   readonly #plan: RestorePlan;
   readonly #leases: HeldLeases;
   #record: RestoreRecord;
 
-  constructor(ctx: Workbench, record: RestoreRecord, leases: HeldLeases, options: RestoreOptions) {
+  constructor(ctx: OperationContext, record: RestoreRecord, leases: HeldLeases, options: RestoreOptions) {
     this.#ctx = ctx;
-    this.#deps = ctx.house;
+    this.#deps = ctx.deps;
     this.#options = options;
     this.#record = record;
     this.#plan = record.plan;
@@ -153,7 +162,7 @@ class RestoreRun {
 
   #save(change: Partial<RestoreRecord>): void {
     this.#record = { ...this.#record, ...change };
-    this.#deps.store.putValue(recordKey(this.#record.id), this.#record);
+    this.#deps.store.putValue(restoreKey(this.#record.id), this.#record);
   }
 
   #reportItem(item: string, state: string, change: Partial<RestoreRecord> = {}): void {
@@ -171,8 +180,8 @@ class RestoreRun {
     const { target, commit } = this.#plan;
     this.#prepare();
     if (this.#phase === 'begun') {
-      await takeUpHooks(this.#ctx, [target], { signal, note });
-      await wake(this.#ctx, target, signal);
+      await resumeInterruptedHooks(this.#ctx, [target], { signal, note });
+      await unquiesceStack(this.#ctx, target, signal);
       const safetyArchive = this.#plan.safety ? await this.#options.backup(target, 'safety') : null;
       if (safetyArchive === null) this.#save({ phase: 'archived' });
       else {
@@ -194,15 +203,20 @@ class RestoreRun {
       this.#reportItem('reference', 'switched to the restored data', { phase: 'switched' });
     }
     if (this.#phase === 'switched') {
-      const evaluated = await judge(this.#ctx, target, commit);
+      const evaluated = await evaluateForRestore(this.#ctx, target, commit);
       const applied = store.applied(target);
       const isDeployed =
         applied?.revision === commit &&
         applied.desired.digest === evaluated.resolved.desired.digest &&
         applied.atMs >= this.#record.startedAtMs &&
         store.attempt(target) === null;
-      const after = isDeployed ? evaluated : await deployAs(this.#ctx, evaluated, 'restore', signal);
-      settleStack(this.#deps, target, { judged: after, newest: commit, outcome: { kind: 'deployed' }, failures: 0 });
+      const after = isDeployed ? evaluated : await deployForRestore(this.#ctx, evaluated, 'restore', signal);
+      updateStackStatus(this.#deps, target, {
+        evaluated: after,
+        newest: commit,
+        outcome: { kind: 'deployed' },
+        failures: 0,
+      });
       this.#reportItem('beside its archive', await this.#compareWithArchive(after));
       this.#reportItem(target, 'deployed and healthy', { phase: 'deployed' });
     }
@@ -210,12 +224,14 @@ class RestoreRun {
   }
 
   /** A failed comparison is reported but does not fail the restore. */
-  async #compareWithArchive(evaluated: Judged): Promise<string> {
-    const { archives } = toolsOf(this.#deps);
+  async #compareWithArchive(evaluated: EvaluatedStack): Promise<string> {
+    const { archives } = requireArchiveTools(this.#deps);
     const { signal } = this.#options;
     try {
       const { manifest } = await readArchive(archives, this.#plan.archive);
-      return this.#deps.redact(formatReport(await reportRestore(this.#ctx, this.#plan, manifest, evaluated, signal)));
+      return this.#deps.redact(
+        formatRestoreReport(await reportRestore(this.#ctx, this.#plan, manifest, evaluated, signal)),
+      );
     } catch (error) {
       signal.throwIfAborted();
       return `not compared: ${this.#deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
@@ -233,7 +249,7 @@ class RestoreRun {
       service: '',
     });
     store.putValue(pinKey(plan.archive), restorePin(plan.target));
-    putMade(store, plan.made);
+    putSyntheticCommit(store, plan.made);
   }
 
   /** Runs before the stack is rendered, so that rendering finds the archived secrets instead of generating new ones. */
@@ -252,8 +268,8 @@ class RestoreRun {
       };
       const sealed = this.#record.vaultBefore;
       // A resumed restore must base its writes on the values from before its first attempt.
-      const saved = sealed === null ? null : (JSON.parse(await envelope.open(sealed)) as readonly VaultBefore[]);
-      const { writes, before } = await vaultWrites(content, async (key, scope) => {
+      const saved = sealed === null ? null : (JSON.parse(await envelope.open(sealed)) as readonly PreviousVaultValue[]);
+      const { writes, before } = await planVaultWrites(content, async (key, scope) => {
         const previous = saved?.find((entry) => entry.key === key && entry.scope === scope);
         if (previous && (previous.value !== null || scope === `stack/${target}`)) return previous.value;
         const current = await vault.find(key, [scope]);
@@ -261,11 +277,11 @@ class RestoreRun {
         return previous && current === previous.written ? null : current;
       });
       this.#save({ vaultBefore: await envelope.seal([await envelope.recipient()], JSON.stringify(before)) });
-      for (const { scope, key, value, isOthers: isShared } of writes) {
+      for (const { scope, key, value, isShared } of writes) {
         const current = await vault.find(key, [scope]);
         if (isShared ? current === null : current !== value) await vault.put(key, scope, value);
       }
-      for (const { item, state } of copiesTold(writes)) this.#reportItem(item, state);
+      for (const { item, state } of describeSecretCopies(writes)) this.#reportItem(item, state);
     }
     this.#reportItem('secrets', `${this.#plan.vaultKeys.length} restored to the vault`, {
       phase: 'vault',
@@ -274,7 +290,7 @@ class RestoreRun {
 
   async #stageData(): Promise<void> {
     const { files, settings } = this.#deps;
-    const { archives, payloads } = toolsOf(this.#deps);
+    const { archives, payloads } = requireArchiveTools(this.#deps);
     const { signal } = this.#options;
     const { target } = this.#plan;
     const { manifest } = await readArchive(archives, this.#plan.archive);
@@ -310,7 +326,7 @@ class RestoreRun {
       }
       markStaged(staged.name, 'volume');
     }
-    const tree = treeDirOf(settings.stateDir, target);
+    const tree = getTreeDir(settings.stateDir, target);
     await protectSealed(this.#deps, this.#plan.made);
     for (const folder of this.#plan.folders) {
       const path = `${tree}/${folder.to}`;
@@ -339,7 +355,7 @@ class RestoreRun {
 
   /** Removes the volume only if this restore created it. */
   async #removeStagedVolume(name: string, signal: AbortSignal): Promise<void> {
-    const { payloads } = toolsOf(this.#deps);
+    const { payloads } = requireArchiveTools(this.#deps);
     const found = await payloads.inspectVolume(name, signal);
     if (found?.labels[LABELS.restore] === this.#record.id) await payloads.removeVolume(name, signal);
     // A later volume with the same name must have its ownership set again.
@@ -350,15 +366,15 @@ class RestoreRun {
   /** Finished hook jobs still mount the staged volumes and would block their removal. */
   async #removeJobContainers(signal: AbortSignal): Promise<void> {
     const names = new Set(this.#plan.volumes.map((volume) => volume.name));
-    const { containers } = (await this.#ctx.look.fresh('known')).observed;
+    const { containers } = (await this.#ctx.observer.observe('known')).observed;
     for (const container of containers)
       if (container.project === this.#plan.target && container.mounts.some((mount) => names.has(mount.name)))
-        await this.#deps.runtime.remove(container.id, signal);
+        await this.#deps.engine.remove(container.id, signal);
   }
 
   async #removeStagedData(signal: AbortSignal): Promise<void> {
     const { files, settings } = this.#deps;
-    const tree = treeDirOf(settings.stateDir, this.#plan.target);
+    const tree = getTreeDir(settings.stateDir, this.#plan.target);
     for (const { name } of this.#plan.volumes) await this.#removeStagedVolume(name, signal);
     for (const { to } of this.#plan.folders) {
       this.#assertNotLive(to);
@@ -372,13 +388,13 @@ class RestoreRun {
     if (this.#plan.boot.kind === 'double') {
       if (this.#record.isBooting) {
         // The interrupted boot may have modified the data, so stage it again from the archive.
-        await dropFirstBoot(this.#ctx, this.#plan, signal);
+        await removeFirstBoot(this.#ctx, this.#plan, signal);
         await this.#removeStagedData(signal);
         await this.#stageData();
       }
       this.#save({ isBooting: true });
-      await firstBoot(this.#ctx, this.#plan, { signal, note });
-      await dropFirstBoot(this.#ctx, this.#plan, signal);
+      await runFirstBoot(this.#ctx, this.#plan, { signal, note });
+      await removeFirstBoot(this.#ctx, this.#plan, signal);
       this.#reportItem('first boot', 'completed and cleaned up');
     }
     this.#save({ phase: 'booted', isBooting: false });
@@ -393,17 +409,24 @@ class RestoreRun {
         this.#reportItem(`${kind} ${name}`, 'no longer mounted, and left untouched');
         continue;
       }
-      keep(store, { kind, name, stack: target, restore: id, sinceMs: nowMs, untilMs: nowMs + GRACE_MS });
-      this.#reportItem(`${kind} ${name}`, `replaced; kept until ${new Date(nowMs + GRACE_MS).toISOString()}`);
+      putRetainedData(store, {
+        kind,
+        name,
+        stack: target,
+        restore: id,
+        sinceMs: nowMs,
+        untilMs: nowMs + RESTORE_GRACE_MS,
+      });
+      this.#reportItem(`${kind} ${name}`, `replaced; kept until ${new Date(nowMs + RESTORE_GRACE_MS).toISOString()}`);
     }
-    const live = await liveFleet(this.#ctx).catch(() => null);
+    const live = await readCurrentFleet(this.#ctx).catch(() => null);
     const declared = live?.fleet.stacks.get(target)?.sourceDigest;
     // The restore has started the stack, so an earlier manual stop no longer applies.
     store.deleteHold(target, 'stopped', '');
     if (plan.followGit) store.deleteHold(target, 'held', '');
     else
       store.putHold(target, {
-        ...restoredHold(plan.archive, nowMs),
+        ...createRestoredHold(plan.archive, nowMs),
         ...(declared === undefined ? {} : { whileDeclared: declared }),
       });
     this.#deleteUnusedCommits();
@@ -432,43 +455,43 @@ class RestoreRun {
     const previous = store.value(`previous/${target}`) as { readonly revision: string } | undefined;
     const rollback = store.value(`refused/${target}`) as { readonly instead: string } | undefined;
     const needed = [store.applied(target)?.revision, previous?.revision, rollback?.instead];
-    forgetMade(store, target, new Set(needed.filter((revision) => revision !== undefined)));
-    releaseMadePins(store);
+    deleteSyntheticCommits(store, target, new Set(needed.filter((revision) => revision !== undefined)));
+    releaseRestorePins(store);
   }
 
   /** Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. */
   async #rollBack(): Promise<void> {
-    const { store, clock, runtime, files, settings } = this.#deps;
+    const { store, clock, engine: runtime, files, settings } = this.#deps;
     const { signal } = new AbortController();
     const { plan, before } = this.#record;
     const { target } = plan;
     try {
-      await dropFirstBoot(this.#ctx, plan, signal);
+      await removeFirstBoot(this.#ctx, plan, signal);
       putGeneration(store, target, before.generation);
       await this.#rollBackSecrets();
       if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);
       const applied = store.applied(target);
       if (applied && plan.live !== null) {
         // If the interrupted hooks cannot restore their replica counts, the deploy below does.
-        await takeUpHooks(this.#ctx, [target], { signal }).catch(() => []);
-        await wake(this.#ctx, target, signal);
-        const evaluated = await judge(this.#ctx, target, applied.revision);
-        if (needsWork(evaluated)) await deployAs(this.#ctx, evaluated, 'heal', signal);
+        await resumeInterruptedHooks(this.#ctx, [target], { signal }).catch(() => []);
+        await unquiesceStack(this.#ctx, target, signal);
+        const evaluated = await evaluateForRestore(this.#ctx, target, applied.revision);
+        if (needsWork(evaluated)) await deployForRestore(this.#ctx, evaluated, 'heal', signal);
         this.#reportItem(target, 'rolled back to its previous data');
       } else if (plan.live === null) {
         await runtime.down(target, signal);
         await removePlaintext(this.#deps, target);
-        const { payloads } = toolsOf(this.#deps);
+        const { payloads } = requireArchiveTools(this.#deps);
         for (const name of await listProjectVolumes(this.#ctx, target))
           if (!before.volumes.includes(name)) await payloads.removeVolume(name, signal);
         await files.materialize({
-          directory: treeDirOf(settings.stateDir, target),
+          directory: getTreeDir(settings.stateDir, target),
           files: [],
           before: store.written(target),
           read: () => Promise.reject(new Error("unexpected read while removing the stack's files")),
         });
-        store.forget(target);
-        forgetInstalling(store, target);
+        store.deleteStack(target);
+        clearInstalling(store, target);
         this.#reportItem(target, 'removed by the rollback');
       }
       await this.#removeJobContainers(signal);
@@ -500,7 +523,7 @@ class RestoreRun {
     const { vault, envelope } = this.#deps;
     const sealed = this.#record.vaultBefore;
     if (sealed === null || !vault || !envelope) return;
-    const values = JSON.parse(await envelope.open(sealed)) as readonly VaultBefore[];
+    const values = JSON.parse(await envelope.open(sealed)) as readonly PreviousVaultValue[];
     for (const { scope, key, value, written, isSpared } of values) {
       if (isSpared) continue;
       const current = await vault.find(key, [scope]);

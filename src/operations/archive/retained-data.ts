@@ -1,11 +1,18 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
 import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Workbench } from '../workbench.ts';
-import { forgetKept, GENERATION_FOLDER, generationOf, type Kept, keptData, NO_GENERATION } from './generations.ts';
+import type { OperationContext } from '../workbench.ts';
+import {
+  deleteRetainedRecord,
+  GENERATION_FOLDER,
+  getGeneration,
+  listRetainedData,
+  NO_GENERATION,
+  type RetainedData,
+} from './generations.ts';
 
 /** How long the data that a restore replaced is kept. */
-export const GRACE_MS = 7 * 24 * 60 * 60_000;
+export const RESTORE_GRACE_MS = 7 * 24 * 60 * 60_000;
 
 const SAFETY_PIN = /^safety archive of the restore (.+)$/;
 export const safetyPin = (restore: string): string => `safety archive of the restore ${restore}`;
@@ -16,7 +23,7 @@ function releaseSafetyArchives(store: Store, nowMs: number): void {
     const [, restore] = SAFETY_PIN.exec(String(reason)) ?? [];
     if (restore === undefined) continue;
     const record = store.value(`restore/${restore}`) as { readonly endedAtMs: number } | undefined;
-    if (!record || (record.endedAtMs > 0 && record.endedAtMs + GRACE_MS <= nowMs)) store.deleteValue(key);
+    if (!record || (record.endedAtMs > 0 && record.endedAtMs + RESTORE_GRACE_MS <= nowMs)) store.deleteValue(key);
   }
 }
 
@@ -25,7 +32,7 @@ const RECORD_RETENTION_MS = 90 * 24 * 60 * 60_000;
 
 /** Records are large because they contain plans. They expire unless they are unfinished or still have retained data. */
 function deleteExpiredRecords(store: Store, nowMs: number): void {
-  const needed = new Set(keptData(store).map((retained) => retained.restore));
+  const needed = new Set(listRetainedData(store).map((retained) => retained.restore));
   for (const prefix of ['restore/', 'recover/', 'clone/', 'discards/'])
     for (const [key, value] of store.values(prefix)) {
       const { id, endedAtMs } = value as { readonly id: string; readonly endedAtMs: number };
@@ -34,11 +41,11 @@ function deleteExpiredRecords(store: Store, nowMs: number): void {
 }
 
 /** Returns true unless it is certain that the stack no longer uses this data. */
-function mayBeInUse({ house: { store, settings } }: Workbench, retained: Kept): boolean {
+function mayBeInUse({ deps: { store, settings } }: OperationContext, retained: RetainedData): boolean {
   const applied = store.applied(retained.stack);
   // Without applied state, only the operator can tell which copy of the data matters.
   if (applied === null) return true;
-  const generation = generationOf(store, retained.stack) ?? NO_GENERATION;
+  const generation = getGeneration(store, retained.stack) ?? NO_GENERATION;
   if (retained.kind === 'volume') {
     if (Object.values(generation.volumes).includes(retained.name)) return true;
     return store.allApplied().some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
@@ -52,15 +59,15 @@ function mayBeInUse({ house: { store, settings } }: Workbench, retained: Kept): 
 }
 
 /** Removes unused data whose grace period has ended. Data that cannot be removed stays listed for a retry. */
-export async function sweepKept(ctx: Workbench, signal: AbortSignal): Promise<readonly string[]> {
-  const { store, clock, payloads, files, runtime } = ctx.house;
+export async function removeExpiredData(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  const { store, clock, payloads, files, engine: runtime } = ctx.deps;
   releaseSafetyArchives(store, clock.nowMs());
   deleteExpiredRecords(store, clock.nowMs());
-  const expired = keptData(store).filter((retained) => retained.untilMs <= clock.nowMs());
+  const expired = listRetainedData(store).filter((retained) => retained.untilMs <= clock.nowMs());
   if (expired.length === 0 || payloads === null) return [];
-  const { containers } = (await ctx.look.fresh('known')).observed;
+  const { containers } = (await ctx.observer.observe('known')).observed;
   const removed: string[] = [];
-  const remove = async (retained: Kept): Promise<void> => {
+  const remove = async (retained: RetainedData): Promise<void> => {
     if (mayBeInUse(ctx, retained)) return;
     const users = containers.filter((container) =>
       container.mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name)),
@@ -71,7 +78,7 @@ export async function sweepKept(ctx: Workbench, signal: AbortSignal): Promise<re
     if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
     else await files.removeFolder(retained.name);
     store.deleteValue(`owned/${retained.name}`);
-    forgetKept(store, retained.name);
+    deleteRetainedRecord(store, retained.name);
     removed.push(retained.name);
   };
   let failed: { readonly error: unknown } | null = null;

@@ -1,16 +1,16 @@
 // Checks that the disks visible to this process have enough free space for a restore. It reserves nothing.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
-import { effectiveSettings } from '../../core/spec/backup.ts';
-import { captures, isForRestic } from '../../core/spec/backup-selection.ts';
+import { mergeBackupSettings } from '../../core/spec/backup.ts';
+import { isForRestic, isIncludedInBackup } from '../../core/spec/backup-selection.ts';
 import type { Disk } from '../../ports/payloads.ts';
-import { stackAt } from '../hook-subject.ts';
-import { backupOf } from '../hooks/backup-spec.ts';
+import { loadStackAtRevision } from '../hook-subject.ts';
+import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { treeDirOf } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import type { OperationContext } from '../workbench.ts';
 
-export interface Coming {
+export interface PendingRestore {
   readonly manifest: Manifest;
   /** The name of the restored stack. */
   readonly target: string;
@@ -27,13 +27,13 @@ interface SpaceRequirement {
  * Checks the combined size of the restores and returns a warning for each unknown size. Throws PAYLOAD_NO_SPACE or
  * ARCHIVE_NO_SPACE.
  */
-export async function checkRoom(
-  ctx: Workbench,
-  restores: readonly Coming[],
+export async function checkRestoreSpace(
+  ctx: OperationContext,
+  restores: readonly PendingRestore[],
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   signal.throwIfAborted();
-  const { archives, payloads, settings } = ctx.house;
+  const { archives, payloads, settings } = ctx.deps;
   if (!archives || !payloads) throw new Error('checking free space requires an archive store and volume access');
   const sumPayloadBytes = ({ payloads: records }: Manifest, isFolder: boolean): number =>
     records
@@ -47,12 +47,12 @@ export async function checkRoom(
         bytes: bytes + (needed.get(disk.id)?.bytes ?? 0),
       });
   };
-  const volumeDisk = await payloads.diskOf('volumes', signal);
+  const volumeDisk = await payloads.findDisk('volumes', signal);
   for (const { manifest, target } of restores) {
     addRequirement(volumeDisk, sumPayloadBytes(manifest, false));
     // A stack's directory may be on its own disk.
     addRequirement(
-      await payloads.diskOf({ folder: treeDirOf(settings.stateDir, target) }, signal),
+      await payloads.findDisk({ folder: getTreeDir(settings.stateDir, target) }, signal),
       sumPayloadBytes(manifest, true),
     );
   }
@@ -82,15 +82,15 @@ export async function checkRoom(
  * if the safety archive runs out of space, the restore fails before it changes anything.
  */
 async function checkSafetyArchiveSpace(
-  ctx: Workbench,
-  restores: readonly Coming[],
+  ctx: OperationContext,
+  restores: readonly PendingRestore[],
   needed: ReadonlyMap<string, SpaceRequirement>,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { archives, payloads } = ctx.house;
+  const { archives, payloads } = ctx.deps;
   const directory = archives?.directory;
   if (directory === undefined || !payloads) return [];
-  const storeDisk = await payloads.diskOf({ folder: directory }, signal);
+  const storeDisk = await payloads.findDisk({ folder: directory }, signal);
   const required = storeDisk && needed.get(storeDisk.id);
   if (!required || required.bytes === 0) return [];
   const warnings: string[] = [];
@@ -123,22 +123,22 @@ async function checkSafetyArchiveSpace(
  * Lists the live volumes that a backup writes to the archive store. `readError` is set if they cannot be determined.
  */
 async function listBackedUpVolumes(
-  ctx: Workbench,
+  ctx: OperationContext,
   target: string,
 ): Promise<{ readonly names: readonly string[]; readonly readError: string | null }> {
-  const applied = ctx.house.store.applied(target);
+  const applied = ctx.deps.store.applied(target);
   if (!applied) return { names: [], readError: null };
   try {
-    const { stack } = await stackAt(ctx, applied.revision, target);
-    const settings = effectiveSettings(backupOf(stack), stack.backup);
+    const { stack } = await loadStackAtRevision(ctx, applied.revision, target);
+    const settings = mergeBackupSettings(loadBackupSpec(stack), stack.backup);
     const names = applied.desired.volumes.flatMap(({ key, name, external }) => {
       const volume = { kind: 'volume', name: key } as const;
-      return external || !captures(settings, volume) || isForRestic(settings, volume) ? [] : [name];
+      return external || !isIncludedInBackup(settings, volume) || isForRestic(settings, volume) ? [] : [name];
     });
     return { names, readError: null };
   } catch (error) {
     if (error instanceof Fault || error instanceof InvalidStack)
-      return { names: [], readError: ctx.house.redact(error.message) };
+      return { names: [], readError: ctx.deps.redact(error.message) };
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 // Encrypts and decrypts one host file of an archive, to the same recipients as its vault values.
 import { Fault } from '../../core/fault.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 
 /** Redacting a shorter value would garble unrelated output. */
 const MIN_SECRET_LENGTH = 6;
@@ -14,7 +14,7 @@ interface SealedContent {
 }
 
 export async function sealContent(
-  { envelope, archives }: House,
+  { envelope, archives }: Dependencies,
   bytes: Uint8Array,
   isSecret: boolean,
 ): Promise<Uint8Array> {
@@ -26,7 +26,7 @@ export async function sealContent(
 
 /** Throws VAULT_KEY_WRONG if this controller is not a recipient. */
 export async function openContent(
-  { envelope, hide }: Pick<House, 'envelope' | 'hide'>,
+  { envelope, hide }: Pick<Dependencies, 'envelope' | 'hide'>,
   path: string,
   ciphertext: Buffer,
 ): Promise<{ readonly bytes: Buffer; readonly salt: string }> {

@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { listMountSources } from '../../core/render/mount-sources.ts';
 import type { HookSubject } from '../hook-subject.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { leavesRepository } from '../overlay/paths.ts';
-import { FILE_BYTES, homeOf, pathWithin, treeDirOf } from '../resolve/paths.ts';
+import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../resolve/paths.ts';
 import { sealContent } from './sealed-content.ts';
-import type { MadeCommit } from './synthetic-commit.ts';
+import type { SyntheticCommit } from './synthetic-commit.ts';
 
 export interface SealedFile {
   /** The file's repository path in a restored stack. */
@@ -21,17 +21,17 @@ export interface SealedFile {
 }
 
 export async function sealHostFiles(
-  deps: House,
-  { stack, at: snapshot, resolved }: HookSubject,
+  deps: Dependencies,
+  { stack, snapshot, resolved }: HookSubject,
   signal: AbortSignal,
 ): Promise<readonly SealedFile[]> {
   const { hostFiles, source, settings } = deps;
   const sealed = new Map<string, SealedFile>();
-  const treeDir = treeDirOf(settings.stateDir, stack.name);
+  const treeDir = getTreeDir(settings.stateDir, stack.name);
   for (const { path, mode, oid } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
-    const mounts = listMountSources(await resolved.shown(signal));
+    const mounts = listMountSources(await resolved.modelText(signal));
     const isSecret = mounts.some((mount) => mount.kind === 'secret' && mount.path === join(treeDir, path));
-    const ciphertext = await sealContent(deps, await source.blob(oid, FILE_BYTES), isSecret);
+    const ciphertext = await sealContent(deps, await source.blob(oid, MAX_PROJECT_FILE_BYTES), isSecret);
     sealed.set(path, { path, hostPath: null, realPath: null, mode, ciphertext });
   }
   const { overlay } = hostFiles;
@@ -39,7 +39,11 @@ export async function sealHostFiles(
     const path =
       repositoryPath === null ? archivedHostPath(hostPath) : findRestoredPath(hostPath, repositoryPath, kind);
     if (leavesRepository(path)) continue;
-    const ciphertext = await sealContent(deps, await hostFiles.read(hostPath, FILE_BYTES), kind === 'secret');
+    const ciphertext = await sealContent(
+      deps,
+      await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES),
+      kind === 'secret',
+    );
     const realPath = (await hostFiles.inspect(hostPath))?.realPath ?? hostPath;
     let mode = '100644';
     for await (const entry of hostFiles.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
@@ -69,9 +73,12 @@ export function findSealedIn(
 }
 
 /** Call this before any plaintext is written: a state directory that the operator created may be open to other users. */
-export async function protectSealed({ plaintextFiles, settings }: House, synthetic: MadeCommit): Promise<void> {
+export async function protectSealed(
+  { plaintextFiles, settings }: Dependencies,
+  synthetic: SyntheticCommit,
+): Promise<void> {
   if (synthetic.files.some(({ sealed }) => sealed))
-    await plaintextFiles.protect(join(homeOf(settings.stateDir), synthetic.stack));
+    await plaintextFiles.protect(join(getStacksDir(settings.stateDir), synthetic.stack));
 }
 
 /**
@@ -79,8 +86,8 @@ export async function protectSealed({ plaintextFiles, settings }: House, synthet
  * git again.
  */
 export async function restoreSealedIn(
-  { files, source }: House,
-  synthetic: MadeCommit,
+  { files, source }: Dependencies,
+  synthetic: SyntheticCommit,
   folder: string,
   directory: string,
 ): Promise<void> {
@@ -89,5 +96,10 @@ export async function restoreSealedIn(
     return inside ? [{ path: inside, mode, oid }] : [];
   });
   if (missing.length > 0)
-    await files.materialize({ directory, files: missing, before: {}, read: (oid) => source.blob(oid, FILE_BYTES) });
+    await files.materialize({
+      directory,
+      files: missing,
+      before: {},
+      read: (oid) => source.blob(oid, MAX_PROJECT_FILE_BYTES),
+    });
 }

@@ -1,11 +1,11 @@
 // Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
-import { declaredMounts } from '../../core/render/mount-targets.ts';
+import { listDeclaredMounts } from '../../core/render/mount-targets.ts';
 import type { ContainerState } from '../../core/state/observed.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import { homeOf } from '../resolve/paths.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import { getStacksDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve.ts';
-import type { Workbench } from '../workbench.ts';
-import { containersOf } from './project-containers.ts';
+import type { OperationContext } from '../workbench.ts';
+import { observeProjectContainers } from './project-containers.ts';
 
 /** System paths that are often mounted without `:ro` but hold no service data. */
 const SYSTEM_PATHS = /^\/(?:dev|proc|sys|run|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
@@ -17,22 +17,22 @@ const isActive = (state: ContainerState): boolean => state !== 'exited' && state
  * wait if `second` would write to one that the running stack `live` mounts. `devices` lists the volumes of `live` whose
  * device `second` mounts under another name.
  */
-export async function sharedData(
-  ctx: Workbench,
+export async function findSharedDataConflict(
+  ctx: OperationContext,
   live: string,
   second: Resolved,
   signal: AbortSignal,
   devices: readonly string[] = [],
 ): Promise<string | null> {
-  const home = `${homeOf(ctx.house.settings.stateDir)}/`;
-  const writable = declaredMounts(await second.shown(signal)).flatMap(({ type, source, isReadOnly }) => {
+  const home = `${getStacksDir(ctx.deps.settings.stateDir)}/`;
+  const writable = listDeclaredMounts(await second.modelText(signal)).flatMap(({ type, source, isReadOnly }) => {
     if (isReadOnly) return [];
     if (type === 'bind') return source.startsWith(home) || SYSTEM_PATHS.test(source) ? [] : [source];
     return second.desired.volumes.filter(({ key, external }) => external && key === source).map(({ name }) => name);
   });
   writable.push(...devices);
   if (writable.length === 0) return null;
-  for (const { name, state, mounts } of await containersOf(ctx, live)) {
+  for (const { name, state, mounts } of await observeProjectContainers(ctx, live)) {
     const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
     if (shared !== undefined && isActive(state))
       return `${shared} is not archived, so a second instance would write to it while ${name} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
@@ -41,7 +41,7 @@ export async function sharedData(
 }
 
 /** Returns a reason to wait if a running container of another project mounts a volume that the restore replaces. */
-export function splitVolume({ name: stack, applied, resolved, index }: Judged): string | null {
+export function findReplacedVolumeConflict({ name: stack, applied, resolved, index }: EvaluatedStack): string | null {
   for (const { key, name, external } of applied?.desired.volumes ?? []) {
     const next = resolved.desired.volumes.find((volume) => volume.key === key)?.name ?? name;
     if (external || next === name) continue;

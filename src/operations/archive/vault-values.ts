@@ -3,9 +3,9 @@ import type { Manifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
-import type { House } from '../house.ts';
-import { scopeFor } from './made-stack.ts';
-import { readWhole } from './read-archive.ts';
+import type { Dependencies } from '../house.ts';
+import { toTargetScope } from './made-stack.ts';
+import { readArchiveBlob } from './read-archive.ts';
 
 export interface VaultValue {
   readonly scope: string;
@@ -15,7 +15,7 @@ export interface VaultValue {
 
 /** Decrypts in memory only. Throws VAULT_KEY_WRONG if this controller is not a recipient. */
 export async function openVaultValues(
-  { archives, vault, envelope, hide }: House,
+  { archives, vault, envelope, hide }: Dependencies,
   { vault: sealed }: Manifest,
   signal: AbortSignal,
 ): Promise<readonly VaultValue[]> {
@@ -23,7 +23,7 @@ export async function openVaultValues(
   if (!vault || !envelope || !archives)
     throw new Fault('VAULT_UNREACHABLE', 'cannot restore the archived secrets: no vault is configured');
   const { digest, sizeBytes } = sealed.sealed;
-  const text = (await readWhole(archives.store, digest, sizeBytes, signal)).toString('utf8');
+  const text = (await readArchiveBlob(archives.store, digest, sizeBytes, signal)).toString('utf8');
   const invalid = () => new Fault('ARCHIVE_INVALID', "the archive's encrypted secrets are malformed");
   let values: unknown;
   try {
@@ -52,13 +52,13 @@ export interface VaultWrite {
   readonly key: string;
   readonly value: string;
   /** True for a group or fleet secret, which is written only if it is unset. */
-  readonly isOthers: boolean;
+  readonly isShared: boolean;
   /** Set on a stack-scoped copy of a shared secret that has changed since the backup. Names the original scope. */
   readonly copyOf?: Scope;
 }
 
 /** A vault entry as it was before the restore. It is stored, encrypted, for the rollback. */
-export interface VaultBefore {
+export interface PreviousVaultValue {
   readonly scope: Scope;
   readonly key: string;
   readonly value: string | null;
@@ -69,7 +69,7 @@ export interface VaultBefore {
 }
 
 /** The decrypted secrets of an archive and the stack that receives them. */
-export interface VaultContent {
+export interface ArchivedSecrets {
   readonly values: readonly VaultValue[];
   readonly stack: string;
   readonly target: string;
@@ -81,17 +81,17 @@ export interface VaultContent {
  * Group and fleet secrets are shared, so they are restored only if unset. An unchanged one stays shared, so that a
  * later rotation reaches the target. If the target would read a different value, it gets a copy in its own scope.
  */
-export async function vaultWrites(
-  { values, stack, target, group }: VaultContent,
+export async function planVaultWrites(
+  { values, stack, target, group }: ArchivedSecrets,
   find: (key: string, scope: Scope) => Promise<string | null>,
-): Promise<{ readonly writes: readonly VaultWrite[]; readonly before: readonly VaultBefore[] }> {
+): Promise<{ readonly writes: readonly VaultWrite[]; readonly before: readonly PreviousVaultValue[] }> {
   const targetScope: Scope = `stack/${target}`;
-  const rescoped = values.map((entry) => ({ ...entry, scope: scopeFor(entry.scope, stack, target) as Scope }));
+  const rescoped = values.map((entry) => ({ ...entry, scope: toTargetScope(entry.scope, stack, target) as Scope }));
   const writes: VaultWrite[] = rescoped
     .filter((entry) => entry.scope === targetScope)
-    .map((entry) => ({ ...entry, isOthers: false }));
+    .map((entry) => ({ ...entry, isShared: false }));
   const hasOwn = new Set(writes.map((entry) => entry.key));
-  const before: VaultBefore[] = [];
+  const before: PreviousVaultValue[] = [];
   const readAndRemember = async (key: string, scope: Scope): Promise<string | null> => {
     const known = before.find((entry) => entry.key === key && entry.scope === scope);
     if (known) return known.value;
@@ -102,25 +102,25 @@ export async function vaultWrites(
   for (const { key } of writes) await readAndRemember(key, targetScope);
   for (const { scope, key, value } of rescoped.filter((entry) => entry.scope !== targetScope)) {
     const current = await readAndRemember(key, scope);
-    if (current === null) writes.push({ scope, key, value, isOthers: true });
+    if (current === null) writes.push({ scope, key, value, isShared: true });
     if (hasOwn.has(key)) continue;
     const nearerScopes: readonly Scope[] =
       scope === 'fleet' && group !== null ? [targetScope, `group/${group}`] : [targetScope];
     const found: (string | null)[] = [];
     for (const nearerScope of nearerScopes) found.push(await readAndRemember(key, nearerScope));
     const effective = [...found, current].find((candidate) => candidate !== null) ?? value;
-    if (effective !== value) writes.push({ scope: targetScope, key, value, isOthers: false, copyOf: scope });
+    if (effective !== value) writes.push({ scope: targetScope, key, value, isShared: false, copyOf: scope });
   }
-  const annotate = (entry: VaultBefore): VaultBefore => {
+  const annotate = (entry: PreviousVaultValue): PreviousVaultValue => {
     const write = writes.find(({ scope, key }) => scope === entry.scope && key === entry.key);
     if (write === undefined) return { ...entry, isSpared: true };
-    return write.isOthers ? { ...entry, written: write.value } : entry;
+    return write.isShared ? { ...entry, written: write.value } : entry;
   };
   return { writes, before: before.map(annotate) };
 }
 
 /** Describes each shared secret that is copied into the target's scope. */
-export const copiesTold = (
+export const describeSecretCopies = (
   writes: readonly VaultWrite[],
 ): readonly { readonly item: string; readonly state: string }[] =>
   writes.flatMap(({ key, copyOf, scope }) =>
@@ -138,9 +138,9 @@ export const copiesTold = (
  * Returns a read-only view of the vault with the writes applied. Planned values get unique marks, so they count as
  * changed.
  */
-export function vaultWith(vault: Vault, writes: readonly VaultWrite[], clock: Clock): Vault {
+export function previewVault(vault: Vault, writes: readonly VaultWrite[], clock: Clock): Vault {
   const findPlanned = (key: string, scope: Scope, isShared: boolean) =>
-    writes.find((write) => write.key === key && write.scope === scope && write.isOthers === isShared)?.value ?? null;
+    writes.find((write) => write.key === key && write.scope === scope && write.isShared === isShared)?.value ?? null;
   const rejectWrite = (): Promise<never> => Promise.reject(new Error('the vault is read-only during planning'));
   return {
     async find(key, scopes) {

@@ -11,7 +11,7 @@ export interface CompletedPhases {
 export const getAttemptOperation = (attempt: Attempt): string => attempt.operation ?? 'deploy';
 
 /** Tracks the completed phases of an uninstall, so that a retry after a crash does not repeat them. */
-export function uninstallPhases(store: Store, stack: string): CompletedPhases & { clear(): void } {
+export function trackUninstallPhases(store: Store, stack: string): CompletedPhases & { clear(): void } {
   const key = `uninstalling/${stack}`;
   const readCompleted = () => (store.value(key) ?? []) as readonly string[];
   return {

@@ -4,34 +4,38 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { SecretRef } from '../../core/render/context.ts';
 import { findTokens, replaceTokens } from '../../core/render/token.ts';
 import type { Model } from '../../core/state/desired.ts';
-import { storeJournal } from '../../hooks/journal.ts';
-import { hookPortsOn } from '../../hooks/on-runtime.ts';
+import { createHookJournal } from '../../hooks/journal.ts';
+import { createHookPorts } from '../../hooks/on-runtime.ts';
 import type { HookDeps } from '../../hooks/run.ts';
-import { cluster } from '../../refs/cluster.ts';
-import { dns } from '../../refs/dns.ts';
-import { hook } from '../../refs/hook.ts';
-import { node } from '../../refs/node.ts';
+import { createClusterResolver } from '../../refs/cluster.ts';
+import { createDnsResolver } from '../../refs/dns.ts';
+import { resolveHookRef } from '../../refs/hook.ts';
+import { createNodeResolver } from '../../refs/node.ts';
 import { createRefs } from '../../refs/registry.ts';
-import { stack as stackRefs } from '../../refs/stack.ts';
+import { createStackResolver as stackRefs } from '../../refs/stack.ts';
 import { isOneShot } from '../hook-check.ts';
-import { type HookSubject, modelAt } from '../hook-subject.ts';
-import { everDeployed } from '../inventory.ts';
-import { homeOf, treeDirOf } from '../resolve/paths.ts';
+import { type HookSubject, loadModelAtRevision } from '../hook-subject.ts';
+import { listInventory } from '../inventory.ts';
+import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve.ts';
 import { openSecrets } from '../secrets.ts';
-import type { Workbench } from '../workbench.ts';
+import type { OperationContext } from '../workbench.ts';
 
 /**
  * Builds the dependencies for a run whose commit can no longer be read or resolved. They can count, stop and start
  * containers, but they create nothing from that commit and start no jobs.
  */
-export function createRestoreOnlyDeps(ctx: Workbench, { run, captured }: HookState, note: HookDeps['note']): HookDeps {
-  const { clock, store, runtime, oneShots, redact } = ctx.house;
-  const deployed = everDeployed(store).find((applied) => applied.stack === run.stack);
+export function createRestoreOnlyDeps(
+  ctx: OperationContext,
+  { run, captured }: HookState,
+  note: HookDeps['note'],
+): HookDeps {
+  const { clock, store, engine: runtime, jobs: oneShots, redact } = ctx.deps;
+  const deployed = listInventory(store).find((applied) => applied.stack === run.stack);
   const desired = deployed?.desired ?? {
     stack: run.stack,
     project: run.project,
-    projectDir: treeDirOf(ctx.house.settings.stateDir, run.stack),
+    projectDir: getTreeDir(ctx.deps.settings.stateDir, run.stack),
     revision: '',
     inputDigest: '',
     digest: '',
@@ -49,25 +53,25 @@ export function createRestoreOnlyDeps(ctx: Workbench, { run, captured }: HookSta
         'HOOK_FAILED',
         `cannot create a container for stack ${run.stack}: its deployed definition is unknown`,
       );
-    return modelAt(ctx, deployed.revision, run.stack, signal);
+    return loadModelAtRevision(ctx, deployed.revision, run.stack, signal);
   };
   return {
     clock,
     redact,
-    journal: storeJournal(store),
-    ports: hookPortsOn(
+    journal: createHookJournal(store),
+    ports: createHookPorts(
       {
-        runtime,
-        oneShots,
+        engine: runtime,
+        jobs: oneShots,
         http: () => Promise.reject(new Error('HTTP requests are unavailable while restoring replica counts')),
       },
       {
-        home: homeOf(ctx.house.settings.stateDir),
+        home: getStacksDir(ctx.deps.settings.stateDir),
         desired,
         model,
         jobs: { desired, model },
-        others: Object.keys(captured),
-        open: () => Promise.reject(new Error('secrets are unavailable while restoring replica counts')),
+        extraServices: Object.keys(captured),
+        resolveSecrets: () => Promise.reject(new Error('secrets are unavailable while restoring replica counts')),
       },
     ),
     refs: { resolve: async (text) => text },
@@ -76,36 +80,36 @@ export function createRestoreOnlyDeps(ctx: Workbench, { run, captured }: HookSta
 }
 
 export function createHookDeps(
-  ctx: Workbench,
+  ctx: OperationContext,
   subject: HookSubject,
   secrets: readonly SecretRef[],
   note: ((line: string) => void) | undefined,
 ): HookDeps {
-  const { house: deps, look: observer } = ctx;
-  const { clock, store, runtime, oneShots, net, settings, redact } = deps;
-  const { stack, at: snapshot, resolved } = subject;
+  const { deps, observer } = ctx;
+  const { clock, store, engine: runtime, jobs: oneShots, net, settings, redact } = deps;
+  const { stack, snapshot, resolved } = subject;
   const applied = store.applied(stack.name);
   // The deployed revision is resolved again only if one of its containers must be created.
   const running: Pick<Resolved, 'desired'> & { model(signal: AbortSignal): Promise<Model> } =
-    subject.runs === 'deployed' && applied
-      ? { desired: applied.desired, model: (signal) => modelAt(ctx, applied.revision, stack.name, signal) }
+    subject.runningRevision === 'deployed' && applied
+      ? { desired: applied.desired, model: (signal) => loadModelAtRevision(ctx, applied.revision, stack.name, signal) }
       : resolved;
   return {
     clock,
     redact,
-    journal: storeJournal(store),
-    ports: hookPortsOn(
-      { runtime, oneShots, http: (call, signal) => net.http(call, signal) },
+    journal: createHookJournal(store),
+    ports: createHookPorts(
+      { engine: runtime, jobs: oneShots, http: (call, signal) => net.http(call, signal) },
       {
-        home: homeOf(settings.stateDir),
+        home: getStacksDir(settings.stateDir),
         desired: running.desired,
         model: (signal) => running.model(signal),
         isOneShot: (service) => isOneShot(service, running.desired, applied),
-        ...(ctx.makeArchive
-          ? { backup: (_reason: string, signal: AbortSignal) => ctx.makeArchive!(stack.name, signal) }
+        ...(ctx.createArchive
+          ? { backup: (_reason: string, signal: AbortSignal) => ctx.createArchive!(stack.name, signal) }
           : {}),
         jobs: { desired: resolved.desired, model: (signal) => resolved.model(signal) },
-        async open(values) {
+        async resolveSecrets(values) {
           const wanted = new Set(Object.values(values).flatMap((value) => findTokens(value)));
           if (wanted.size === 0) return values;
           const needed = secrets.filter(({ ref }) => wanted.has(ref));
@@ -122,19 +126,19 @@ export function createHookDeps(
       },
     ),
     refs: createRefs({
-      hook,
-      node: node(() => settings.nodes[stack.node] ?? {}),
-      cluster: cluster(() => ({
+      hook: resolveHookRef,
+      node: createNodeResolver(() => settings.nodes[stack.node] ?? {}),
+      cluster: createClusterResolver(() => ({
         'node-count': Math.max(1, Object.keys(settings.nodes).length),
         'leader-ip': settings.nodes['local']?.ip ?? '',
       })),
-      dns: dns((name, kind) => net.lookup(name, kind)),
+      dns: createDnsResolver((name, kind) => net.lookup(name, kind)),
       stack: stackRefs({
-        knows: (name) => snapshot.fleet.stacks.has(name) || store.applied(name) !== null,
+        exists: (name) => snapshot.fleet.stacks.has(name) || store.applied(name) !== null,
         revision: (name) => store.applied(name)?.revision ?? null,
         async containerId(name, service) {
           const project = store.applied(name)?.project ?? name;
-          const { containers } = (await observer.fresh('known')).observed;
+          const { containers } = (await observer.observe('known')).observed;
           const running = containers.find(
             (container) =>
               container.project === project &&

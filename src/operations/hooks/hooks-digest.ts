@@ -5,7 +5,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 const digests = new WeakMap<LoadedStack, string>();
 
 /** Hashes the stack's hooks, jobs and backup.yaml. Returns an empty string if it has no hooks and no backup.yaml. */
-export function hooksDigestOf(stack: LoadedStack): string {
+export function computeHooksDigest(stack: LoadedStack): string {
   const cached = digests.get(stack);
   if (cached !== undefined) return cached;
   const backup = stack.layout.kind === 'app' ? stack.layout.app.texts['backup.yaml'] : undefined;

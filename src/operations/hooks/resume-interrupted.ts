@@ -1,35 +1,35 @@
 // Resumes the hook runs that a crash interrupted and records their results.
 import { asFault, Fault } from '../../core/fault.ts';
-import { isPre } from '../../core/hook/phase.ts';
+import { isPrePhase } from '../../core/hook/phase.ts';
 import { type HookState, runKey } from '../../core/hook/run-state.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { HookRecord } from '../../core/status/event.ts';
-import { storeJournal } from '../../hooks/journal.ts';
+import { createHookJournal } from '../../hooks/journal.ts';
 import type { HookResult } from '../../hooks/result.ts';
-import { resumeHooks, type Verdict } from '../../hooks/run.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import { stackAt } from '../hook-subject.ts';
-import { actionsOf } from '../hooks-of.ts';
+import { resumeHooks, type StopDecision } from '../../hooks/run.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import { loadStackAtRevision } from '../hook-subject.ts';
+import { renderPhaseActions } from '../hooks-of.ts';
 import { acceptedKey } from '../lineage.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import type { Workbench } from '../workbench.ts';
-import { getAttemptOperation, uninstallPhases } from './completed-phases.ts';
+import type { OperationContext } from '../workbench.ts';
+import { getAttemptOperation, trackUninstallPhases } from './completed-phases.ts';
 import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';
-import { appendToLatestRun, emitCountChanges, forget, isInHistory, recordOf } from './run-history.ts';
+import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
 import type { PhaseOptions } from './run-phase.ts';
 import { canBeSuperseded, isSuperseded, isSuspended, NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
 
 /** The result of a hook run that was resumed after a crash. */
-export interface TakenUp extends HookResult {
+export interface ResumedHookRun extends HookResult {
   /**
    * True if the run failed and this has not been reported yet. The caller must fail instead of restarting the phase.
    */
-  readonly isCut: boolean;
+  readonly isUnreportedFailure: boolean;
 }
 
 /** Returns the run's unreported failure if it belongs to the given digest and operation, and otherwise null. */
-export const cutOf = (
-  { isCut: isUnreportedFailure, fault, state: { run } }: TakenUp,
+export const getUnreportedFault = (
+  { isUnreportedFailure, fault, state: { run } }: ResumedHookRun,
   digest: string,
   operation: string,
 ): Fault | null => (isUnreportedFailure && run.digest === digest && run.operation === operation ? fault : null);
@@ -39,45 +39,45 @@ export const cutOf = (
  * before any other change. Throws RESTORE_FAILED if replica counts cannot be restored; that stack must then not be
  * changed.
  */
-export async function takeUpHooks(
-  ctx: Workbench,
+export async function resumeInterruptedHooks(
+  ctx: OperationContext,
   stacks: readonly string[] | null,
   options: PhaseOptions & {
     readonly ended?: (stack: string, hook: HookRecord) => void;
     /** Returns the current fleet after replica counts are restored. It defaults to the last accepted commit. */
-    readonly newest?: () => FleetAt | null | Promise<FleetAt | null>;
+    readonly newest?: () => FleetSnapshot | null | Promise<FleetSnapshot | null>;
   },
-): Promise<readonly TakenUp[]> {
-  const { house: deps } = ctx;
-  const journal = storeJournal(deps.store);
+): Promise<readonly ResumedHookRun[]> {
+  const { deps } = ctx;
+  const journal = createHookJournal(deps.store);
   const unfinished = journal.all().filter((state) => stacks === null || stacks.includes(state.run.stack));
   if (unfinished.length === 0) return [];
   /** The runs whose commit cannot be loaded, so that only their replica counts can be restored. */
-  const lost = new Map<string, Verdict>();
+  const lost = new Map<string, StopDecision>();
   const declared = new Map<string, LoadedStack>();
   const newest = options.newest ?? (() => readAcceptedFleet(ctx));
-  const decide = async (state: HookState): Promise<Verdict | null> => {
+  const decide = async (state: HookState): Promise<StopDecision | null> => {
     const stack = declared.get(runKey(state.run));
     if (!stack || !canBeSuperseded(state.run)) return lost.get(runKey(state.run)) ?? null;
-    if (isSuspended(ctx, stack)) return { ending: 'superseded', why: SUSPENDED_MESSAGE };
+    if (isSuspended(ctx, stack)) return { ending: 'superseded', message: SUSPENDED_MESSAGE };
     return (await isSuperseded(ctx, stack, await newest()))
-      ? { ending: 'superseded', why: NEWER_REVISION_MESSAGE }
+      ? { ending: 'superseded', message: NEWER_REVISION_MESSAGE }
       : null;
   };
   const results = await resumeHooks(
     { ...journal, all: () => unfinished },
     async (state) => {
       try {
-        const { at: snapshot, stack } = await stackAt(ctx, state.revision, state.run.stack);
+        const { at: snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
         const resolved = await ctx.resolver.resolve(stack, snapshot, options.signal);
-        const runs = isPre(state.run.phase) ? 'deployed' : 'this';
-        const { secrets } = actionsOf(stack, snapshot, state.run.phase);
+        const runs = isPrePhase(state.run.phase) ? 'deployed' : 'this';
+        const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
         declared.set(runKey(state.run), stack);
-        return createHookDeps(ctx, { stack, at: snapshot, resolved, runs }, secrets, options.note);
+        return createHookDeps(ctx, { stack, snapshot, resolved, runningRevision: runs }, secrets, options.note);
       } catch (error) {
         if (options.signal.aborted || isTransient(error)) throw error;
         const reason = `replica counts were restored, but the hook cannot continue: ${deps.redact(asFault(error, 'NOT_FOUND').message)}`;
-        lost.set(runKey(state.run), { ending: 'failed', why: reason });
+        lost.set(runKey(state.run), { ending: 'failed', message: reason });
         return createRestoreOnlyDeps(ctx, state, options.note);
       }
     },
@@ -87,18 +87,18 @@ export async function takeUpHooks(
   const alreadyReported = new Set(
     unfinished.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)),
   );
-  const resumed = results.map((result): TakenUp => {
+  const resumed = results.map((result): ResumedHookRun => {
     const isUnreportedFailure = result.outcome === 'failed' && !alreadyReported.has(runKey(result.state.run));
-    return { ...result, isCut: isUnreportedFailure };
+    return { ...result, isUnreportedFailure };
   });
   for (const result of resumed) {
     recordResumedRun(ctx, result);
     const { stack } = result.state.run;
     if (!isInHistory(ctx, result.state)) {
       emitCountChanges(ctx, result.state);
-      (options.ended ?? appendToLatestRun(ctx))(stack, recordOf(result.state));
+      (options.ended ?? appendToLatestRun(ctx))(stack, toHookRecord(result.state));
     }
-    forget(ctx, result);
+    clearHookRun(ctx, result);
   }
   const failedRestore = results.find((result) => result.outcome === 'restoreFailed');
   if (failedRestore?.fault) throw failedRestore.fault;
@@ -106,7 +106,7 @@ export async function takeUpHooks(
 }
 
 /** Returns null if no commit has been accepted or the commit cannot be read. */
-async function readAcceptedFleet({ house: deps, reader }: Workbench): Promise<FleetAt | null> {
+async function readAcceptedFleet({ deps, reader }: OperationContext): Promise<FleetSnapshot | null> {
   const commit = deps.store.value(acceptedKey(deps.source.spec.name));
   return typeof commit === 'string' ? reader.read(commit).catch(() => null) : null;
 }
@@ -126,11 +126,11 @@ const isTransient = (error: unknown): boolean =>
   error instanceof Fault ? TRANSIENT_CODES.has(error.code) : !(error instanceof InvalidStack);
 
 /** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
-function recordResumedRun(ctx: Workbench, result: HookResult): void {
-  const { store, clock } = ctx.house;
+function recordResumedRun(ctx: OperationContext, result: HookResult): void {
+  const { store, clock } = ctx.deps;
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
-  if (run.operation === 'uninstall' && !result.fault) uninstallPhases(store, run.stack).add(run.phase);
+  if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(store, run.stack).add(run.phase);
   if (attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation)
     store.putAttempt(
       result.fault

@@ -1,17 +1,17 @@
 // Turns finished hook runs into history records and events, and reads their stored logs.
-import { flattened } from '../../core/hook/action.ts';
+import { flattenActions } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
-import { describeChanged, type HookState, runKey } from '../../core/hook/run-state.ts';
+import { describeChangedCount, type HookState, runKey } from '../../core/hook/run-state.ts';
 import type { HookRecord } from '../../core/status/event.ts';
-import { storeJournal } from '../../hooks/journal.ts';
+import { createHookJournal } from '../../hooks/journal.ts';
 import type { HookResult } from '../../hooks/result.ts';
-import type { KeptLog } from '../../ports/hooks.ts';
-import type { Workbench } from '../workbench.ts';
+import type { StoredActionLog } from '../../ports/hooks.ts';
+import type { OperationContext } from '../workbench.ts';
 
 /** Summarizes a run, listing only the actions that started. */
 export function summarizeRun({ run, ended, records, actions }: HookState): string {
   const started = records.filter((record) => record.tries > 0).map((record) => record.name);
-  const total = flattened(actions).length;
+  const total = flattenActions(actions).length;
   return [
     `${run.phase} ${ended?.outcome}`,
     ...(ended?.message ? [` (${ended.message})`] : []),
@@ -21,12 +21,12 @@ export function summarizeRun({ run, ended, records, actions }: HookState): strin
 }
 
 /** Deletes a run from the journal, unless its restore failed: the next restore needs the stored replica counts. */
-export function forget(ctx: Workbench, { outcome, state }: HookResult): void {
-  if (outcome !== 'restoreFailed') storeJournal(ctx.house.store).clear(runKey(state.run));
+export function clearHookRun(ctx: OperationContext, { outcome, state }: HookResult): void {
+  if (outcome !== 'restoreFailed') createHookJournal(ctx.deps.store).clear(runKey(state.run));
 }
 
 /** Detects a crash that happened after the result was added to the history but before the journal was cleared. */
-export const isInHistory = ({ house: { store } }: Workbench, { run, startedAtMs, ended }: HookState): boolean =>
+export const isInHistory = ({ deps: { store } }: OperationContext, { run, startedAtMs, ended }: HookState): boolean =>
   store
     .runs({ stack: run.stack, limit: 5 })
     .flatMap(({ hooks }) => hooks ?? [])
@@ -35,33 +35,36 @@ export const isInHistory = ({ house: { store } }: Workbench, { run, startedAtMs,
     );
 
 /** Emits external replica changes as events, so that they remain visible after the progress output is gone. */
-export function emitCountChanges({ house: { store, clock } }: Workbench, { run, revision, changed }: HookState): void {
+export function emitCountChanges(
+  { deps: { store, clock } }: OperationContext,
+  { run, revision, changed }: HookState,
+): void {
   for (const change of changed)
     store.appendEvent({
       atMs: clock.nowMs(),
       stack: run.stack,
       level: 'warning',
       reason: 'CountChanged',
-      message: `${run.phase}: ${describeChanged(change)}`,
+      message: `${run.phase}: ${describeChangedCount(change)}`,
       revision,
     });
 }
 
 export const appendToLatestRun =
-  ({ house: { store } }: Workbench) =>
+  ({ deps: { store } }: OperationContext) =>
   (stack: string, hook: HookRecord): void => {
     const [newest] = store.runs({ stack, limit: 1 });
     if (newest) store.putRun({ ...newest, hooks: [...(newest.hooks ?? []), hook] });
   };
 
-export function recordOf(state: HookState): HookRecord {
+export function toHookRecord(state: HookState): HookRecord {
   return {
     phase: state.run.phase,
     outcome: state.ended?.outcome ?? 'running',
     message: state.ended?.message ?? '',
     startedAtMs: state.startedAtMs,
     endedAtMs: state.ended?.atMs ?? 0,
-    ...(state.changed.length === 0 ? {} : { changed: state.changed.map(describeChanged) }),
+    ...(state.changed.length === 0 ? {} : { changed: state.changed.map(describeChangedCount) }),
     resumes: state.resumes,
     actions: state.records.map((record) => ({
       name: record.name,
@@ -74,5 +77,5 @@ export function recordOf(state: HookState): HookRecord {
   };
 }
 
-export const hookLogs = ({ house: deps }: Workbench, stack: string, phase: HookPhase): readonly KeptLog[] =>
-  storeJournal(deps.store).logs(stack, phase);
+export const readHookLogs = ({ deps }: OperationContext, stack: string, phase: HookPhase): readonly StoredActionLog[] =>
+  createHookJournal(deps.store).logs(stack, phase);

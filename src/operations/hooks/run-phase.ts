@@ -1,17 +1,17 @@
 // Runs one hook phase, or the pre and post phases around an operation.
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { HookRun } from '../../core/hook/run-state.ts';
-import { type OtherOperation, operationPhases } from '../../core/hook/situation.ts';
+import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/situation.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { startHook } from '../../hooks/run.ts';
 import type { HookSubject } from '../hook-subject.ts';
-import { actionsOf } from '../hooks-of.ts';
-import { homeOf } from '../resolve/paths.ts';
-import type { Workbench } from '../workbench.ts';
+import { renderPhaseActions } from '../hooks-of.ts';
+import { getStacksDir } from '../resolve/paths.ts';
+import type { OperationContext } from '../workbench.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { createHookDeps } from './hook-dependencies.ts';
-import { emitCountChanges, forget, recordOf } from './run-history.ts';
+import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
 import { NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
 
 export interface PhaseOptions {
@@ -25,13 +25,13 @@ export interface PhaseOptions {
 
 /** Returns null if the phase has no actions. The caller records the outcome and then calls `clearHookRun`. */
 export async function runPhase(
-  ctx: Workbench,
+  ctx: OperationContext,
   subject: HookSubject,
   identity: Pick<HookRun, 'operation' | 'phase' | 'attempt'>,
   options: PhaseOptions,
 ): Promise<HookResult | null> {
-  const { stack, at: snapshot, resolved } = subject;
-  const { actions, secrets } = actionsOf(stack, snapshot, identity.phase);
+  const { stack, snapshot, resolved } = subject;
+  const { actions, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
   if (actions.length === 0) return null;
   const stopIfSuspended = (): void => {
     if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);
@@ -41,7 +41,7 @@ export async function runPhase(
     run: {
       stack: stack.name,
       project: resolved.desired.project,
-      home: homeOf(ctx.house.settings.stateDir),
+      home: getStacksDir(ctx.deps.settings.stateDir),
       digest: resolved.desired.digest,
       ...identity,
     },
@@ -66,9 +66,9 @@ export async function runPhase(
  * Runs an operation's hook phases before and after `work`. An unsuccessful phase throws its Fault and skips the rest.
  */
 export async function withHooks<T>(
-  ctx: Workbench,
+  ctx: OperationContext,
   subject: HookSubject,
-  operation: OtherOperation,
+  operation: NonDeployOperation,
   options: PhaseOptions & {
     readonly attempt: number;
     readonly ended?: (hook: HookRecord) => void;
@@ -76,21 +76,21 @@ export async function withHooks<T>(
   },
   work: () => Promise<T>,
 ): Promise<T> {
-  const { before, after } = operationPhases(operation);
-  const run = async (phases: readonly HookPhase[], runs: HookSubject['runs']): Promise<void> => {
+  const { before, after } = selectOperationPhases(operation);
+  const run = async (phases: readonly HookPhase[], runs: HookSubject['runningRevision']): Promise<void> => {
     for (const phase of phases) {
       if (options.completed?.has(phase)) continue;
       const identity = { operation, phase, attempt: options.attempt };
-      const result = await runPhase(ctx, { ...subject, runs }, identity, options);
+      const result = await runPhase(ctx, { ...subject, runningRevision: runs }, identity, options);
       if (!result) continue;
-      options.ended?.(recordOf(result.state));
+      options.ended?.(toHookRecord(result.state));
       if (!result.fault) options.completed?.add(phase);
-      forget(ctx, result);
+      clearHookRun(ctx, result);
       if (result.fault) throw result.fault;
     }
   };
   await run(before, 'deployed');
   const workResult = await work();
-  await run(after, subject.runs);
+  await run(after, subject.runningRevision);
   return workResult;
 }

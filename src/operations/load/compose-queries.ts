@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { Query } from '../../core/spec/loaded.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 
 export type ComposeQuery = Extract<Query, { kind: 'parse' | 'interpolate' }>;
 
@@ -15,10 +15,10 @@ const renameSettings = (text: string): string =>
   text.replace(/\bCOMPOSE_(?:PROJECT_NAME|FILE|PROFILES|PATH_SEPARATOR)\b/g, `${SETTING_PREFIX}$&`);
 
 export class ComposeQueries {
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #answers = new Map<string, string | Fault>();
 
-  constructor(deps: House) {
+  constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
@@ -34,7 +34,7 @@ export class ComposeQueries {
 
   /** A rejection is returned, because it can be cached. Transient failures are thrown. */
   async #run(query: ComposeQuery): Promise<string | Fault> {
-    const { files, runtime: engine } = this.#deps;
+    const { files, engine } = this.#deps;
     const scratch = await files.scratch();
     const { directory } = scratch;
     try {

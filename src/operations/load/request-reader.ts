@@ -5,12 +5,12 @@ import { MAX_TEXT_BYTES } from '../../core/spec/document.ts';
 import type { LoadRequest, Query, Text } from '../../core/spec/loaded.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import type { ComposeQueries } from './compose-queries.ts';
 import { listManagedProjects } from './stack-names.ts';
 
 export class RequestReader {
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #hostFiles: HostFiles;
   readonly #compose: ComposeQueries;
   readonly #oids: ReadonlyMap<string, string>;
@@ -19,7 +19,7 @@ export class RequestReader {
   #hasRetryableFailure = false;
   #managedProjects: Promise<string[]> | undefined;
 
-  constructor(deps: House, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
+  constructor(deps: Dependencies, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
     this.#deps = deps;
     this.#hostFiles = hostFiles;
     this.#compose = compose;

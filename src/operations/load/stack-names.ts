@@ -1,31 +1,31 @@
 // What the state directory and the source URL contribute to the names of stacks.
 import type { DeployedStack, LoadedFleet, NameRecord } from '../../core/spec/loaded.ts';
 import type { Store } from '../../ports/store.ts';
-import { madeCommit } from '../archive/synthetic-commit.ts';
-import type { House } from '../house.ts';
-import { everDeployed } from '../inventory.ts';
-import { homeOf } from '../resolve/paths.ts';
+import { getSyntheticCommit } from '../archive/synthetic-commit.ts';
+import type { Dependencies } from '../house.ts';
+import { listInventory } from '../inventory.ts';
+import { getStacksDir } from '../resolve/paths.ts';
 
 const RECORD_PREFIX = 'project-name/';
 
 /** The folder name that `git clone URL` chooses. */
-export function repositoryNameOf(url: string): string {
+export function getRepositoryName(url: string): string {
   const parts = url.split(/[/:]/).filter((part) => part !== '' && part !== '.git');
   return (parts.at(-1) ?? '').replace(/\.git$/, '');
 }
 
 export function listDeployedStacks(store: Store): DeployedStack[] {
-  return everDeployed(store).map(({ stack, desired, revision }) => ({
+  return listInventory(store).map(({ stack, desired, revision }) => ({
     name: stack,
     // The state directory may have moved since the deploy, so its current path is not used.
     directory: (desired.projectDir.split(`/stacks/${stack}/tree`)[1] ?? '').slice(1),
-    isFromArchive: madeCommit(store, revision) !== null,
+    isFromArchive: getSyntheticCommit(store, revision) !== null,
   }));
 }
 
 /** The projects whose containers were created from this state directory. A new state directory needs no engine call. */
-export async function listManagedProjects({ hostFiles, runtime: engine, settings }: House): Promise<string[]> {
-  const home = homeOf(settings.stateDir);
+export async function listManagedProjects({ hostFiles, engine, settings }: Dependencies): Promise<string[]> {
+  const home = getStacksDir(settings.stateDir);
   if ((await hostFiles.stat(home)) === null) return [];
   const { containers } = await engine.observe({ inspect: 'known' });
   return containers.filter(({ workingDir }) => workingDir.startsWith(`${home}/`)).map(({ project }) => project);

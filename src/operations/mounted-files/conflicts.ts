@@ -5,7 +5,7 @@ import { findWritableTargets, listServiceMounts } from '../../core/state/bind-mo
 import type { Desired } from '../../core/state/desired.ts';
 import { isUpToDate, parseLine } from '../../core/state/file-record.ts';
 import type { FileConflict, FilesInput } from '../../ports/files.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { type FileRoot, listFileRoots } from './roots.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
@@ -17,7 +17,7 @@ export interface Conflict extends FileConflict {
 
 const MAX_NAMED = 5;
 
-export async function findConflicts(deps: House, subject: ResolvedStack): Promise<readonly Conflict[]> {
+export async function findConflicts(deps: Dependencies, subject: ResolvedStack): Promise<readonly Conflict[]> {
   const conflicts: Conflict[] = [];
   for (const root of listFileRoots(deps, subject.stack.name)) {
     const input = await root.describe(subject);
@@ -31,7 +31,7 @@ export async function findConflicts(deps: House, subject: ResolvedStack): Promis
 
 /** After a rename in git the service would start on git's content, with its data left under the old name. */
 async function findRenames(
-  deps: House,
+  deps: Dependencies,
   { stack, resolved }: ResolvedStack,
   root: FileRoot,
   { directory, files, before }: FilesInput,
@@ -69,7 +69,7 @@ async function findRenames(
 }
 
 /** Never throws: a folder that cannot be inspected stops its own stack only. */
-export async function findConflictFault(deps: House, subject: ResolvedStack): Promise<Fault | null> {
+export async function findConflictFault(deps: Dependencies, subject: ResolvedStack): Promise<Fault | null> {
   const { name } = subject.stack;
   try {
     return toConflictFault(name, await findConflicts(deps, subject));

@@ -2,11 +2,11 @@
 // made read-only, so the store lists the files that a container can write to or has written to.
 import { join, relative } from 'node:path';
 import { findWritableTargets, isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
-import { isOurs, parseLine } from '../../core/state/file-record.ts';
+import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
-import { treeDirOf } from '../resolve/paths.ts';
+import type { Dependencies } from '../house.ts';
+import { getTreeDir } from '../resolve/paths.ts';
 import { followTrackedLinks, listStackMounts, type ResolvedStack, type StackMounts } from './stack-mounts.ts';
 
 interface WritableFiles {
@@ -33,15 +33,19 @@ function loadWasWritable(store: Store, stack: string, directory: string): (path:
   const deployed = store.applied(stack)?.desired.services.map(listServiceMounts) ?? [];
   return (path) => {
     const known = parseLine(written[path] ?? '');
-    return recorded.has(path) || (known.facts !== '' && !isOurs(known)) || canWrite(deployed, join(directory, path));
+    return (
+      recorded.has(path) ||
+      (known.facts !== '' && !isWrittenByWindlass(known)) ||
+      canWrite(deployed, join(directory, path))
+    );
   };
 }
 
 /** Returns the rules for a path relative to `directory`. */
 export async function loadOwnership(
-  { store, source, settings }: House,
+  { store, source, settings }: Dependencies,
   subject: ResolvedStack,
-  directory = treeDirOf(settings.stateDir, subject.stack.name),
+  directory = getTreeDir(settings.stateDir, subject.stack.name),
 ): Promise<(path: string) => FileOwnership> {
   const { stack, resolved } = subject;
   const containers = await followTrackedLinks(source, stack, directory, listStackMounts(subject));
@@ -66,9 +70,9 @@ export async function loadOwnership(
   };
 }
 
-export function areWritableFilesRecorded({ store, settings }: House, subject: ResolvedStack): boolean {
+export function areWritableFilesRecorded({ store, settings }: Dependencies, subject: ResolvedStack): boolean {
   const { stack, resolved } = subject;
-  const directory = treeDirOf(settings.stateDir, stack.name);
+  const directory = getTreeDir(settings.stateDir, stack.name);
   const hasWritableMount = listStackMounts(subject)
     .flat()
     .some(({ source, readOnly }) => !readOnly && source !== null && isWithin(source, directory));
@@ -80,7 +84,7 @@ export function areWritableFilesRecorded({ store, settings }: House, subject: Re
  * which may write as they stop, and files that they left unchanged return to git's control.
  */
 export async function recordWritableFiles(
-  deps: House,
+  deps: Dependencies,
   subject: ResolvedStack,
   { deployed = false } = {},
 ): Promise<void> {
@@ -92,7 +96,7 @@ export async function recordWritableFiles(
   if (deployed) {
     const readOnly = records.filter(([path]) => ownership(path).resetsMode);
     for (const [path] of readOnly) paths.delete(path);
-    for (const { path } of await files.changed(treeDirOf(settings.stateDir, name), Object.fromEntries(readOnly)))
+    for (const { path } of await files.changed(getTreeDir(settings.stateDir, name), Object.fromEntries(readOnly)))
       paths.add(path);
   }
   const stored = readWritable(store, name);
@@ -103,10 +107,10 @@ export async function recordWritableFiles(
 
 /** The tracked files that a service has changed. Needs neither git nor the engine. */
 export async function listServiceFiles(
-  { store, files, settings }: House,
+  { store, files, settings }: Dependencies,
   stack: string,
 ): Promise<readonly ServiceFile[]> {
-  const directory = treeDirOf(settings.stateDir, stack);
+  const directory = getTreeDir(settings.stateDir, stack);
   const wasWritable = loadWasWritable(store, stack, directory);
   const records = Object.entries(store.written(stack)).filter(([path]) => wasWritable(path));
   const changed = await files.changed(directory, Object.fromEntries(records));

@@ -3,15 +3,15 @@
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
-import type { Judged, Surveyed } from '../evaluated-stack.ts';
-import type { House } from '../house.ts';
-import { holdLeases, isHeld } from '../leases.ts';
+import type { EvaluatedStack, StackEvaluation } from '../evaluated-stack.ts';
+import type { Dependencies } from '../house.ts';
+import { acquireLeases, isLocked } from '../leases.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { FILE_BYTES, treeDirOf } from '../resolve/paths.ts';
+import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import { editedKey } from '../survey.ts';
 import { type Conflict, findConflicts } from './conflicts.ts';
 import { listFileRoots } from './roots.ts';
-import { savedDirOf } from './tracked-files.ts';
+import { getSavedDir } from './tracked-files.ts';
 import { listWritablePaths } from './writable-paths.ts';
 
 export interface Resolution {
@@ -28,22 +28,22 @@ const LEASE_POLL_MS = 200;
 
 /** Without `paths` it resolves every conflict. A path may also name a service's file that has no conflict. */
 export async function resolveConflicts(
-  deps: House,
-  evaluation: Surveyed,
+  deps: Dependencies,
+  evaluation: StackEvaluation,
   { side, paths, signal }: { readonly side: Side; readonly paths: readonly string[]; readonly signal: AbortSignal },
 ): Promise<readonly Resolution[]> {
   const subject = requireEvaluated(evaluation);
   const { store, files, settings, clock } = deps;
   const { name } = subject;
   // A running controller may be healing the stack right now.
-  for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isHeld(deps, name); waitedMs += LEASE_POLL_MS)
+  for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isLocked(deps, name); waitedMs += LEASE_POLL_MS)
     await clock.sleep(LEASE_POLL_MS, signal);
-  const leases = holdLeases(deps, [name], undefined, { first: true });
+  const leases = acquireLeases(deps, [name], undefined, { outermost: true });
   try {
     const resolutions: Resolution[] = [];
     for (const selected of await selectFiles(deps, subject, paths)) {
       const { directory, path } = selected;
-      const copy = await files.saveCopy(directory, path, savedDirOf(settings.stateDir, name));
+      const copy = await files.saveCopy(directory, path, getSavedDir(settings.stateDir, name));
       await applyChoice(deps, subject, selected, side);
       resolutions.push({ path, kept: side, copy });
       store.appendEvent({
@@ -54,7 +54,7 @@ export async function resolveConflicts(
         message: deps.redact(
           `${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`,
         ),
-        revision: subject.at.revision.commit,
+        revision: subject.snapshot.revision.commit,
       });
     }
     return resolutions;
@@ -63,14 +63,18 @@ export async function resolveConflicts(
   }
 }
 
-function requireEvaluated(evaluation: Surveyed): Judged {
+function requireEvaluated(evaluation: StackEvaluation): EvaluatedStack {
   if (evaluation.kind === 'judged') return evaluation;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
-  if (evaluation.judged === null) throw evaluation.fault;
-  return evaluation.judged;
+  if (evaluation.evaluated === null) throw evaluation.fault;
+  return evaluation.evaluated;
 }
 
-async function selectFiles(deps: House, subject: Judged, paths: readonly string[]): Promise<readonly Selected[]> {
+async function selectFiles(
+  deps: Dependencies,
+  subject: EvaluatedStack,
+  paths: readonly string[],
+): Promise<readonly Selected[]> {
   const candidates: Selected[] = [...(await findConflicts(deps, subject))];
   if (paths.length === 0) return candidates;
   for (const root of listFileRoots(deps, subject.name)) {
@@ -78,7 +82,7 @@ async function selectFiles(deps: House, subject: Judged, paths: readonly string[
     for (const { path } of await root.listServiceFiles())
       if (files.some((file) => file.path === path)) candidates.push({ root, directory, path });
   }
-  const stackFolder = relative(treeDirOf(deps.settings.stateDir, subject.name), subject.resolved.desired.projectDir);
+  const stackFolder = relative(getTreeDir(deps.settings.stateDir, subject.name), subject.resolved.desired.projectDir);
   const selected = paths.map((given) => {
     const [found] = ['', stackFolder].flatMap((base) =>
       candidates.filter(({ directory, path }) => join(directory, path) === resolve(directory, base, given)),
@@ -91,7 +95,7 @@ async function selectFiles(deps: House, subject: Judged, paths: readonly string[
   return [...new Set(selected)];
 }
 
-async function applyChoice(deps: House, subject: Judged, selected: Selected, side: Side): Promise<void> {
+async function applyChoice(deps: Dependencies, subject: EvaluatedStack, selected: Selected, side: Side): Promise<void> {
   const { root, path, renamedTo } = selected;
   const input = await root.describe(subject);
   const file = input.files.find((candidate) => candidate.path === (renamedTo ?? path))!;
@@ -108,7 +112,7 @@ async function applyChoice(deps: House, subject: Judged, selected: Selected, sid
 }
 
 /** No deploy is due for a file that git did not change. It is written now, and its services count as drifted. */
-async function resetFile(deps: House, subject: Judged, { root, path }: Selected): Promise<void> {
+async function resetFile(deps: Dependencies, subject: EvaluatedStack, { root, path }: Selected): Promise<void> {
   const { store, files, source, settings } = deps;
   const { name } = subject;
   const { directory, files: tracked, before } = await root.describe(subject);
@@ -119,8 +123,8 @@ async function resetFile(deps: House, subject: Judged, { root, path }: Selected)
     files: tracked.filter((file) => file.path === path),
     before: { [path]: before[path]! },
     writable: await listWritablePaths(subject, directory),
-    saveTo: savedDirOf(settings.stateDir, name),
-    read: (oid) => source.blob(oid, FILE_BYTES),
+    saveTo: getSavedDir(settings.stateDir, name),
+    read: (oid) => source.blob(oid, MAX_PROJECT_FILE_BYTES),
   });
   root.putWritten({ ...before, ...written });
 }

@@ -1,6 +1,6 @@
 // The folders that hold tracked files of a stack. Conflict detection, `get` and `resolve` cover all of them.
 import type { FilesInput, Written } from '../../ports/files.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { openOverlayRoot } from '../overlay/tracked-files.ts';
 import { listServiceFiles, type ServiceFile } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
@@ -13,7 +13,7 @@ export interface FileRoot {
   listServiceFiles(): Promise<readonly ServiceFile[]>;
 }
 
-export function listFileRoots(deps: House, stack: string): readonly FileRoot[] {
+export function listFileRoots(deps: Dependencies, stack: string): readonly FileRoot[] {
   const projectFolder: FileRoot = {
     describe: (subject) => describeFiles(deps, subject),
     putWritten: (written) => deps.store.putWritten(stack, written),
@@ -23,6 +23,6 @@ export function listFileRoots(deps: House, stack: string): readonly FileRoot[] {
   return overlay ? [projectFolder, overlay] : [projectFolder];
 }
 
-export async function listAllServiceFiles(deps: House, stack: string): Promise<readonly ServiceFile[]> {
+export async function listAllServiceFiles(deps: Dependencies, stack: string): Promise<readonly ServiceFile[]> {
   return (await Promise.all(listFileRoots(deps, stack).map((root) => root.listServiceFiles()))).flat();
 }

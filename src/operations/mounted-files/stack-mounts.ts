@@ -1,9 +1,9 @@
 // The mounts of every container that a stack can start: its services, and its jobs that declare their own volumes.
 
 import { dirname, join, resolve } from 'node:path';
-import { flattened } from '../../core/hook/action.ts';
+import { flattenActions } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
-import { mountOf } from '../../core/hook/mount.ts';
+import { parseJobMount } from '../../core/hook/mount.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -11,13 +11,13 @@ import { type ContainerMount, isWithin, listServiceMounts, trimSlashes } from '.
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { Source } from '../../ports/source.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import { FILE_BYTES } from '../resolve/paths.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve.ts';
 
 export interface ResolvedStack {
   readonly stack: LoadedStack;
-  readonly at: FleetAt;
+  readonly snapshot: FleetSnapshot;
   readonly resolved: Resolved;
 }
 
@@ -29,12 +29,12 @@ const jobsByStack = new WeakMap<LoadedStack, readonly ContainerJob[]>();
 
 export function listContainerJobs({
   stack,
-  at: snapshot,
-}: Pick<ResolvedStack, 'stack' | 'at'>): readonly ContainerJob[] {
+  snapshot,
+}: Pick<ResolvedStack, 'stack' | 'snapshot'>): readonly ContainerJob[] {
   const jobs =
     jobsByStack.get(stack) ??
     ([...new Set([...Object.keys(stack.hooks), 'pre_backup'])] as HookPhase[])
-      .flatMap((phase) => flattened(renderHooks(stack, snapshot.fleet.stacks, phase).actions))
+      .flatMap((phase) => flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions))
       .flatMap((action) => (action.kind === 'job' && action.job.context === 'container' ? [action.job] : []));
   jobsByStack.set(stack, jobs);
   return jobs;
@@ -42,7 +42,7 @@ export function listContainerJobs({
 
 export function listJobMounts(job: ContainerJob, desired: Desired): readonly ContainerMount[] {
   return (job.volumes ?? [])
-    .flatMap((text) => mountOf(text) ?? [])
+    .flatMap((text) => parseJobMount(text) ?? [])
     .map(({ kind, source, target, readOnly }) => ({
       source: kind === 'bind' ? trimSlashes(locateBindSource(desired, source)) : null,
       target: trimSlashes(target),
@@ -74,7 +74,7 @@ export async function followTrackedLinks(
     if (source === null || readOnly || hops === MAX_LINK_HOPS) return mount;
     const link = links.find(({ path }) => isWithin(source, path));
     if (!link) return mount;
-    const target = Buffer.from(await git.blob(link.oid, FILE_BYTES)).toString();
+    const target = Buffer.from(await git.blob(link.oid, MAX_PROJECT_FILE_BYTES)).toString();
     return follow({ ...mount, source: resolve(dirname(link.path), target) + source.slice(link.path.length) }, hops + 1);
   };
   return Promise.all(containers.map((mounts) => Promise.all(mounts.map((mount) => follow(mount, 0)))));

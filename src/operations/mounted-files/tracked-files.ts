@@ -3,34 +3,34 @@
 import { dirname, join } from 'node:path';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
-import { isUpToDate, lineOfOthers, parseLine, recordIntent } from '../../core/state/file-record.ts';
+import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import type { Store } from '../../ports/store.ts';
-import { filesInPlace, generationOf } from '../archive/generations.ts';
-import type { House } from '../house.ts';
+import { addGenerationCopies, getGeneration } from '../archive/generations.ts';
+import type { Dependencies } from '../house.ts';
 import { hasBlob } from '../overlay/local-data.ts';
-import { filesToWrite, treeDirOf } from '../resolve/paths.ts';
+import { filesToWrite, getTreeDir } from '../resolve/paths.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
 /** Saved copies are kept beside the project folder, where no relative mount reaches them. */
-export const savedDirOf = (stateDir: string, stack: string): string =>
-  join(dirname(treeDirOf(stateDir, stack)), 'saved');
+export const getSavedDir = (stateDir: string, stack: string): string =>
+  join(dirname(getTreeDir(stateDir, stack)), 'saved');
 
 /** Compares with the stored record only. */
-export function areWritten(store: Store, stack: LoadedStack): boolean {
+export function areFilesWritten(store: Store, stack: LoadedStack): boolean {
   const written = store.written(stack.name);
-  const wanted = filesInPlace(filesToWrite(stack), generationOf(store, stack.name));
+  const wanted = addGenerationCopies(filesToWrite(stack), getGeneration(store, stack.name));
   return wanted.length === Object.keys(written).length && wanted.every((file) => isUpToDate(written[file.path], file));
 }
 
-export async function describeFiles(deps: House, subject: ResolvedStack): Promise<FilesInput> {
+export async function describeFiles(deps: Dependencies, subject: ResolvedStack): Promise<FilesInput> {
   const { store, settings, source } = deps;
-  const { stack, at: snapshot, resolved } = subject;
-  const directory = treeDirOf(settings.stateDir, stack.name);
+  const { stack, snapshot, resolved } = subject;
+  const directory = getTreeDir(settings.stateDir, stack.name);
   const before = store.written(stack.name);
   const ownership = await loadOwnership(deps, subject);
-  const generation = generationOf(store, stack.name);
+  const generation = getGeneration(store, stack.name);
   const replacedByRestore = Object.keys(generation?.folders ?? {});
   const isFromArchive = Boolean(source.variant?.(snapshot.revision.commit));
   const isDeployedHere = store.applied(stack.name)?.desired.projectDir === resolved.desired.projectDir;
@@ -40,7 +40,7 @@ export async function describeFiles(deps: House, subject: ResolvedStack): Promis
     ...file,
     isNew: isDeployedHere && parseLine(before[file.path] ?? '').facts === '',
   }));
-  const files = filesInPlace(tracked, generation).map((file): FileToWrite => {
+  const files = addGenerationCopies(tracked, generation).map((file): FileToWrite => {
     const rules = ownership(file.path);
     const hostPath = join(directory, file.path);
     const reactions = mounts.filter((mount) => mount.source === hostPath).map(({ onChange }) => onChange.kind);
@@ -63,12 +63,12 @@ export async function describeFiles(deps: House, subject: ResolvedStack): Promis
 }
 
 /** Removes the unmodified files. Returns records for the service's files, by which a reinstall detects conflicts. */
-export async function removeTrackedFiles(deps: House, stack: string, signal: AbortSignal): Promise<Written> {
+export async function removeTrackedFiles(deps: Dependencies, stack: string, signal: AbortSignal): Promise<Written> {
   const { store, files, settings } = deps;
   const before = store.written(stack);
   store.putWritten(stack, recordIntent(before, []));
   await files.materialize({
-    directory: treeDirOf(settings.stateDir, stack),
+    directory: getTreeDir(settings.stateDir, stack),
     files: [],
     before,
     read: () => Promise.reject(new Error('an uninstall writes no file')),
@@ -77,7 +77,7 @@ export async function removeTrackedFiles(deps: House, stack: string, signal: Abo
   const remaining = (await listServiceFiles(deps, stack)).filter(({ change }) => change !== 'deleted');
   // The removal stays pending, so a reinstall writes any file that the operator has deleted in between.
   return recordIntent(
-    Object.fromEntries(remaining.map(({ path }) => [path, lineOfOthers(parseLine(before[path] ?? ''))])),
+    Object.fromEntries(remaining.map(({ path }) => [path, formatUnownedLine(parseLine(before[path] ?? ''))])),
     [],
   );
 }

@@ -45,7 +45,9 @@ export async function listWritablePaths(
   const jobs = listContainerJobs(subject);
   // Reading the model can cost a Compose call.
   if (!resolved.desired.services.some(({ fields }) => 'user' in fields) && !jobs.some(({ user }) => user)) return paths;
-  const { services = {} } = JSON.parse(await resolved.shown(signal)) as { services?: Record<string, ComposeService> };
+  const { services = {} } = JSON.parse(await resolved.modelText(signal)) as {
+    services?: Record<string, ComposeService>;
+  };
   for (const service of Object.values(services)) addService(service, parseUser(service.user));
   for (const job of jobs) {
     const service = services[job.service ?? ''] ?? {};

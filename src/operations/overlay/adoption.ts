@@ -1,14 +1,14 @@
 // Refuses to take over containers when their replacements would not see the same data or variables.
 import { join, relative, resolve } from 'node:path';
-import { projectContainers } from '../../core/diff/containers.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
-import { declaredMounts } from '../../core/render/mount-targets.ts';
+import { listDeclaredMounts } from '../../core/render/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import { filesInPlace, generationOf } from '../archive/generations.ts';
-import type { Judged } from '../evaluated-stack.ts';
-import type { House } from '../house.ts';
-import { treeDirOf } from '../resolve/paths.ts';
+import { addGenerationCopies, getGeneration } from '../archive/generations.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
+import type { Dependencies } from '../house.ts';
+import { getTreeDir } from '../resolve/paths.ts';
 import { findLocalData } from './local-data.ts';
 import { isAtOrBelow, trackedBelow } from './paths.ts';
 
@@ -23,11 +23,11 @@ interface MountMove {
 }
 
 /** Returns DATA_NOT_ADOPTED, or null when the takeover is safe. */
-export async function checkAdoption(deps: House, evaluated: Judged): Promise<Fault | null> {
+export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
   const { name, resolved, index, diff, applied } = evaluated;
-  const tree = treeDirOf(deps.settings.stateDir, name);
+  const tree = getTreeDir(deps.settings.stateDir, name);
   // After the state was lost, Windlass's own containers are adopted too, and may mount a forgotten overlay.
-  const adopted = projectContainers(index, resolved.desired.project).filter(
+  const adopted = listProjectContainers(index, resolved.desired.project).filter(
     ({ id, workingDir }) =>
       (applied === null || !isAtOrBelow(workingDir, tree)) &&
       diff.changes.some((change) => change.repair === 'recreate' && change.id === id),
@@ -51,7 +51,12 @@ export async function checkAdoption(deps: House, evaluated: Judged): Promise<Fau
   });
 }
 
-async function checkDotenv(deps: House, evaluated: Judged, workingDir: string, tree: string): Promise<Fault | null> {
+async function checkDotenv(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  workingDir: string,
+  tree: string,
+): Promise<Fault | null> {
   const { name, stack, resolved } = evaluated;
   const { hostFiles } = deps;
   const folder = relative(tree, resolved.desired.projectDir);
@@ -91,12 +96,12 @@ function findCheckoutRoot(location: string, path: string): string | null {
 }
 
 async function listMoves(
-  { resolved }: Judged,
+  { resolved }: EvaluatedStack,
   containers: readonly ObservedContainer[],
   tree: string,
 ): Promise<readonly MountMove[]> {
   const { overlay } = resolved.desired;
-  const declared = declaredMounts(await resolved.shown()).filter(({ type }) => type === 'bind');
+  const declared = listDeclaredMounts(await resolved.modelText()).filter(({ type }) => type === 'bind');
   const moves = new Map<string, MountMove>();
   for (const { service, mounts } of containers)
     for (const { kind, source: from, destination } of mounts) {
@@ -112,8 +117,12 @@ async function listMoves(
   return [...moves.values()];
 }
 
-async function describeLoss(deps: House, { name, stack }: Judged, move: MountMove): Promise<string | null> {
-  const files = filesInPlace(stack.files, generationOf(deps.store, name));
+async function describeLoss(
+  deps: Dependencies,
+  { name, stack }: EvaluatedStack,
+  move: MountMove,
+): Promise<string | null> {
+  const files = addGenerationCopies(stack.files, getGeneration(deps.store, name));
   const [from, to] = await Promise.all([deps.hostFiles.inspect(move.from), deps.hostFiles.inspect(move.to)]);
   // An invisible path was not necessarily moved: the engine may run on another host, or this process in a container.
   if (from === null) return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'not visible to Windlass';

@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { isKeepFile, trackedBelow } from './paths.ts';
 
 export interface LocalDataQuery {
@@ -18,7 +18,7 @@ export interface LocalDataQuery {
 }
 
 /** Names up to `limit` untracked or rewritten files. */
-export async function findLocalData(deps: House, query: LocalDataQuery, limit = 1): Promise<readonly string[]> {
+export async function findLocalData(deps: Dependencies, query: LocalDataQuery, limit = 1): Promise<readonly string[]> {
   const { location, path, files, isWritable } = query;
   const tracked = new Map(trackedBelow(files, path).map((file) => [relative(`/${path}`, `/${file.path}`), file.oid]));
   const found: string[] = [];
@@ -42,7 +42,7 @@ export function listWrittenFiles(store: Store, stack: string): LocalDataQuery['f
 }
 
 /** Whether an owner or mode below `location` differs from what a fresh copy would get, as with `chmod 600 acme.json`. */
-export async function hasCustomPermissions({ hostFiles }: House, location: string): Promise<boolean> {
+export async function hasCustomPermissions({ hostFiles }: Dependencies, location: string): Promise<boolean> {
   for await (const { kind, mode, uid } of hostFiles.walk(location))
     if (kind !== 'other' && ((mode & 0o006) !== 0o004 || uid !== process.getuid?.())) return true;
   return false;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Desired } from '../../core/state/desired.ts';
 import type { MountSourceInfo } from '../../ports/host-files.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 
 export interface Pin {
   /** The absolute path of the mount source. */
@@ -25,7 +25,7 @@ export function arePinned(store: Store, { stack, overlay }: Desired): boolean {
 }
 
 /** Pins of mounts that this revision lacks are kept, because a rollback may bring the mounts back. */
-export async function pinMounts({ store, hostFiles }: House, { stack, overlay }: Desired): Promise<void> {
+export async function pinMounts({ store, hostFiles }: Dependencies, { stack, overlay }: Desired): Promise<void> {
   if (!overlay) return;
   const pins = new Map(readPins(store, stack));
   for (const path of overlay.paths) {

@@ -3,7 +3,7 @@ import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { type Pin, readPins, wasReplacedByEmptyDirectory } from './pins.ts';
@@ -15,7 +15,7 @@ export interface RelativeMount {
 }
 
 export interface PlacementContext {
-  readonly house: House;
+  readonly deps: Dependencies;
   readonly stack: LoadedStack;
   readonly treeDir: string;
   readonly variant: Variant;
@@ -28,7 +28,7 @@ export async function placeMounts(
   context: PlacementContext,
   mounts: readonly RelativeMount[],
 ): Promise<ReadonlyMap<string, string>> {
-  const { house: deps, stack, variant } = context;
+  const { deps, stack, variant } = context;
   const isTrial = variant.isolated === true || variant.enclosed !== undefined;
   const pins = isTrial ? new Map<string, Pin>() : readPins(deps.store, stack.name);
   const placed = new Map<string, string>();
@@ -55,7 +55,7 @@ export function isWrittenTo(path: string, mounts: readonly RelativeMount[]): boo
 }
 
 /** Behind a committed link, it is the target that git tracks or does not track. */
-async function followTrackedLinks({ house: { hostFiles }, stack }: PlacementContext, path: string): Promise<string> {
+async function followTrackedLinks({ deps: { hostFiles }, stack }: PlacementContext, path: string): Promise<string> {
   const { overlay } = hostFiles;
   if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path)))
     return path;
@@ -65,7 +65,7 @@ async function followTrackedLinks({ house: { hostFiles }, stack }: PlacementCont
 }
 
 async function staysInOverlay(context: PlacementContext, mount: RelativeMount, pin: Pin): Promise<boolean> {
-  const { house: deps, stack, treeDir } = context;
+  const { deps, stack, treeDir } = context;
   const { hostFiles } = deps;
   const location = join(hostFiles.overlay ?? treeDir, mount.path);
   const current = hostFiles.overlay === null ? null : await hostFiles.inspect(location);
@@ -90,7 +90,7 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
 }
 
 async function entersOverlay(context: PlacementContext, mount: RelativeMount, isNested: boolean): Promise<boolean> {
-  const { house: deps, stack, treeDir } = context;
+  const { deps, stack, treeDir } = context;
   const { overlay } = deps.hostFiles;
   if (overlay === null) return false;
   const location = join(overlay, mount.path);
@@ -113,15 +113,12 @@ async function entersOverlay(context: PlacementContext, mount: RelativeMount, is
   return isPlaceholder || mayBeShared || hasCustomPermissions(deps, location);
 }
 
-function isDeployedFrom({ house: deps, stack }: PlacementContext, location: string): boolean {
+function isDeployedFrom({ deps, stack }: PlacementContext, location: string): boolean {
   const services = deps.store.applied(stack.name)?.desired.services ?? [];
   return services.some(({ mounts }) => mounts.some(({ source }) => relative(source, location) === ''));
 }
 
-async function hasDataInState(
-  { house: deps, stack, treeDir }: PlacementContext,
-  mount: RelativeMount,
-): Promise<boolean> {
+async function hasDataInState({ deps, stack, treeDir }: PlacementContext, mount: RelativeMount): Promise<boolean> {
   if (leavesRepository(mount.path)) return false;
   // The state directory holds the files of the last deploy, which the revision being resolved may have changed.
   const files = listWrittenFiles(deps.store, stack.name);

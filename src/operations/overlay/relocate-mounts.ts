@@ -5,8 +5,8 @@ import { Fault } from '../../core/fault.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mount-sources.ts';
 import type { OverlayContent } from '../../core/render/project-context.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import type { House } from '../house.ts';
-import { projectPathOf, treeDirOf } from '../resolve/paths.ts';
+import type { Dependencies } from '../house.ts';
+import { getProjectPath, getTreeDir } from '../resolve/paths.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { isWrittenTo, placeMounts } from './placement.ts';
@@ -42,7 +42,7 @@ export async function relocateMounts(resolution: Resolution, model: string): Pro
 
 /** Whether a cached result still matches the overlay. Throws when its mounts are no longer safe to use. */
 export async function isPlacementCurrent(
-  deps: House,
+  deps: Dependencies,
   request: ResolveRequest,
   { placement }: Desired,
 ): Promise<boolean> {
@@ -53,7 +53,7 @@ export async function isPlacementCurrent(
 }
 
 async function planLocations(resolution: Resolution, model: string): Promise<ReadonlyMap<string, string>> {
-  const { house: deps, treeDir } = resolution;
+  const { deps, treeDir } = resolution;
   await requireOverlay(deps);
   const sources = listMountSources(model)
     .filter(({ path }) => isAtOrBelow(path, treeDir))
@@ -81,20 +81,20 @@ async function recordMounts(
   sources: readonly MountSource[],
   mounts: readonly OverlayMount[],
 ): Promise<void> {
-  const directory = resolution.house.hostFiles.overlay;
+  const directory = resolution.deps.hostFiles.overlay;
   if (directory === null) return;
   const paths = [...new Set(mounts.map(({ overlayPath }) => overlayPath))].sort();
   resolution.desiredFields = {
     ...resolution.desiredFields,
     placement: { sources, digest: sha256(JSON.stringify(mounts)) },
-    ...(paths.length > 0 ? { overlay: { directory, projectPath: projectPathOf(resolution.stack), paths } } : {}),
+    ...(paths.length > 0 ? { overlay: { directory, projectPath: getProjectPath(resolution.stack), paths } } : {}),
   };
   const overlayContent = new Map<string, OverlayContent>();
   for (const mount of mounts) {
     const { kind, location, fingerprint } = mount;
     if (mount.isTracked) overlayContent.set(location, { trackedPath: mount.overlayPath });
     if (fingerprint === null) continue;
-    const content = await readContent(resolution.house, location);
+    const content = await readContent(resolution.deps, location);
     if (kind === 'bind') {
       if (!overlayContent.has(location)) overlayContent.set(location, { version: fingerprint });
     } else overlayContent.set(location, { version: sha256(content ?? fingerprint) });
@@ -105,21 +105,21 @@ async function recordMounts(
       kind: kind === 'secret' ? kind : 'config',
     });
     const text = Buffer.from(content).toString().trim();
-    if (kind === 'secret' && text.length >= MIN_SECRET_LENGTH) resolution.house.hide(text);
+    if (kind === 'secret' && text.length >= MIN_SECRET_LENGTH) resolution.deps.hide(text);
   }
   resolution.contextFields = { ...resolution.contextFields, overlayContent };
 }
 
 /** `sources` are relative to the repository root. */
 async function findOverlayMounts(
-  deps: House,
+  deps: Dependencies,
   request: ResolveRequest,
   sources: readonly MountSource[],
 ): Promise<readonly OverlayMount[]> {
   const { stack, variant } = request;
-  const treeDir = treeDirOf(deps.settings.stateDir, stack.name);
+  const treeDir = getTreeDir(deps.settings.stateDir, stack.name);
   const placed = await placeMounts(
-    { house: deps, stack, treeDir, variant, isFromArchive: isFromArchive(deps, request) },
+    { deps, stack, treeDir, variant, isFromArchive: isFromArchive(deps, request) },
     sources,
   );
   const { overlay } = deps.hostFiles;
@@ -137,7 +137,7 @@ async function findOverlayMounts(
 }
 
 async function fingerprintFile(
-  { hostFiles }: House,
+  { hostFiles }: Dependencies,
   kind: MountSource['kind'],
   location: string,
 ): Promise<string | null> {
@@ -148,7 +148,7 @@ async function fingerprintFile(
 }
 
 /** Null for a file that the engine can mount but Windlass may not read. */
-async function readContent({ hostFiles }: House, location: string): Promise<Uint8Array | null> {
+async function readContent({ hostFiles }: Dependencies, location: string): Promise<Uint8Array | null> {
   try {
     return await hostFiles.read(location, MAX_CONTENT_BYTES);
   } catch (error) {
@@ -157,7 +157,7 @@ async function readContent({ hostFiles }: House, location: string): Promise<Uint
   }
 }
 
-const isFromArchive = ({ source }: House, { snapshot }: ResolveRequest): boolean =>
+const isFromArchive = ({ source }: Dependencies, { snapshot }: ResolveRequest): boolean =>
   Boolean(source.variant?.(snapshot.revision.commit));
 
 const sha256 = (content: string | Uint8Array): string => createHash('sha256').update(content).digest('hex');

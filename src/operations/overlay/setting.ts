@@ -1,7 +1,7 @@
 // The state remembers the overlay, so that a later command without `--overlay` sees the same files.
 import { Fault } from '../../core/fault.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { type Pin, wasReplacedByEmptyDirectory } from './pins.ts';
 
 const OVERLAY_KEY = 'overlay';
@@ -11,7 +11,10 @@ const readPin = (store: Store): Pin | undefined => store.value(OVERLAY_KEY) as P
 export const storedOverlay = (store: Store): string | null => readPin(store)?.location ?? null;
 
 /** Throws OVERLAY_UNAVAILABLE for a missing overlay, whose files would otherwise all count as deleted. */
-export async function requireOverlay({ store, hostFiles }: Pick<House, 'store' | 'hostFiles'>): Promise<Pin | null> {
+export async function requireOverlay({
+  store,
+  hostFiles,
+}: Pick<Dependencies, 'store' | 'hostFiles'>): Promise<Pin | null> {
   const path = hostFiles.overlay;
   if (path === null) return null;
   const unavailable = (reason: string): Fault =>
@@ -23,7 +26,7 @@ export async function requireOverlay({ store, hostFiles }: Pick<House, 'store' |
   return { location: path, inode: info.inode };
 }
 
-export async function rememberOverlay(deps: House): Promise<void> {
+export async function rememberOverlay(deps: Dependencies): Promise<void> {
   const pin = await requireOverlay(deps);
   if (JSON.stringify(pin) === JSON.stringify(readPin(deps.store) ?? null)) return;
   if (pin === null) deps.store.deleteValue(OVERLAY_KEY);
@@ -31,7 +34,7 @@ export async function rememberOverlay(deps: House): Promise<void> {
 }
 
 /** For a run that may deploy nothing. A mistyped overlay must not replace the one that stacks are running on. */
-export async function rememberOverlayIfSafe(deps: House): Promise<void> {
+export async function rememberOverlayIfSafe(deps: Dependencies): Promise<void> {
   const { store, hostFiles } = deps;
   if (hostFiles.overlay === storedOverlay(store)) return;
   if (store.allApplied().some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay))

@@ -2,11 +2,11 @@
 import { join } from 'node:path';
 import { isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
-import { savedDirOf } from '../mounted-files/tracked-files.ts';
-import { FILE_BYTES, filesToWrite } from '../resolve/paths.ts';
+import { getSavedDir } from '../mounted-files/tracked-files.ts';
+import { filesToWrite, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import { findLocalData, hasBlob } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { arePinned, pinMounts } from './pins.ts';
@@ -19,12 +19,12 @@ interface OverlayRecord {
 }
 
 export class OverlayRoot {
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #stack: string;
   readonly #directory: string;
   readonly #key: string;
 
-  constructor(deps: House, stack: string, directory: string) {
+  constructor(deps: Dependencies, stack: string, directory: string) {
     this.#deps = deps;
     this.#stack = stack;
     this.#directory = directory;
@@ -103,10 +103,10 @@ export class OverlayRoot {
       writable: paths
         .filter((path) => !leavesRepository(path))
         .map((path) => ({ path, user: null, createsFolder: false })),
-      saveTo: savedDirOf(deps.settings.stateDir, this.#stack),
-      read: (oid) => deps.source.blob(oid, FILE_BYTES),
-      cut: (placed) => this.putWritten(placed),
-      ...(onConflict ? { left: onConflict } : {}),
+      saveTo: getSavedDir(deps.settings.stateDir, this.#stack),
+      read: (oid) => deps.source.blob(oid, MAX_PROJECT_FILE_BYTES),
+      onPartialWrite: (placed) => this.putWritten(placed),
+      ...(onConflict ? { onConflict } : {}),
       ...(signal ? { signal } : {}),
     });
     this.putWritten(written);
@@ -137,13 +137,13 @@ export class OverlayRoot {
   }
 }
 
-export function openOverlayRoot(deps: House, stack: string): OverlayRoot | null {
+export function openOverlayRoot(deps: Dependencies, stack: string): OverlayRoot | null {
   const { overlay } = deps.hostFiles;
   return overlay === null ? null : new OverlayRoot(deps, stack, overlay);
 }
 
 /** The files of an archive are never written to the overlay. */
-function listManagedPaths({ source }: House, { at: snapshot, resolved }: ResolvedStack): readonly string[] {
+function listManagedPaths({ source }: Dependencies, { snapshot, resolved }: ResolvedStack): readonly string[] {
   return source.variant?.(snapshot.revision.commit) ? [] : (resolved.desired.overlay?.paths ?? []);
 }
 

@@ -5,12 +5,12 @@ import { HASH_RECIPE } from '../../core/render/config-hash.ts';
 import type { SecretRef } from '../../core/render/render.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
-import { markSecrets, type SecretMarks } from '../secrets.ts';
+import { fingerprintSecrets, type SecretFingerprints } from '../secrets.ts';
 import { renderDeclaration } from './declaration.ts';
-import { fingerprintOf } from './host-watch.ts';
-import { projectDirOf } from './paths.ts';
+import { readHostFingerprint } from './host-watch.ts';
+import { getProjectDir } from './paths.ts';
 import { type HostFile, Resolution, type ResolveRequest } from './resolution.ts';
 import { stageInputs } from './stage-inputs.ts';
 
@@ -23,7 +23,7 @@ interface Metadata {
   readonly inputDigest: string;
   readonly planDigest: string;
   readonly secrets: readonly SecretRef[];
-  readonly marks: SecretMarks;
+  readonly marks: SecretFingerprints;
   readonly fingerprints: Readonly<Record<string, string | null>>;
   readonly hostFiles: readonly HostFile[];
   readonly diagnostics: readonly Diagnostic[];
@@ -37,16 +37,16 @@ export interface ResolveResult extends Metadata {
 const metadataKey = (stack: string): string => `secrets/${stack}`;
 
 /** Whether the stack used a secret from the vault when it was last resolved. */
-export const isOfVault = ({ store }: Pick<House, 'store'>, stack: string): boolean =>
+export const usesVaultSecrets = ({ store }: Pick<Dependencies, 'store'>, stack: string): boolean =>
   (store.value(metadataKey(stack)) as Metadata | undefined)?.secrets.some(({ scheme }) => scheme === 'vault') ?? false;
 
 export class ResolveCache {
-  readonly #deps: House;
+  readonly #deps: Dependencies;
   readonly #results = new Map<string, ResolveResult>();
   readonly #models = new Map<string, { result: ResolveResult; model: Model }>();
   #salt: string | null = null;
 
-  constructor(deps: House) {
+  constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
@@ -69,7 +69,7 @@ export class ResolveCache {
       HASH_RECIPE,
       composeVersion,
       stack.name,
-      projectDirOf(settings.stateDir, stack),
+      getProjectDir(settings.stateDir, stack),
       stack.sourceDigest,
       listProviders(request).map((name) => [name, snapshot.fleet.stacks.get(name)?.sourceDigest ?? '']),
       variant,
@@ -123,9 +123,9 @@ export class ResolveCache {
     const { snapshot, secretUse } = request;
     if (!(await isPlacementCurrent(this.#deps, request, result.desired))) return false;
     for (const [path, fingerprint] of Object.entries(result.fingerprints))
-      if ((await fingerprintOf(this.#deps.hostFiles, path)) !== fingerprint) return false;
+      if ((await readHostFingerprint(this.#deps.hostFiles, path)) !== fingerprint) return false;
     if (result.secrets.length === 0 || secretUse === 'closed') return true;
-    const marks = await markSecrets(this.#deps, snapshot.listing, result.secrets, this.salt());
+    const marks = await fingerprintSecrets(this.#deps, snapshot.listing, result.secrets, this.salt());
     return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);
   }
 }

@@ -4,17 +4,17 @@ import { isDockerIgnored } from '../../core/render/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/used-paths.ts';
 import { basename, isBelow } from '../../core/spec/repository-path.ts';
 import { describeUntraced } from './input-files.ts';
-import { homeOf, pathWithin, projectPathOf } from './paths.ts';
+import { getProjectPath, getStacksDir, pathWithin } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 import type { Scratch } from './scratch.ts';
 
 /** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
 export async function checkUsedPaths(resolution: Resolution, model: string): Promise<void> {
-  const { treeDir, tracked, house: deps } = resolution;
+  const { treeDir, tracked, deps } = resolution;
   for (const used of listUsedPaths(model)) {
     const written = pathWithin(treeDir, used.path);
     if (written !== null) await checkRepositoryPath(resolution, used, (await tracked.followLinks(written)) ?? written);
-    else if (isFileUse(used) && pathWithin(homeOf(deps.settings.stateDir), used.path) === null)
+    else if (isFileUse(used) && pathWithin(getStacksDir(deps.settings.stateDir), used.path) === null)
       await checkHostFile(resolution, used);
   }
 }
@@ -37,7 +37,7 @@ export function refuseEscapingBuilds(resolution: Resolution, output: string, scr
 const isFileUse = ({ kind }: UsedPath): boolean => kind === 'secret' || kind === 'config';
 
 async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path: string): Promise<void> {
-  const { tracked, stack, snapshot, house: deps } = resolution;
+  const { tracked, stack, snapshot, deps } = resolution;
   const problems = [...tracked.unusable].filter(([entry]) => isBelow(entry, path) || isBelow(path, entry));
   if (problems.length > 0) {
     const dockerignore = used.kind === 'context' ? await readDockerignore(resolution, used) : '';
@@ -46,7 +46,7 @@ async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path:
         return resolution.block({ ...problem, detail: `${used.user} uses it` });
   }
   const files = tracked.list(path);
-  if (stack.layout.kind === 'compose' && !isBelow(path, projectPathOf(stack))) {
+  if (stack.layout.kind === 'compose' && !isBelow(path, getProjectPath(stack))) {
     const inGit = snapshot.listing.entries.filter((entry) => isBelow(entry.path, path));
     if (problems.length === 0 && inGit.length > files.length) return resolution.block(describeUntraced(path));
     const isEmpty = files.every((entry) => /^\.(?:git)?(?:keep|ignore)$/.test(basename(entry.path)));

@@ -1,11 +1,11 @@
 // Turns Compose's errors about the scratch copy into diagnostics that point into the repository.
 
 import type { Fault } from '../../core/fault.ts';
-import { keyMeant, pathOfWords } from '../../core/spec/compose-words.ts';
+import { locateComposeError, suggestComposeKey } from '../../core/spec/compose-words.ts';
 import { parseDocument } from '../../core/spec/document.ts';
 import { describeUnset, SET_VARIABLE_HELP } from './check-variables.ts';
 import type { Finding } from './invalid-stack.ts';
-import { FILE_BYTES } from './paths.ts';
+import { MAX_PROJECT_FILE_BYTES } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 import { replaceScratch, type Scratch } from './scratch.ts';
 
@@ -13,11 +13,7 @@ import { replaceScratch, type Scratch } from './scratch.ts';
 const QUOTED_ENV_LINE =
   /(unexpected character|unterminated quoted value|invalid template|key cannot contain|no variable name|invalid utf8|variable(?= '.*contains whitespace)).*/is;
 
-function cleanMessage(
-  { house: deps, desiredFields, maskedValues }: Resolution,
-  message: string,
-  scratch: Scratch,
-): string {
+function cleanMessage({ deps, desiredFields, maskedValues }: Resolution, message: string, scratch: Scratch): string {
   let text = deps.redact(replaceScratch(message, scratch, '\0').replaceAll('\0/', '').replaceAll('\0', '.'));
   if (!desiredFields.hasPrivateEnv) return text;
   text = text.replace(QUOTED_ENV_LINE, '$1 (the line is not shown, because it may hold a secret)');
@@ -26,7 +22,7 @@ function cleanMessage(
 }
 
 function suggestFix(resolution: Resolution, composeMessage: string): string | null {
-  const key = keyMeant(composeMessage);
+  const key = suggestComposeKey(composeMessage);
   if (key !== null) return `did you mean \`${key}\`?`;
   if (/env file .* not found|find env file/.test(composeMessage))
     return 'commit the file, or put it into the overlay (`overlay` in windlass.yaml)';
@@ -46,13 +42,16 @@ export async function describeComposeError(resolution: Resolution, fault: Fault,
 }
 
 /** Adds the position of the Compose key that the finding names. */
-export async function locateKey({ stack, house: deps }: Resolution, finding: Finding): Promise<Finding> {
+export async function locateKey({ stack, deps }: Resolution, finding: Finding): Promise<Finding> {
   if (stack.layout.kind !== 'compose') return finding;
   for (const file of stack.layout.files) {
     const entry = stack.files.find(({ path }) => path === file);
     if (!entry) continue;
-    const { parsed } = parseDocument(file, Buffer.from(await deps.source.blob(entry.oid, FILE_BYTES)).toString());
-    const key = parsed && pathOfWords(finding.summary, parsed);
+    const { parsed } = parseDocument(
+      file,
+      Buffer.from(await deps.source.blob(entry.oid, MAX_PROJECT_FILE_BYTES)).toString(),
+    );
+    const key = parsed && locateComposeError(finding.summary, parsed);
     if (key) return { ...finding, place: parsed.place(key, 'key') };
   }
   return finding;

@@ -2,11 +2,11 @@
 
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { overrideFor } from '../../core/render/label-override.ts';
-import { mountMistakes } from '../../core/render/mount-targets.ts';
+import { buildLabelOverride } from '../../core/render/label-override.ts';
+import { checkMountTargets } from '../../core/render/mount-targets.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
-import { enclose } from '../../core/render/sandbox.ts';
-import { portsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
+import { sandboxProject } from '../../core/render/sandbox.ts';
+import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
 import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
@@ -24,7 +24,7 @@ export async function buildModel(
 ): Promise<string> {
   warnAboutIgnoredVars(resolution, declaration.environment);
   const inputs = await stageInputs(resolution, declaration);
-  const folder = await resolution.house.files.scratch();
+  const folder = await resolution.deps.files.scratch();
   try {
     const scratch = await fillScratch(resolution, folder.directory);
     return await runCompose(resolution, { ...declaration, ...inputs }, context, scratch).catch(
@@ -44,7 +44,7 @@ async function runCompose(
   context: ProjectContext,
   scratch: Scratch,
 ): Promise<string> {
-  const { house: deps, stack, variant, treeDir, signal } = resolution;
+  const { deps, stack, variant, treeDir, signal } = resolution;
   const { layout } = stack;
   let input = {
     project: context.project,
@@ -57,22 +57,24 @@ async function runCompose(
     environment: declaration.environment,
     ...(signal ? { signal } : {}),
   };
-  let output = await deps.runtime.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
+  let output = await deps.engine.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
 
-  const stripped = variant.enclosed ? enclose(output, variant.enclosed, scratch.tree) : withoutPorts(output, variant);
+  const stripped = variant.enclosed
+    ? sandboxProject(output, variant.enclosed, scratch.tree)
+    : withoutPorts(output, variant);
   if (stripped !== null) {
-    const ports = portsOverride(output, variant);
+    const ports = buildPortsOverride(output, variant);
     input = { ...input, files: [], text: stripped, overrides: ports === null ? [] : [ports] };
-    output = await deps.runtime.resolve(input);
+    output = await deps.engine.resolve(input);
   }
 
   const unlabeled = await rewriteModel(resolution, replaceScratch(output, scratch, treeDir));
   await checkServices(resolution, unlabeled);
   await checkUsedPaths(resolution, unlabeled);
-  const labels = overrideFor({ ...context, ...resolution.contextFields }, unlabeled);
-  if (labels !== null) output = await deps.runtime.resolve({ ...input, overrides: [...input.overrides, labels] });
+  const labels = buildLabelOverride({ ...context, ...resolution.contextFields }, unlabeled);
+  if (labels !== null) output = await deps.engine.resolve({ ...input, overrides: [...input.overrides, labels] });
 
   const labeled = replaceScratch(output, scratch, treeDir);
   return rewriteModel(resolution, variant.generation ? withGeneration(labeled, variant.generation, treeDir) : labeled);
@@ -92,6 +94,6 @@ async function checkServices(resolution: Resolution, model: string): Promise<voi
       detail: 'the Compose file declares no service, or all of them need a profile',
       help: 'declare a service, or set COMPOSE_PROFILES in the `.env` beside the Compose file',
     });
-  const errors = await Promise.all(mountMistakes(model).map((finding) => locateKey(resolution, finding)));
+  const errors = await Promise.all(checkMountTargets(model).map((finding) => locateKey(resolution, finding)));
   if (errors.length > 0) throw resolution.invalid(...errors);
 }

@@ -1,10 +1,10 @@
 // What a stack's declaration adds to its files before Compose runs. Secret references are still tokens.
 
-import { overlayOf, variablesOf } from '../../core/render/plain-stack.ts';
+import { buildStackOverride, buildStackVariables } from '../../core/render/plain-stack.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
-import { render, type SecretRef } from '../../core/render/render.ts';
+import { renderApp, type SecretRef } from '../../core/render/render.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { FleetAt } from '../fleet-at.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
 import { InvalidStack } from './invalid-stack.ts';
 
 export interface Declaration {
@@ -17,16 +17,16 @@ export interface Declaration {
   readonly extensions: ProjectContext['extensions'];
 }
 
-export function renderDeclaration(stack: LoadedStack, snapshot: FleetAt): Declaration {
+export function renderDeclaration(stack: LoadedStack, snapshot: FleetSnapshot): Declaration {
   if (stack.layout.kind === 'app') {
-    const { diagnostics, ...rendered } = render({ stack, fleet: snapshot.fleet.stacks });
+    const { diagnostics, ...rendered } = renderApp({ stack, fleet: snapshot.fleet.stacks });
     const errors = diagnostics.filter(({ severity }) => severity === 'error');
     if (errors.length > 0) throw new InvalidStack(errors);
     return { ...rendered, overrides: [], environment: {} };
   }
   // The process environment is never passed on: only what the stack itself declares may be interpolated.
-  const { variables, secrets } = variablesOf(stack);
-  const override = overlayOf(stack);
+  const { variables, secrets } = buildStackVariables(stack);
+  const override = buildStackOverride(stack);
   return {
     text: null,
     overrides: override === null ? [] : [override],

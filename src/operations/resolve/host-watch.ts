@@ -4,7 +4,7 @@ import type { HostFiles } from '../../ports/host-files.ts';
 /** The fingerprint of a path that cannot be inspected. It differs from null, which means that the path does not exist. */
 export const UNREADABLE = 'unreadable';
 
-export const fingerprintOf = (hostFiles: HostFiles, path: string): Promise<string | null> =>
+export const readHostFingerprint = (hostFiles: HostFiles, path: string): Promise<string | null> =>
   hostFiles.stat(path).then(
     (stat) => stat?.fingerprint ?? null,
     () => UNREADABLE,
@@ -30,7 +30,7 @@ export class HostWatch {
     const changed = new Set<string>();
     for (const [stack, watched] of this.#stacks)
       for (const [path, before] of watched) {
-        const now = await fingerprintOf(this.#hostFiles, path);
+        const now = await readHostFingerprint(this.#hostFiles, path);
         if (now !== before) changed.add(stack);
         watched.set(path, now);
       }

@@ -41,7 +41,7 @@ export async function readInputFile(
   reference: FileReference,
   kind: HostFile['kind'],
 ): Promise<InputFile | null> {
-  const { tracked, snapshot, stack, house: deps } = resolution;
+  const { tracked, snapshot, stack, deps } = resolution;
   if (reference.path.startsWith('/'))
     return readHostFile(resolution, { path: reference.path, repositoryPath: null, kind }, reference);
   const path = await tracked.followLinks(reference.path);
@@ -91,7 +91,7 @@ async function readHostFile(
     const stat = await resolution.statHost(file.path);
     // Compose ignores a folder named .env, such as a Python environment.
     if (stat === null || (stat.kind === 'directory' && isOptional)) return null;
-    const bytes = await resolution.house.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
+    const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
     const stagedPath = file.repositoryPath ?? copyTo ?? null;
     resolution.hostFiles.set(file.path, file);
     if (stagedPath !== null) resolution.staged.set(stagedPath, bytes);

@@ -6,18 +6,18 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { FileToWrite } from '../../ports/files.ts';
 
 /** The largest file that is written into a project folder. */
-export const FILE_BYTES = 50 * 1024 * 1024;
+export const MAX_PROJECT_FILE_BYTES = 50 * 1024 * 1024;
 
 /** The parent of all project folders. A container that mounts a path below it was created from this state directory. */
-export const homeOf = (stateDir: string): string => join(stateDir, 'stacks');
-export const treeDirOf = (stateDir: string, stack: string): string => join(homeOf(stateDir), stack, 'tree');
+export const getStacksDir = (stateDir: string): string => join(stateDir, 'stacks');
+export const getTreeDir = (stateDir: string, stack: string): string => join(getStacksDir(stateDir), stack, 'tree');
 
 /** Compose's project directory, relative to the repository root. */
-export const projectPathOf = ({ layout }: LoadedStack): string =>
+export const getProjectPath = ({ layout }: LoadedStack): string =>
   layout.kind === 'app' ? `apps/${layout.app.name}` : layout.directory;
 
-export const projectDirOf = (stateDir: string, stack: LoadedStack): string =>
-  join(treeDirOf(stateDir, stack.name), projectPathOf(stack));
+export const getProjectDir = (stateDir: string, stack: LoadedStack): string =>
+  join(getTreeDir(stateDir, stack.name), getProjectPath(stack));
 
 export function filesToWrite(stack: Pick<LoadedStack, 'files'>): readonly FileToWrite[] {
   return stack.files.flatMap(({ mode, ...entry }) => (mode === '160000' ? [] : [{ ...entry, mode }]));

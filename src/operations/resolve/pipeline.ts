@@ -2,22 +2,22 @@
 
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
-import { desiredOf } from '../../core/render/desired.ts';
-import { takeEnvironment } from '../../core/render/label-override.ts';
+import { buildDesired } from '../../core/render/desired.ts';
+import { extractEnvironment } from '../../core/render/label-override.ts';
 import { maskFields } from '../../core/render/private-values.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { SecretRef } from '../../core/render/render.ts';
-import { isSecretValue, secretValuesOf } from '../../core/render/secret-values.ts';
-import { openText } from '../../core/render/substitute-secrets.ts';
+import { findSecretValues, isSecretValue } from '../../core/render/secret-values.ts';
+import { substituteSecrets } from '../../core/render/substitute-secrets.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/token.ts';
 import type { Model } from '../../core/state/desired.ts';
-import { filesInPlace } from '../archive/generations.ts';
+import { addGenerationCopies } from '../archive/generations.ts';
 import { requireOverlay } from '../overlay/setting.ts';
-import { markSecrets, type OpenedSecrets, openSecrets, type SecretMarks } from '../secrets.ts';
+import { fingerprintSecrets, type OpenedSecrets, openSecrets, type SecretFingerprints } from '../secrets.ts';
 import type { ResolveResult } from './cache.ts';
 import { buildModel } from './compose-model.ts';
 import { type Declaration, renderDeclaration } from './declaration.ts';
-import { projectDirOf } from './paths.ts';
+import { getProjectDir } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 
 type Variables = Readonly<Record<string, string>>;
@@ -26,7 +26,7 @@ export async function runPipeline(
   resolution: Resolution,
   identity: Pick<ProjectContext, 'inputDigest' | 'composeVersion' | 'salt'>,
 ): Promise<{ result: ResolveResult; model: Model }> {
-  const { house: deps, stack, snapshot, variant, treeDir } = resolution;
+  const { deps, stack, snapshot, variant, treeDir } = resolution;
   await requireOverlay(deps);
   const declaration = renderDeclaration(stack, snapshot);
   // Compose may quote a variable in an error.
@@ -37,14 +37,16 @@ export async function runPipeline(
     revision: snapshot.revision.commit,
     project: stack.name,
     treeDir,
-    projectDir: projectDirOf(deps.settings.stateDir, stack),
+    projectDir: getProjectDir(deps.settings.stateDir, stack),
     // Includes the copies in folders that a restore created.
-    files: filesInPlace(stack.files, variant.generation ?? null),
+    files: addGenerationCopies(stack.files, variant.generation ?? null),
     extensions: declaration.extensions,
     owners: declaration.owners,
     environment: declaration.environment,
   };
-  const { text: closed, environment: injected } = takeEnvironment(await buildModel(resolution, declaration, declared));
+  const { text: closed, environment: injected } = extractEnvironment(
+    await buildModel(resolution, declaration, declared),
+  );
   const context = {
     ...declared,
     ...resolution.contextFields,
@@ -59,11 +61,14 @@ export async function runPipeline(
   const open = (ref: string): string => values.get(ref) ?? encodeToken(ref);
   const openVariables = (variables: Variables): Variables =>
     Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
-  const text = openText(context, closed, open);
-  for (const value of secretValuesOf(JSON.parse(text))) deps.hide(value);
+  const text = substituteSecrets(context, closed, open);
+  for (const value of findSecretValues(JSON.parse(text))) deps.hide(value);
 
   const opened = [...values.values(), ...resolution.secretValues];
-  const unmasked = desiredOf({ ...context, environment: openVariables(context.environment), opened }, text);
+  const unmasked = buildDesired(
+    { ...context, environment: openVariables(context.environment), secretValues: opened },
+    text,
+  );
   const desired = {
     ...maskFields(unmasked, [...resolution.maskedValues], identity.salt),
     ...resolution.desiredFields,
@@ -100,17 +105,17 @@ function findSecretRefs(stack: string, declaration: Declaration, closed: string)
 }
 
 async function openSecretRefs(
-  { house: deps, snapshot: { listing }, secretUse }: Resolution,
+  { deps, snapshot: { listing }, secretUse }: Resolution,
   secrets: readonly SecretRef[],
   salt: string,
-): Promise<OpenedSecrets & { readonly marks: SecretMarks }> {
+): Promise<OpenedSecrets & { readonly marks: SecretFingerprints }> {
   // Without marks, the cache never gives this result to a caller that needs the values.
   if (secretUse === 'closed') return { values: new Map(), unminted: secrets, marks: {} };
   // Marking comes first, so that the next resolve notices a value that changes in between.
-  const marks = await markSecrets(deps, listing, secrets, salt);
+  const marks = await fingerprintSecrets(deps, listing, secrets, salt);
   const opened = await openSecrets(deps, listing, secrets, { mint: secretUse === 'mint' });
   const didMint = secretUse === 'mint' && Object.values(marks).includes(null);
-  return { ...opened, marks: didMint ? await markSecrets(deps, listing, secrets, salt) : marks };
+  return { ...opened, marks: didMint ? await fingerprintSecrets(deps, listing, secrets, salt) : marks };
 }
 
 /** Secrets that Windlass mints count by their reference, all others by the mark of their value. */
@@ -118,10 +123,10 @@ function digestPlan(
   context: ProjectContext,
   closed: string,
   secrets: readonly SecretRef[],
-  marks: SecretMarks,
+  marks: SecretFingerprints,
 ): string {
   const supplied = secrets.filter(({ policy }) => policy === null).map(({ ref }) => [ref, marks[ref]]);
   return createHash('sha256')
-    .update(JSON.stringify([desiredOf(context, closed).digest, supplied]))
+    .update(JSON.stringify([buildDesired(context, closed).digest, supplied]))
     .digest('hex');
 }

@@ -6,11 +6,11 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { HostFileStat } from '../../ports/host-files.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import type { House } from '../house.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import type { Dependencies } from '../house.ts';
 import { UNREADABLE } from './host-watch.ts';
 import { type Finding, InvalidStack } from './invalid-stack.ts';
-import { treeDirOf } from './paths.ts';
+import { getTreeDir } from './paths.ts';
 import { TrackedFiles } from './tracked-files.ts';
 
 /** A file outside git that a stack needs. */
@@ -24,7 +24,7 @@ export interface HostFile {
 
 export interface ResolveRequest {
   readonly stack: LoadedStack;
-  readonly snapshot: FleetAt;
+  readonly snapshot: FleetSnapshot;
   readonly variant: Variant;
   /** `closed` opens no secret reference; `mint` also creates the missing secrets. */
   readonly secretUse: 'open' | 'mint' | 'closed';
@@ -32,9 +32,9 @@ export interface ResolveRequest {
 }
 
 export class Resolution implements ResolveRequest {
-  readonly house: House;
+  readonly deps: Dependencies;
   readonly stack: LoadedStack;
-  readonly snapshot: FleetAt;
+  readonly snapshot: FleetSnapshot;
   readonly variant: Variant;
   readonly secretUse: ResolveRequest['secretUse'];
   readonly signal: AbortSignal | undefined;
@@ -61,15 +61,15 @@ export class Resolution implements ResolveRequest {
   desiredFields: Partial<Desired> = {};
   readonly #diagnostics = new Map<string, Diagnostic>();
 
-  constructor(deps: House, request: ResolveRequest) {
-    this.house = deps;
+  constructor(deps: Dependencies, request: ResolveRequest) {
+    this.deps = deps;
     this.stack = request.stack;
     this.snapshot = request.snapshot;
     this.variant = request.variant;
     this.secretUse = request.secretUse;
     this.signal = request.signal;
     this.tracked = new TrackedFiles(deps.source, request.stack);
-    this.treeDir = treeDirOf(deps.settings.stateDir, request.stack.name);
+    this.treeDir = getTreeDir(deps.settings.stateDir, request.stack.name);
   }
 
   get diagnostics(): readonly Diagnostic[] {
@@ -80,7 +80,7 @@ export class Resolution implements ResolveRequest {
   async statHost(path: string): Promise<HostFileStat | null> {
     const isFirst = !this.fingerprints.has(path);
     if (isFirst) this.fingerprints.set(path, UNREADABLE);
-    const stat = await this.house.hostFiles.stat(path);
+    const stat = await this.deps.hostFiles.stat(path);
     if (isFirst) this.fingerprints.set(path, stat?.fingerprint ?? null);
     return stat;
   }
@@ -88,7 +88,7 @@ export class Resolution implements ResolveRequest {
   /** Keeps a value out of all output and out of the stored result. */
   addSecret(value: string): void {
     this.secretValues.add(value);
-    this.house.hide(value);
+    this.deps.hide(value);
   }
 
   warn(finding: Finding): void {
@@ -108,7 +108,7 @@ export class Resolution implements ResolveRequest {
 
   #report(severity: Diagnostic['severity'], finding: Finding): void {
     const { name, place } = this.stack;
-    const diagnostic = { place, ...finding, severity, summary: this.house.redact(finding.summary), stack: name };
+    const diagnostic = { place, ...finding, severity, summary: this.deps.redact(finding.summary), stack: name };
     this.#diagnostics.set(JSON.stringify(diagnostic), diagnostic);
   }
 }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { FileToWrite } from '../../ports/files.ts';
-import { filesToWrite, projectPathOf } from './paths.ts';
+import { filesToWrite, getProjectPath } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Compose makes every path absolute. A relative path that leaves the repository ends in these folders, where it can be recognized. */
@@ -17,9 +17,9 @@ export interface Scratch {
 }
 
 export async function fillScratch(resolution: Resolution, root: string): Promise<Scratch> {
-  const { house: deps, stack, staged, tracked, signal } = resolution;
+  const { deps, stack, staged, tracked, signal } = resolution;
   const tree = join(root, '.up/'.repeat(PARENT_FOLDERS), 'windlass-tree');
-  const project = join(tree, projectPathOf(stack));
+  const project = join(tree, getProjectPath(stack));
   const files: FileToWrite[] = filesToWrite(stack).filter(({ path }) => !staged.has(path));
   const contents = new Map<string, Uint8Array>();
   for (const [path, bytes] of staged) {

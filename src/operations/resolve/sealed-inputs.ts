@@ -2,17 +2,14 @@
 import { posix } from 'node:path';
 import { isNode, type Node, parseAllDocuments, visit } from 'yaml';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
-import { FILE_BYTES } from './paths.ts';
+import { MAX_PROJECT_FILE_BYTES } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Stages and returns the archived host file at a repository path; null if there is none. */
-export async function stageSealed(
-  { snapshot, house: deps, staged }: Resolution,
-  path: string,
-): Promise<Uint8Array | null> {
+export async function stageSealed({ snapshot, deps, staged }: Resolution, path: string): Promise<Uint8Array | null> {
   const entry = snapshot.listing.entries.find((candidate) => candidate.isSealed && candidate.path === path);
   if (!entry) return null;
-  const bytes = await deps.source.blob(entry.oid, FILE_BYTES);
+  const bytes = await deps.source.blob(entry.oid, MAX_PROJECT_FILE_BYTES);
   staged.set(path, bytes);
   return bytes;
 }
@@ -22,7 +19,7 @@ export async function stageSealed(
  * the Compose `file`, in which the path is spelled `written` and relative paths start at `base`.
  */
 export async function redirectEnvFile(
-  { snapshot, house: deps, staged }: Resolution,
+  { snapshot, deps, staged }: Resolution,
   path: string,
   { file, written, base }: { readonly file: string; readonly written: unknown; readonly base: string },
 ): Promise<string> {
@@ -32,7 +29,9 @@ export async function redirectEnvFile(
   const composeFile = entries.find((entry) => entry.path === file);
   if (!composeFile || !entries.some((entry) => entry.isSealed && entry.path === archived)) return path;
   const replacement = JSON.stringify(posix.relative(`/${base}`, `/${archived}`).replaceAll('$', '$$$$'));
-  let text = Buffer.from(staged.get(file) ?? (await deps.source.blob(composeFile.oid, FILE_BYTES))).toString();
+  let text = Buffer.from(
+    staged.get(file) ?? (await deps.source.blob(composeFile.oid, MAX_PROJECT_FILE_BYTES)),
+  ).toString();
   for (const [start, end] of findEnvFileRanges(text, written))
     text = text.slice(0, start) + replacement + text.slice(end);
   // An app's template and a Compose file behind a link are not edited, so Compose reads the host's file.

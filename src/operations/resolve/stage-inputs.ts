@@ -12,7 +12,7 @@ import { dirname, resolvePath } from '../../core/spec/repository-path.ts';
 import { ComposeQueries } from '../load/compose-queries.ts';
 import type { Declaration } from './declaration.ts';
 import { type FileReference, readEnvFile, readInputFile } from './input-files.ts';
-import { projectPathOf } from './paths.ts';
+import { getProjectPath } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 import { redirectEnvFile } from './sealed-inputs.ts';
 
@@ -74,7 +74,7 @@ class InputWalker {
     const { stack, treeDir } = this.#resolution;
     const { place } = stack;
     const layout = stack.layout.kind === 'compose' ? stack.layout : null;
-    const base = projectPathOf(stack);
+    const base = getProjectPath(stack);
     const documents = [...parseDocuments(place.file, text ?? '').parsed].map(
       (parsed): Parsed => ({ ...parsed, place: () => place }),
     );
@@ -263,7 +263,7 @@ async function parseComposeFile(resolution: Resolution, file: string, text: stri
   if (diagnostics.length === 0) return parsed;
   if (diagnostics.some(({ code }) => code !== 'YAML_INVALID')) throw resolution.invalid(...diagnostics);
   try {
-    const values = JSON.parse(await new ComposeQueries(resolution.house).answer({ kind: 'parse', text })) as unknown[];
+    const values = JSON.parse(await new ComposeQueries(resolution.deps).answer({ kind: 'parse', text })) as unknown[];
     return values.map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));
   } catch (error) {
     throw error instanceof Fault && error.code === 'COMPOSE_INVALID' ? resolution.invalid(...diagnostics) : error;
@@ -284,7 +284,7 @@ function isActive(parts: readonly ServicePart[], enabled: readonly string[]): bo
 
 /** Without this check, a lost .env would redeploy the stack with default passwords and data paths. */
 function blockIfVanished(resolution: Resolution, { path, place }: FileReference): void {
-  const { house: deps, stack, snapshot } = resolution;
+  const { deps, stack, snapshot } = resolution;
   // An archive brings the files that the stack had when it was backed up.
   if (deps.source.variant?.(snapshot.revision.commit)) return;
   if (!deps.store.applied(stack.name)?.desired.hostDotenvFiles?.includes(path)) return;

@@ -6,7 +6,7 @@ import { dirname, isBelow, resolvePath } from '../../core/spec/repository-path.t
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Finding } from './invalid-stack.ts';
-import { FILE_BYTES } from './paths.ts';
+import { MAX_PROJECT_FILE_BYTES } from './paths.ts';
 
 const MAX_LINKS = 16;
 const MAX_LFS_POINTER_BYTES = 1024;
@@ -40,13 +40,13 @@ export class TrackedFiles {
   /** An oversized blob reads as empty. Like an LFS pointer, it is added to `unusable`. */
   async read(oid: string): Promise<Uint8Array> {
     try {
-      const bytes = await this.#source.blob(oid, FILE_BYTES);
+      const bytes = await this.#source.blob(oid, MAX_PROJECT_FILE_BYTES);
       if (bytes.length <= MAX_LFS_POINTER_BYTES && LFS_POINTER.test(new TextDecoder().decode(bytes)))
         this.#markUnusable(oid, 'LFS_POINTER', 'is a Git LFS pointer, and Windlass does not fetch LFS objects');
       return bytes;
     } catch (error) {
       if (!(error instanceof Fault) || error.code !== 'GIT_TOO_LARGE') throw error;
-      for (const path of this.#markUnusable(oid, error.code, `is larger than ${FILE_BYTES / 2 ** 20} MiB`))
+      for (const path of this.#markUnusable(oid, error.code, `is larger than ${MAX_PROJECT_FILE_BYTES / 2 ** 20} MiB`))
         this.oversized.add(path);
       return new Uint8Array();
     }

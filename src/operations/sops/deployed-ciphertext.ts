@@ -1,5 +1,5 @@
 // Finds services that already run with encrypted mounts. They may decrypt for themselves, and an upgrade must not recreate them.
-import { contentDigest } from '../../core/render/content-digests.ts';
+import { digestContent } from '../../core/render/content-digests.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { findEncrypted, type MountedCiphertext, needsDecryption } from './find-encrypted.ts';
@@ -9,13 +9,13 @@ export async function findDeployedCiphertext(
   resolution: Resolution,
   service: DesiredService,
 ): Promise<MountedCiphertext | null> {
-  const { house: deps, stack, treeDir } = resolution;
+  const { deps, stack, treeDir } = resolution;
   const decrypted = deps.store.applied(stack.name)?.desired.decrypted ?? [];
   if (service.mounts.some(({ source }) => decrypted.some(({ path }) => path === source.replaceAll('$$', '$'))))
     return null;
   let found: MountedCiphertext | null = null;
   for (const { source, digest } of service.mounts) {
-    const current = contentDigest({ treeDir, files: stack.files, salt: '' }, source);
+    const current = digestContent({ treeDir, files: stack.files, salt: '' }, source);
     const file = current === null ? undefined : (await findEncrypted(resolution, source)).find(needsDecryption);
     if (file && current !== digest) return null;
     found ??= file ?? null;

@@ -24,7 +24,7 @@ const MAX_SEARCHED_BYTES = 256 * 1024;
 export async function findEncrypted(resolution: Resolution, source: string): Promise<readonly MountedCiphertext[]> {
   const path = pathWithin(resolution.treeDir, source);
   if (path !== null) return findInGit(resolution, path, 0);
-  const isAllowed = resolution.house.hostFiles.allowedDirectories.some((root) => pathWithin(root, source) !== null);
+  const isAllowed = resolution.deps.hostFiles.allowedDirectories.some((root) => pathWithin(root, source) !== null);
   return isAllowed ? findOnHost(resolution, source) : [];
 }
 
@@ -49,7 +49,7 @@ async function findInGit(resolution: Resolution, path: string, hops: number): Pr
 }
 
 async function findOnHost(resolution: Resolution, source: string): Promise<MountedCiphertext[]> {
-  const { hostFiles, store } = resolution.house;
+  const { hostFiles, store } = resolution.deps;
   const deployed = store.applied(resolution.stack.name)?.desired.decrypted ?? [];
   const found: MountedCiphertext[] = [];
   for (const [subpath, executable] of await listHostFiles(resolution, source)) {
@@ -73,10 +73,7 @@ async function findOnHost(resolution: Resolution, source: string): Promise<Mount
 }
 
 /** Subpath → whether it is executable. */
-async function listHostFiles(
-  { house: deps, stack }: Resolution,
-  source: string,
-): Promise<ReadonlyMap<string, boolean>> {
+async function listHostFiles({ deps, stack }: Resolution, source: string): Promise<ReadonlyMap<string, boolean>> {
   const { hostFiles, store } = deps;
   const files = new Map<string, boolean>();
   const include = (path: string, executable: boolean): void => {

@@ -1,7 +1,7 @@
 // The resolve stage that replaces mounted SOPS files with their plaintext. It checks that each can be decrypted, and writes nothing.
 import { join } from 'node:path';
 import type { ContainerJob } from '../../core/hook/job.ts';
-import { mountOf } from '../../core/hook/mount.ts';
+import { parseJobMount } from '../../core/hook/mount.ts';
 import {
   type DecryptedBind,
   type DecryptedMounts,
@@ -13,12 +13,12 @@ import type { DecryptedFile } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
 import { type Declaration, renderDeclaration } from '../resolve/declaration.ts';
-import { pathWithin, projectDirOf } from '../resolve/paths.ts';
+import { getProjectDir, pathWithin } from '../resolve/paths.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { decryptOrBlock } from './decrypt.ts';
 import { findDeployedCiphertext } from './deployed-ciphertext.ts';
 import { findEncrypted, type MountedCiphertext, needsDecryption } from './find-encrypted.ts';
-import { decryptedDirOf, digestCiphertext } from './plaintext.ts';
+import { digestCiphertext, getDecryptedDir } from './plaintext.ts';
 
 type Section = 'secrets' | 'configs';
 
@@ -56,7 +56,8 @@ class MountPlanner {
     await this.#keepDeployedCiphertext(project);
     for (const [name, service] of Object.entries(project.services ?? {}))
       this.#mounts.binds.push(...(await this.#planBinds(name, service)));
-    for (const job of listContainerJobs({ stack: resolution.stack, at: resolution.snapshot })) await this.#planJob(job);
+    for (const job of listContainerJobs({ stack: resolution.stack, snapshot: resolution.snapshot }))
+      await this.#planJob(job);
     await this.#planSection(project, 'secrets');
     await this.#planSection(project, 'configs');
     if (this.#files.size > 0) {
@@ -68,7 +69,7 @@ class MountPlanner {
   }
 
   async #keepDeployedCiphertext(project: Project): Promise<void> {
-    const { house: deps, stack } = this.#resolution;
+    const { deps, stack } = this.#resolution;
     for (const service of deps.store.applied(stack.name)?.desired.services ?? []) {
       if (!project.services?.[service.name] || this.#decrypts(service.name) !== undefined) continue;
       const file = await findDeployedCiphertext(this.#resolution, service);
@@ -114,11 +115,11 @@ class MountPlanner {
 
   /** Covers the job's own `volumes`. What it inherits from its service is already rewritten in the model. */
   async #planJob(job: ContainerJob): Promise<void> {
-    const { house: deps, stack, desiredFields } = this.#resolution;
-    const layout = { ...desiredFields, projectDir: projectDirOf(deps.settings.stateDir, stack) };
+    const { deps, stack, desiredFields } = this.#resolution;
+    const layout = { ...desiredFields, projectDir: getProjectDir(deps.settings.stateDir, stack) };
     const declared = job.volumes ?? [];
     const volumes = declared
-      .flatMap((line) => mountOf(line) ?? [])
+      .flatMap((line) => parseJobMount(line) ?? [])
       .map(({ kind, source, target, readOnly }) => ({
         type: kind,
         source: locateBindSource(layout, source),
@@ -128,7 +129,7 @@ class MountPlanner {
     const binds = await this.#planBinds(job.service ?? '', { volumes });
     if (binds.length === 0) return;
     const rewritten = [
-      ...declared.filter((line) => !binds.some(({ target }) => target === mountOf(line)?.target)),
+      ...declared.filter((line) => !binds.some(({ target }) => target === parseJobMount(line)?.target)),
       ...binds.map(({ source, target }) => `${source}:${target}:ro`),
     ];
     const decryptedJobVolumes = { ...desiredFields.decryptedJobVolumes, [jobVolumesKey(job)]: rewritten };
@@ -162,10 +163,10 @@ class MountPlanner {
 
   /** Returns where the plaintext will be. */
   async #add(mountSource: string, file: MountedCiphertext): Promise<string> {
-    const { house: deps, stack, treeDir, hostFiles } = this.#resolution;
+    const { deps, stack, treeDir, hostFiles } = this.#resolution;
     const { name, bytes, oid, executable } = file;
     const source = join(mountSource, file.subpath);
-    const directory = decryptedDirOf(deps.settings.stateDir, stack.name);
+    const directory = getDecryptedDir(deps.settings.stateDir, stack.name);
     const path = join(directory, pathWithin(treeDir, source) ?? source);
     if (!this.#files.has(path)) await decryptOrBlock(this.#resolution, file, 'mount');
     // Archives then hold the ciphertext as an input, so that a restored stack decrypts it too.

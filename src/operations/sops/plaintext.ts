@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { DecryptedFile, Desired } from '../../core/state/desired.ts';
-import type { House } from '../house.ts';
+import type { Dependencies } from '../house.ts';
 
 export const MAX_ENCRYPTED_BYTES = 8 * 1024 * 1024;
 
@@ -13,21 +13,25 @@ type WrittenFiles = Record<string, { readonly digest: string; readonly fingerpri
 
 const storeKey = (stack: string): string => `decrypted/${stack}`;
 
-const readWritten = ({ store }: House, stack: string): WrittenFiles =>
+const readWritten = ({ store }: Dependencies, stack: string): WrittenFiles =>
   (store.value(storeKey(stack)) as WrittenFiles | undefined) ?? {};
 
-export const decryptedDirOf = (stateDir: string, stack: string): string => join(stateDir, 'stacks', stack, 'decrypted');
+export const getDecryptedDir = (stateDir: string, stack: string): string =>
+  join(stateDir, 'stacks', stack, 'decrypted');
 
 export const digestCiphertext = (bytes: Uint8Array, executable: boolean): string =>
   createHash('sha256').update(`${executable}\0`).update(bytes).digest('hex');
 
-export async function decryptFile({ providers }: House, name: string, bytes: Uint8Array): Promise<Uint8Array> {
+export async function decryptFile({ providers }: Dependencies, name: string, bytes: Uint8Array): Promise<Uint8Array> {
   if (!providers?.sopsFiles) throw new Fault('SECRET_REFUSED', `cannot decrypt ${name}: SOPS is not available here`);
   return providers.sopsFiles.decrypt(name, bytes);
 }
 
 /** Plaintext files that were deleted or edited since they were written. This costs one `lstat` per file and needs no key. */
-export async function findDamagedPlaintext(deps: House, { stack, decrypted }: Desired): Promise<readonly string[]> {
+export async function findDamagedPlaintext(
+  deps: Dependencies,
+  { stack, decrypted }: Desired,
+): Promise<readonly string[]> {
   if (!decrypted) return [];
   const written = readWritten(deps, stack);
   const damaged: string[] = [];
@@ -37,7 +41,7 @@ export async function findDamagedPlaintext(deps: House, { stack, decrypted }: De
   return damaged;
 }
 
-export async function isPlaintextCurrent(deps: House, desired: Desired): Promise<boolean> {
+export async function isPlaintextCurrent(deps: Dependencies, desired: Desired): Promise<boolean> {
   const { stack, decrypted = [] } = desired;
   const written = readWritten(deps, stack);
   return (
@@ -48,7 +52,7 @@ export async function isPlaintextCurrent(deps: House, desired: Desired): Promise
 }
 
 /** Writes the files that are missing or outdated, and removes those that are no longer mounted. */
-export async function writePlaintext(deps: House, desired: Desired): Promise<void> {
+export async function writePlaintext(deps: Dependencies, desired: Desired): Promise<void> {
   const { plaintextFiles, settings, store } = deps;
   const { stack, decrypted } = desired;
   if (!decrypted) return removePlaintext(deps, stack);
@@ -60,7 +64,7 @@ export async function writePlaintext(deps: House, desired: Desired): Promise<voi
     if (before[file.path]?.digest !== file.digest || damaged.includes(file.path))
       contents.set(file.path, await decryptFile(deps, file.name, await readCiphertext(deps, file)));
 
-  const directory = decryptedDirOf(settings.stateDir, stack);
+  const directory = getDecryptedDir(settings.stateDir, stack);
   await plaintextFiles.prune(
     directory,
     decrypted.map(({ path }) => path),
@@ -78,12 +82,12 @@ export async function writePlaintext(deps: House, desired: Desired): Promise<voi
   store.putValue(storeKey(stack), written);
 }
 
-export async function removePlaintext({ plaintextFiles, settings, store }: House, stack: string): Promise<void> {
-  await plaintextFiles.prune(decryptedDirOf(settings.stateDir, stack), []);
+export async function removePlaintext({ plaintextFiles, settings, store }: Dependencies, stack: string): Promise<void> {
+  await plaintextFiles.prune(getDecryptedDir(settings.stateDir, stack), []);
   if (store.value(storeKey(stack)) !== undefined) store.deleteValue(storeKey(stack));
 }
 
-async function readCiphertext({ source, hostFiles }: House, file: DecryptedFile): Promise<Uint8Array> {
+async function readCiphertext({ source, hostFiles }: Dependencies, file: DecryptedFile): Promise<Uint8Array> {
   if (file.oid !== null) return source.blob(file.oid, MAX_ENCRYPTED_BYTES);
   const bytes = await hostFiles.read(file.source, MAX_ENCRYPTED_BYTES);
   if (digestCiphertext(bytes, file.executable) !== file.digest)

@@ -1,12 +1,12 @@
 // The deploy step that changes the engine. It is satisfied when the stack's diff is empty.
 import type { Change } from '../../core/diff/change.ts';
-import { reloadedOf } from '../../core/diff/mounts.ts';
+import { listReloadMounts } from '../../core/diff/mounts.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { Step } from '../../engine/step.ts';
 import { converge as carryOut } from '../converge.ts';
-import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import type { Judged } from '../evaluated-stack.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
 import { editedKey, reloadedKey } from '../survey.ts';
 
 /**
@@ -35,11 +35,11 @@ const MAX_EVENTS_SEARCHED = 100;
  * attempt prints the warning, but each revision gets one event.
  */
 function warnAboutDetachedVolumes(
-  { house: deps }: DeployRun,
-  evaluated: Judged,
+  { deps }: DeployRun,
+  evaluated: EvaluatedStack,
   ctx: { note(line: string): void },
 ): void {
-  const revision = evaluated.at.revision.commit;
+  const revision = evaluated.snapshot.revision.commit;
   const warnings = evaluated.diff.leaves ?? [];
   const recentEvents =
     warnings.length === 0 ? [] : deps.store.events({ stack: evaluated.name, limit: MAX_EVENTS_SEARCHED });
@@ -63,7 +63,7 @@ function warnAboutDetachedVolumes(
 }
 
 export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
-  const { store } = run.house;
+  const { store } = run.deps;
   return {
     name: 'converge',
     title: 'converge',
@@ -71,7 +71,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
     deadlineMs,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const evaluated = await judgedOf(run, ctx, payload.stack);
+      const evaluated = await getEvaluation(run, ctx, payload.stack);
       const { changes } = evaluated.diff;
       return {
         satisfied: changes.length === 0,
@@ -82,19 +82,23 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (let round = 1; ; round++) {
-          const evaluated = await judgedOf(run, { cache: ctx.cache, fresh: round > 1 || ctx.fresh }, payload.stack);
+          const evaluated = await getEvaluation(
+            run,
+            { cache: ctx.cache, fresh: round > 1 || ctx.fresh },
+            payload.stack,
+          );
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           if (changes.length === 0) break;
-          if (round === 1) await run.makeRoom?.(evaluated, ctx);
+          if (round === 1) await run.uninstallPredecessors?.(evaluated, ctx);
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (round === 1) {
             const attempt = store.attempt(payload.stack);
             if (attempt) store.putAttempt({ ...attempt, touched: true });
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
-          await carryOut(run.house, { ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
+          await carryOut(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
           store.deleteValue(editedKey(payload.stack));
-          const reloaded = reloadedOf(evaluated.resolved.desired);
+          const reloaded = listReloadMounts(evaluated.resolved.desired);
           if (reloaded) store.putValue(reloadedKey(payload.stack), reloaded);
         }
         const attempt = store.attempt(payload.stack);

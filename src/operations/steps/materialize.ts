@@ -4,20 +4,20 @@ import { join } from 'node:path';
 import { parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { Step } from '../../engine/step.ts';
 import type { Store } from '../../ports/store.ts';
-import { filesInPlace, generationOf } from '../archive/generations.ts';
-import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import type { Judged } from '../evaluated-stack.ts';
+import { addGenerationCopies, getGeneration } from '../archive/generations.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../mounted-files/ownership.ts';
-import { areWritten, describeFiles, savedDirOf } from '../mounted-files/tracked-files.ts';
+import { areFilesWritten, describeFiles, getSavedDir } from '../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../overlay/tracked-files.ts';
-import { FILE_BYTES, treeDirOf } from '../resolve/paths.ts';
+import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import { isPlaintextCurrent, writePlaintext } from '../sops/plaintext.ts';
 import { editedKey } from '../survey.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
-  const { files, store } = run.house;
+  const { files, store } = run.deps;
   return {
     name: 'materialize',
     title: 'write project files',
@@ -25,19 +25,19 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
     deadlineMs: 10 * 60_000,
     applicable: () => true,
     async check(ctx, { payload }) {
-      const evaluated = await judgedOf(run, ctx, payload.stack);
+      const evaluated = await getEvaluation(run, ctx, payload.stack);
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await files.exists(evaluated.resolved.desired.projectDir);
-      const isRecorded = areWritten(store, evaluated.stack) && areWritableFilesRecorded(run.house, evaluated);
-      const isOverlayWritten = openOverlayRoot(run.house, evaluated.name)?.isWritten(evaluated) ?? true;
-      const isDecrypted = await isPlaintextCurrent(run.house, evaluated.resolved.desired);
+      const isRecorded = areFilesWritten(store, evaluated.stack) && areWritableFilesRecorded(run.deps, evaluated);
+      const isOverlayWritten = openOverlayRoot(run.deps, evaluated.name)?.isWritten(evaluated) ?? true;
+      const isDecrypted = await isPlaintextCurrent(run.deps, evaluated.resolved.desired);
       return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
     },
     async execute(ctx, { payload }) {
-      const evaluated = await judgedOf(run, ctx, payload.stack);
+      const evaluated = await getEvaluation(run, ctx, payload.stack);
       // The service may have written since the plan was made.
-      const conflict = await findConflictFault(run.house, evaluated);
+      const conflict = await findConflictFault(run.deps, evaluated);
       if (conflict) throw conflict;
       await recordPreexistingFiles(run, evaluated);
       await writeFiles(run, evaluated, ctx.signal);
@@ -52,17 +52,17 @@ const foundKey = (stack: string): string => `found/${stack}`;
  * identical to git's, the write record cannot tell them apart later, and reverting a failed deploy would delete it.
  */
 async function recordPreexistingFiles(
-  { house: { files, store, settings } }: Pick<DeployRun, 'house'>,
-  evaluated: Judged,
+  { deps: { files, store, settings } }: Pick<DeployRun, 'deps'>,
+  evaluated: EvaluatedStack,
 ): Promise<void> {
   const { name, stack } = evaluated;
   // A failed first deploy is not reverted.
   if (!store.applied(name)) return store.deleteValue(foundKey(name));
-  const directory = treeDirOf(settings.stateDir, name);
+  const directory = getTreeDir(settings.stateDir, name);
   const written = store.written(name);
   const before = readPreexistingFiles(store, name);
   const found: string[] = [];
-  for (const { path } of filesInPlace(stack.files, generationOf(store, name))) {
+  for (const { path } of addGenerationCopies(stack.files, getGeneration(store, name))) {
     const isNew = parseLine(written[path] ?? '').facts === '';
     // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
     // as written.
@@ -78,13 +78,13 @@ const readPreexistingFiles = (store: Store, stack: string): ReadonlySet<string> 
  * Replaces a failed revision's files with the applied revision's, and keeps files that existed before. A file that the
  * service has changed is skipped without blocking the others. Returns the reason for each skipped file.
  */
-export async function writeFilesBack(
-  run: Pick<DeployRun, 'house' | 'bench'>,
-  evaluated: Judged,
+export async function rewriteAppliedFiles(
+  run: Pick<DeployRun, 'deps' | 'ctx'>,
+  evaluated: EvaluatedStack,
 ): Promise<readonly string[]> {
-  const { store } = run.house;
+  const { store } = run.deps;
   const { name, stack } = evaluated;
-  const wanted = new Set(filesInPlace(stack.files, generationOf(store, name)).map(({ path }) => path));
+  const wanted = new Set(addGenerationCopies(stack.files, getGeneration(store, name)).map(({ path }) => path));
   const found = readPreexistingFiles(store, name);
   const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
   store.putWritten(name, Object.fromEntries(written));
@@ -95,15 +95,15 @@ export async function writeFilesBack(
 }
 
 async function writeFiles(
-  { house: deps, bench: ctx }: Pick<DeployRun, 'house' | 'bench'>,
-  evaluated: Judged,
+  { deps, ctx }: Pick<DeployRun, 'deps' | 'ctx'>,
+  evaluated: EvaluatedStack,
   signal?: AbortSignal,
   onConflict?: (path: string, detail: string) => void,
 ): Promise<void> {
   const { files, store, settings, source } = deps;
   const { name } = evaluated;
   // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
-  const edits = await ctx.surveyor.edited(evaluated);
+  const edits = await ctx.evaluator.listEditedFiles(evaluated);
   if (edits.length > 0) store.putValue(editedKey(name), edits);
   const input = await describeFiles(deps, evaluated);
   const writable = await listWritablePaths(evaluated, input.directory, signal);
@@ -111,10 +111,10 @@ async function writeFiles(
   const written = await files.materialize({
     ...input,
     writable,
-    saveTo: savedDirOf(settings.stateDir, name),
-    read: (oid) => source.blob(oid, FILE_BYTES),
-    cut: (placed) => store.putWritten(name, placed),
-    ...(onConflict ? { left: onConflict } : {}),
+    saveTo: getSavedDir(settings.stateDir, name),
+    read: (oid) => source.blob(oid, MAX_PROJECT_FILE_BYTES),
+    onPartialWrite: (placed) => store.putWritten(name, placed),
+    ...(onConflict ? { onConflict } : {}),
     ...(signal ? { signal } : {}),
   });
   store.putWritten(name, written);

@@ -1,11 +1,11 @@
 // The deploy step that generates the stack's missing secrets in the vault, and resolves the stack again with them.
 import type { Step } from '../../engine/step.ts';
-import { type DeployRun, type DeployTarget, judgedOf, setJudged } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 
 export function mintSecrets(run: DeployRun): Step<DeployTarget> {
-  const { store } = run.house;
-  const listUnminted = async (ctx: Parameters<typeof judgedOf>[1], stack: string) =>
-    (await judgedOf(run, { cache: ctx.cache, fresh: false }, stack)).resolved.unminted;
+  const { store } = run.deps;
+  const listUnminted = async (ctx: Parameters<typeof getEvaluation>[1], stack: string) =>
+    (await getEvaluation(run, { cache: ctx.cache, fresh: false }, stack)).resolved.unminted;
   return {
     name: 'mint-secrets',
     title: 'generate secrets',
@@ -18,9 +18,9 @@ export function mintSecrets(run: DeployRun): Step<DeployTarget> {
       return { satisfied: unminted.length === 0, ...(note === '' ? {} : { note }) };
     },
     async execute(ctx, { payload }) {
-      const planned = await judgedOf(run, { cache: ctx.cache, fresh: false }, payload.stack);
-      const evaluated = await run.bench.surveyor.mint(planned, ctx.signal);
-      setJudged(run, ctx, evaluated);
+      const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
+      const evaluated = await run.ctx.evaluator.mintSecrets(planned, ctx.signal);
+      setEvaluation(run, ctx, evaluated);
       // The attempt was stored with the digest from before the secrets existed.
       const attempt = store.attempt(payload.stack);
       if (attempt) store.putAttempt({ ...attempt, digest: evaluated.resolved.desired.digest });

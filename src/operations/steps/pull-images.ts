@@ -1,12 +1,12 @@
 // The deploy steps that pull and build all required images before any container is changed.
-import { imageNamed, normalTag, type ObservedIndex } from '../../core/diff/index-observed.ts';
+import { findObservedImage, normalizeImageTag, type ObservedIndex } from '../../core/diff/index-observed.ts';
 import { Fault } from '../../core/fault.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { planKey } from '../../engine/cache.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
-import { type DeployRun, type DeployTarget, judgedOf } from '../deploy-run.ts';
-import type { Judged } from '../evaluated-stack.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import type { EvaluatedStack } from '../evaluated-stack.ts';
 
 const DEADLINE_MS = 30 * 60_000;
 
@@ -16,7 +16,11 @@ interface RequiredImages {
 }
 
 /** `pull_policy: always` pulls once per deploy of a changed stack, not at each heal. */
-function listRequiredImages(evaluated: Judged, index: ObservedIndex, pulled: ReadonlySet<string>): RequiredImages {
+function listRequiredImages(
+  evaluated: EvaluatedStack,
+  index: ObservedIndex,
+  pulled: ReadonlySet<string>,
+): RequiredImages {
   const pull = new Set<string>();
   const build: DesiredService[] = [];
   const { services } = evaluated.resolved.desired;
@@ -25,10 +29,10 @@ function listRequiredImages(evaluated: Judged, index: ObservedIndex, pulled: Rea
       (change) => change.service === service.name && (change.repair === 'create' || change.repair === 'recreate'),
     );
     if (changes.length === 0) continue;
-    const localImage = imageNamed(index, service.image);
+    const localImage = findObservedImage(index, service.image);
     // A worker often runs the image that another service builds.
     const builder = [service, ...services].find(
-      (candidate) => candidate.build && normalTag(candidate.image) === normalTag(service.image),
+      (candidate) => candidate.build && normalizeImageTag(candidate.image) === normalizeImageTag(service.image),
     );
     if (builder) {
       if (localImage?.labels[LABELS.build] !== builder.build?.digest && !build.includes(builder)) build.push(builder);
@@ -50,9 +54,9 @@ async function checkImages(
   run: DeployRun,
   ctx: StepContext,
   stack: string,
-): Promise<{ judged: Judged; needs: RequiredImages }> {
-  const evaluated = await judgedOf(run, ctx, stack);
-  const index = ctx.fresh ? await run.bench.look.fresh('known') : evaluated.index;
+): Promise<{ judged: EvaluatedStack; needs: RequiredImages }> {
+  const evaluated = await getEvaluation(run, ctx, stack);
+  const index = ctx.fresh ? await run.ctx.observer.observe('known') : evaluated.index;
   return {
     judged: evaluated,
     needs: listRequiredImages(evaluated, index, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
@@ -69,7 +73,7 @@ const toCheckResult = (actions: readonly string[]) => ({
  * immediately.
  */
 export function pullImages(run: DeployRun): Step<DeployTarget> {
-  const { runtime: engine } = run.house;
+  const { engine } = run.deps;
   return {
     name: 'pull-images',
     title: 'pull images',
@@ -98,7 +102,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
 }
 
 export function buildImages(run: DeployRun): Step<DeployTarget> {
-  const { runtime: engine } = run.house;
+  const { engine } = run.deps;
   return {
     name: 'build-images',
     title: 'build images',

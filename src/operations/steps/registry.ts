@@ -6,23 +6,23 @@ import { materialize } from './materialize.ts';
 import { mintSecrets } from './mint-secrets.ts';
 import { buildImages, pullImages } from './pull-images.ts';
 import { record } from './record.ts';
-import { finishHooks, runHooks } from './run-hook.ts';
+import { createFinishHooksStep, createHooksStep } from './run-hook.ts';
 import { settle } from './settle.ts';
 
 export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
-  const { timeoutMs } = run.house.settings;
-  const getTimeout = (stack: string): number => run.judged.get(stack)?.stack.timeoutMs ?? timeoutMs;
-  const maxTimeoutMs = Math.max(timeoutMs, ...[...run.judged.keys()].map(getTimeout));
+  const { timeoutMs } = run.deps.settings;
+  const getTimeout = (stack: string): number => run.stacks.get(stack)?.stack.timeoutMs ?? timeoutMs;
+  const maxTimeoutMs = Math.max(timeoutMs, ...[...run.stacks.keys()].map(getTimeout));
   return [
-    finishHooks(run),
+    createFinishHooksStep(run),
     mintSecrets(run),
     pullImages(run),
     materialize(run),
     buildImages(run),
-    runHooks(run, 'before'),
+    createHooksStep(run, 'before'),
     converge(run, maxTimeoutMs),
     settle(run, getTimeout),
-    runHooks(run, 'after'),
+    createHooksStep(run, 'after'),
     record(run),
   ];
 }

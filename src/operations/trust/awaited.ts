@@ -3,11 +3,11 @@
 import { asFault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
-import { type Awaited, NONE_AWAITED } from '../hold-now.ts';
-import type { House } from '../house.ts';
-import { unrestoredHold } from '../request-holds.ts';
-import { lookAtTrust } from './look.ts';
-import { broughtBack, type RequestWork } from './request-work.ts';
+import { NO_PENDING_RESTORES, type PendingRestores } from '../hold-now.ts';
+import type { Dependencies } from '../house.ts';
+import { createUnrestoredHold } from '../request-holds.ts';
+import { loadTrustSnapshot } from './look.ts';
+import { listRestoreTargets, type RequestOperation } from './request-work.ts';
 
 /** This key stores a request's plan from just before its claim until it finishes. */
 export const intentKey = (id: string): string => `request-intent/${id}`;
@@ -18,20 +18,20 @@ export const intentKey = (id: string): string => `request-intent/${id}`;
 const AWAITED_PREFIX = 'request-awaited/';
 
 /** Read-only, and never throws. A read failure is returned as `unknown`, because any stack could be affected. */
-export async function awaitedStacks(deps: House, tip: string): Promise<Awaited> {
-  if (!deps.trust?.anchor) return NONE_AWAITED;
+export async function findPendingRestores(deps: Dependencies, tip: string): Promise<PendingRestores> {
+  if (!deps.trust?.anchor) return NO_PENDING_RESTORES;
   const stacks = new Map<string, string>();
   const lost = new Map<string, string>();
   try {
-    const { requests, ledger } = await lookAtTrust(deps, tip);
+    const { requests, ledger } = await loadTrustSnapshot(deps, tip);
     for (const { id, evaluation } of requests)
       if (evaluation.request !== null && isAuthorised(evaluation))
-        for (const stack of targetsOf(evaluation.request)) stacks.set(stack, id);
+        for (const stack of listRequestTargets(evaluation.request)) stacks.set(stack, id);
     // Running and interrupted requests have consumed their statements, so they no longer evaluate as ready.
     for (const { id, state } of ledger.snapshots()) {
-      const work = deps.store.value(intentKey(id)) as RequestWork | undefined;
+      const work = deps.store.value(intentKey(id)) as RequestOperation | undefined;
       if (work !== undefined && (state === 'claimed' || state === 'executing'))
-        for (const stack of broughtBack(work)) stacks.set(stack, id);
+        for (const stack of listRestoreTargets(work)) stacks.set(stack, id);
     }
     for (const [key, names] of deps.store.values(AWAITED_PREFIX)) {
       const id = key.slice(AWAITED_PREFIX.length);
@@ -39,9 +39,9 @@ export async function awaitedStacks(deps: House, tip: string): Promise<Awaited> 
       if (ledger.snapshot(id)?.state === 'succeeded' || deps.store.value(intentKey(id)) !== undefined) continue;
       for (const stack of names as readonly string[]) if (!stacks.has(stack)) lost.set(stack, id);
     }
-    return { stacks, lost, unknown: null };
+    return { stacks, abandoned: lost, unknown: null };
   } catch (error) {
-    return { stacks, lost: new Map(), unknown: deps.redact(asFault(error, 'GIT_UNREACHABLE').message) };
+    return { stacks, abandoned: new Map(), unknown: deps.redact(asFault(error, 'GIT_UNREACHABLE').message) };
   }
 }
 
@@ -53,13 +53,13 @@ const isAuthorised = ({ state, reason, requester, missing }: RequestEvaluation):
   state === 'ready' || state === 'scheduled' || (reason === 'request-copied' && requester !== null && missing === 0);
 
 /** Stores the pending restores. Stacks whose restore was cancelled are held first, so that they never deploy empty. */
-export function settleAwaited(deps: House, { stacks, lost, unknown }: Awaited): void {
+export function recordPendingRestores(deps: Dependencies, { stacks, abandoned: lost, unknown }: PendingRestores): void {
   const { store } = deps;
   if (unknown !== null) return;
   const groupByRequest = (requestByStack: ReadonlyMap<string, string>): ReadonlyMap<string, readonly string[]> =>
     Map.groupBy([...requestByStack.keys()], (stack) => requestByStack.get(stack) ?? '');
   const awaited = groupByRequest(stacks);
-  for (const [id, names] of groupByRequest(lost)) holdUnrestored(deps, id, names);
+  for (const [id, names] of groupByRequest(lost)) holdUnrestoredStacks(deps, id, names);
   for (const key of store.values(AWAITED_PREFIX).keys())
     if (!awaited.has(key.slice(AWAITED_PREFIX.length))) store.deleteValue(key);
   for (const [id, names] of awaited) {
@@ -69,7 +69,7 @@ export function settleAwaited(deps: House, { stacks, lost, unknown }: Awaited): 
   }
 }
 
-export function targetsOf(request: Request): readonly string[] {
+export function listRequestTargets(request: Request): readonly string[] {
   if (request.kind === 'Recover') return request.stacks.map((name) => request.rename?.[name] ?? name);
   if (request.kind === 'Purge') return [];
   return [request.target ?? request.stack];
@@ -78,9 +78,9 @@ export function targetsOf(request: Request): readonly string[] {
 /**
  * Holds the never-deployed stacks of an unsuccessful request, until the operator decides to deploy them without data.
  */
-export function holdUnrestored({ store, clock }: House, request: string, stacks: readonly string[]): void {
+export function holdUnrestoredStacks({ store, clock }: Dependencies, request: string, stacks: readonly string[]): void {
   for (const stack of stacks) {
     if (store.applied(stack) !== null || store.attempt(stack) !== null) continue;
-    store.putHold(stack, unrestoredHold(request, stack, clock.nowMs()));
+    store.putHold(stack, createUnrestoredHold(request, stack, clock.nowMs()));
   }
 }

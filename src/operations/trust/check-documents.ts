@@ -4,15 +4,15 @@ import { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import { readPolicy } from '../../core/state/trust/policy-file.ts';
-import { idOfPath, isMisnamed, readRequest } from '../../core/state/trust/request-file.ts';
-import type { House } from '../house.ts';
+import { isMisnamedRequest, parseRequestPath, readRequest } from '../../core/state/trust/request-file.ts';
+import type { Dependencies } from '../house.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 const isDocument = (path: string): boolean =>
-  idOfPath(path) !== null || isMisnamed(path) || /^trust\/policy\/[^/]+\.ya?ml$/i.test(path);
+  parseRequestPath(path) !== null || isMisnamedRequest(path) || /^trust\/policy\/[^/]+\.ya?ml$/i.test(path);
 
 export async function checkTrustDocuments(
-  { source }: Pick<House, 'source'>,
+  { source }: Pick<Dependencies, 'source'>,
   entries: readonly TreeEntry[],
 ): Promise<readonly Diagnostic[]> {
   const diagnostics: Diagnostic[] = [];

@@ -1,10 +1,10 @@
 // Reviews a branch's changes under trust/: which ones a controller would refuse, and which signatures are still
 // missing.
 import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../../core/state/trust/anchor-hint.ts';
-import { helpOf } from '../../core/state/trust/authority.ts';
+import { getTrustHelp } from '../../core/state/trust/authority.ts';
 import type { PolicyChain } from '../../core/state/trust/policy-chain.ts';
-import { policyPath, versionOfPath } from '../../core/state/trust/policy-file.ts';
-import { inOneLine } from '../../core/state/trust/unseen.ts';
+import { parsePolicyPath, policyPath } from '../../core/state/trust/policy-file.ts';
+import { toSafeLine } from '../../core/state/trust/unseen.ts';
 import type { CloneFile } from '../../ports/clone.ts';
 
 export interface TrustChange {
@@ -20,10 +20,10 @@ export interface TrustChange {
 /** The contents of the regular files in trust/ and trust/policy/, by path. */
 export type TrustFiles = ReadonlyMap<string, Uint8Array>;
 
-export const trustFiles = (files: readonly CloneFile[]): TrustFiles =>
+export const indexTrustFiles = (files: readonly CloneFile[]): TrustFiles =>
   new Map(files.map(({ path, bytes }) => [path, bytes]));
 
-export interface TrustSides {
+export interface TrustComparison {
   readonly base: TrustFiles;
   /** The files at the merge base. Later changes to the base branch are not attributed to this branch. */
   readonly fork: TrustFiles;
@@ -36,17 +36,17 @@ const isSameContent = (a: Uint8Array | undefined, b: Uint8Array | undefined): bo
   a === b || (a !== undefined && b !== undefined && Buffer.compare(a, b) === 0);
 
 /** Returns the sorted paths that the branch changes. */
-export function changedPaths({ base, fork, head }: TrustSides): readonly string[] {
+export function listChangedTrustPaths({ base, fork, head }: TrustComparison): readonly string[] {
   return [...new Set([...base.keys(), ...fork.keys(), ...head.keys()])]
     .filter((path) => !isSameContent(head.get(path), base.get(path)) && !isSameContent(head.get(path), fork.get(path)))
     .sort();
 }
 
 /** Finds changes that modify or remove the anchor or a policy version that has taken effect. */
-export function breaches(sides: TrustSides): readonly TrustChange[] {
-  return changedPaths(sides).flatMap((path) => {
+export function findTrustViolations(sides: TrustComparison): readonly TrustChange[] {
+  return listChangedTrustPaths(sides).flatMap((path) => {
     const headBytes = sides.head.get(path);
-    const version = versionOfPath(path) ?? 0;
+    const version = parsePolicyPath(path) ?? 0;
     if (path === ANCHOR_PATH && sides.base.has(path) && !isSameAnchor(headBytes, sides.base.get(path)))
       return refuseChange(
         path,
@@ -80,9 +80,12 @@ function isSameAnchor(a: Uint8Array | undefined, b: Uint8Array | undefined): boo
 }
 
 /** Describes the changes of a branch without violations. The chain must come from the branch's files and signatures. */
-export function additions(sides: TrustSides, { effective, drift }: PolicyChain): readonly TrustChange[] {
-  return changedPaths(sides).map((path): TrustChange => {
-    const version = versionOfPath(path) ?? 0;
+export function describeTrustChanges(
+  sides: TrustComparison,
+  { effective, drift }: PolicyChain,
+): readonly TrustChange[] {
+  return listChangedTrustPaths(sides).map((path): TrustChange => {
+    const version = parsePolicyPath(path) ?? 0;
     const accepted = { path, help: '', isRefused: false };
     if (!sides.head.has(path)) return { ...accepted, says: 'is removed; it was not in effect' };
     if (version === 0) return { ...accepted, says: 'is changed; controllers do not read it' };
@@ -98,7 +101,7 @@ export function additions(sides: TrustSides, { effective, drift }: PolicyChain):
         says: `is not in effect until ${drift.missing} of ${drift.mayStillSign.join(', ')} sign it`,
         help: `windlass trust policy sign ${version}`,
       };
-    const detail = drift.detail === '' ? '' : `: ${inOneLine(drift.detail)}`;
-    return { path, says: `is ignored: ${drift.reason}${detail}`, help: helpOf(drift.reason), isRefused: true };
+    const detail = drift.detail === '' ? '' : `: ${toSafeLine(drift.detail)}`;
+    return { path, says: `is ignored: ${drift.reason}${detail}`, help: getTrustHelp(drift.reason), isRefused: true };
   });
 }

@@ -1,12 +1,12 @@
 // Searches a git clone for signs that a request's ID or content is reused. Only the controller knows what actually ran.
 
 import type { RawGitObject } from '../../core/state/trust/judge.ts';
-import { sha256Of } from '../../core/state/trust/policy-file.ts';
-import { idOfPath, requestPath } from '../../core/state/trust/request-file.ts';
+import { hashFileBytes } from '../../core/state/trust/policy-file.ts';
+import { parseRequestPath, requestPath } from '../../core/state/trust/request-file.ts';
 import { parseStatement } from '../../core/state/trust/statement.ts';
 import type { Clone, FileChange } from '../../ports/clone.ts';
 
-export interface Echoes {
+export interface RequestReuse {
   /** The paths of identical request files at HEAD. None of them runs while a duplicate exists. */
   readonly twins: readonly string[];
   /** Warnings that a controller may refuse the request as already used. */
@@ -16,7 +16,7 @@ export interface Echoes {
 const MAX_EARLIER_VERSIONS = 10;
 
 /** `history` lists the changes under requests/, newest first. */
-export async function echoesOf(
+export async function detectRequestReuse(
   clone: Pick<Clone, 'file' | 'files'>,
   history: readonly FileChange[],
   request: {
@@ -26,21 +26,21 @@ export async function echoesOf(
     readonly bytes: Uint8Array;
     readonly statements: readonly RawGitObject[];
   },
-): Promise<Echoes> {
+): Promise<RequestReuse> {
   const { commit, id, bytes, statements } = request;
   const path = requestPath(id);
-  const sha256 = sha256Of(bytes);
-  const identical = (await clone.files(commit, 'requests')).filter((file) => sha256Of(file.bytes) === sha256);
+  const sha256 = hashFileBytes(bytes);
+  const identical = (await clone.files(commit, 'requests')).filter((file) => hashFileBytes(file.bytes) === sha256);
   const blob = history.find((change) => change.path === path && change.oid !== null)?.oid ?? null;
   const duplicates = identical
     .map((file) => file.path)
-    .filter((otherPath) => otherPath !== path && idOfPath(otherPath) !== null);
+    .filter((otherPath) => otherPath !== path && parseRequestPath(otherPath) !== null);
   const warnings: string[] = [];
   const paths = new Set(
     history.flatMap((change) => (blob !== null && change.oid === blob && change.path !== path ? [change.path] : [])),
   );
   const formerDuplicates = [...paths].filter(
-    (otherPath) => idOfPath(otherPath) !== null && !identical.some((file) => file.path === otherPath),
+    (otherPath) => parseRequestPath(otherPath) !== null && !identical.some((file) => file.path === otherPath),
   );
   if (formerDuplicates.length > 0)
     warnings.push(
@@ -71,7 +71,7 @@ async function wasApproved(
   );
   for (const { commit, path } of fileHistory.slice(0, MAX_EARLIER_VERSIONS)) {
     const file = await clone.file(commit, path);
-    const earlierDigest = file === null ? sha256 : sha256Of(file.bytes);
+    const earlierDigest = file === null ? sha256 : hashFileBytes(file.bytes);
     if (earlierDigest !== sha256 && approved.has(earlierDigest)) return true;
   }
   return false;

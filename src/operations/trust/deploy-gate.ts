@@ -1,23 +1,23 @@
 // Enforces `trust.deploy`: `head` verifies the tip's signature, and `all` every commit since the last accepted one.
 import { Fault } from '../../core/fault.ts';
-import { helpOf } from '../../core/state/trust/authority.ts';
-import { judge } from '../../core/state/trust/judge.ts';
+import { getTrustHelp } from '../../core/state/trust/authority.ts';
+import { verifyObjectSignature } from '../../core/state/trust/judge.ts';
 import type { PolicyDrift } from '../../core/state/trust/policy-chain.ts';
 import type { PolicyVersion } from '../../core/state/trust/policy-file.ts';
-import { deploySigners } from '../../core/state/trust/policy-rule.ts';
-import { type PolicySigners, principalOf, signersOf } from '../../core/state/trust/policy-signers.ts';
-import { REASONS } from '../../core/state/trust/reason.ts';
+import { listDeploySigners } from '../../core/state/trust/policy-rule.ts';
+import { findSignerPrincipal, loadPolicySigners, type PolicySigners } from '../../core/state/trust/policy-signers.ts';
+import { SIGNATURE_REASONS } from '../../core/state/trust/reason.ts';
 import { parseTrustRoots } from '../../core/state/trust/roots.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { FleetAt } from '../fleet-at.ts';
-import type { House } from '../house.ts';
-import { policyHistory } from './policy-history.ts';
-import { lookAtPolicy } from './policy-snapshot.ts';
+import type { FleetSnapshot } from '../fleet-at.ts';
+import type { Dependencies } from '../house.ts';
+import { loadPolicyHistory } from './policy-history.ts';
+import { loadPolicySnapshot } from './policy-snapshot.ts';
 
 const MAX_COMMITS = 100_000;
 const SKEW_SECONDS = 300;
 
-export interface Verified {
+export interface DeployVerification {
   /** The signer of the tip, or null if signatures are not required. */
   readonly signer: string | null;
 }
@@ -26,7 +26,11 @@ export interface Verified {
  * Verifies against the policy if there is a trust anchor, and otherwise against the host's allowed signers and keyring.
  * `before` is the last accepted snapshot, if any, and determines which stacks changed. Throws NOT_VERIFIED.
  */
-export async function verifyDeploy(deps: House, snapshot: FleetAt, before: FleetAt | null): Promise<Verified> {
+export async function verifyDeploy(
+  deps: Dependencies,
+  snapshot: FleetSnapshot,
+  before: FleetSnapshot | null,
+): Promise<DeployVerification> {
   const { trust, source } = deps;
   if (!trust || trust.deploy === 'none') return { signer: null };
   const tip = snapshot.revision.commit;
@@ -56,7 +60,7 @@ export async function verifyDeploy(deps: House, snapshot: FleetAt, before: Fleet
 
 /** An oversized commit is refused as unverified rather than reported as a repository error. */
 async function findCommitSigner(
-  source: House['source'],
+  source: Dependencies['source'],
   oid: string,
   verifyCommit: CommitVerifier,
 ): Promise<SignerResult> {
@@ -64,13 +68,13 @@ async function findCommitSigner(
     return await verifyCommit(await source.object(oid));
   } catch (error) {
     if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
-    return { refusal: REASONS['object-too-large'].help, reason: 'object-too-large' };
+    return { refusal: SIGNATURE_REASONS['object-too-large'].help, reason: 'object-too-large' };
   }
 }
 
-function findChangedStacks(snapshot: FleetAt, before: FleetAt | null): readonly string[] {
+function findChangedStacks(snapshot: FleetSnapshot, before: FleetSnapshot | null): readonly string[] {
   const names = new Set([...snapshot.fleet.stacks.keys(), ...(before?.fleet.stacks.keys() ?? [])]);
-  const serializeStack = (source: FleetAt, name: string): string => {
+  const serializeStack = (source: FleetSnapshot, name: string): string => {
     // Compare the whole declaration. The render digest omits hooks and settings, and a hook can run any command.
     const {
       place: _place,
@@ -87,7 +91,7 @@ function findChangedStacks(snapshot: FleetAt, before: FleetAt | null): readonly 
 }
 
 /** Returns a commit's signer for display, or null if no currently trusted key signed it. */
-export async function signerNow(deps: House, oid: string): Promise<string | null> {
+export async function identifyCommitSigner(deps: Dependencies, oid: string): Promise<string | null> {
   const { trust, source, clock } = deps;
   if (!trust) return null;
   const object = await source.object(oid);
@@ -95,12 +99,12 @@ export async function signerNow(deps: House, oid: string): Promise<string | null
     const result = await (await createKeyFileVerifier(deps))(object);
     return 'name' in result ? result.name : null;
   }
-  const { chain, anchor } = await lookAtPolicy(deps, trust.ledger?.acceptedTip() ?? oid);
+  const { chain, anchor } = await loadPolicySnapshot(deps, trust.ledger?.acceptedTip() ?? oid);
   if (chain.effective === null) return null;
-  const signers = await signersOf(chain.effective, anchor.revoked);
-  return principalOf(
+  const signers = await loadPolicySigners(chain.effective, anchor.revoked);
+  return findSignerPrincipal(
     signers,
-    await judge(object, signers.roots, new Date(clock.nowMs()), { skewSeconds: SKEW_SECONDS }),
+    await verifyObjectSignature(object, signers.roots, new Date(clock.nowMs()), { skewSeconds: SKEW_SECONDS }),
   );
 }
 
@@ -111,12 +115,12 @@ type SignerResult =
 type CommitVerifier = (object: SignedObject) => Promise<SignerResult>;
 
 async function createPolicyVerifier(
-  deps: House,
+  deps: Dependencies,
   tip: string,
   accepted: string | null,
   range: ReadonlySet<string>,
 ): Promise<CommitVerifier> {
-  const policySnapshot = await lookAtPolicy(deps, tip);
+  const policySnapshot = await loadPolicySnapshot(deps, tip);
   const { chain, anchor, descendsFromGenesis } = policySnapshot;
   const refuse = (message: string, reason: string) =>
     new Fault('NOT_VERIFIED', message, { data: { commit: tip, reason } });
@@ -133,12 +137,12 @@ async function createPolicyVerifier(
     );
   const signersByVersion = new Map<PolicyVersion, Promise<PolicySigners>>();
   const verifyWithVersion = async (object: SignedObject, version: PolicyVersion): Promise<SignerResult> => {
-    const signers = signersByVersion.get(version) ?? signersOf(version, anchor.revoked);
+    const signers = signersByVersion.get(version) ?? loadPolicySigners(version, anchor.revoked);
     signersByVersion.set(version, signers);
     return verifyDeploySigner(deps, object, version, await signers);
   };
   // On the first run, only the tip is checked against the policy history, because the range may be very long.
-  const history = await policyHistory(deps, policySnapshot, accepted === null ? new Set([tip]) : range, accepted);
+  const history = await loadPolicyHistory(deps, policySnapshot, accepted === null ? new Set([tip]) : range, accepted);
   return async (object) => {
     // The current policy always applies. Otherwise merging an old branch could bring back a revoked permission.
     const current = await verifyWithVersion(object, effective);
@@ -157,28 +161,33 @@ async function createPolicyVerifier(
 }
 
 /** Includes the drift's own help, because the usual advice to sign the commit would not fix it. */
-const describeDrift = ({ reason, detail }: PolicyDrift): string => `${`${reason} ${detail}`.trim()}. ${helpOf(reason)}`;
+const describeDrift = ({ reason, detail }: PolicyDrift): string =>
+  `${`${reason} ${detail}`.trim()}. ${getTrustHelp(reason)}`;
 
 async function verifyDeploySigner(
-  deps: House,
+  deps: Dependencies,
   object: SignedObject,
   { policy }: PolicyVersion,
   signers: PolicySigners,
 ): Promise<SignerResult> {
-  const verification = await judge(object, signers.roots, new Date(deps.clock.nowMs()), { skewSeconds: SKEW_SECONDS });
-  const name = principalOf(signers, verification);
-  if (name === null) return { refusal: REASONS[verification.reason].help, reason: verification.reason };
+  const verification = await verifyObjectSignature(object, signers.roots, new Date(deps.clock.nowMs()), {
+    skewSeconds: SKEW_SECONDS,
+  });
+  const name = findSignerPrincipal(signers, verification);
+  if (name === null) return { refusal: SIGNATURE_REASONS[verification.reason].help, reason: verification.reason };
   if (!policy.rules.some((rule) => rule.operation === 'deploy' && rule.requesters.includes(name)))
     return { refusal: `${name} may not deploy anything`, reason: 'not-a-deployer' };
-  return { name, mayDeploy: (stack) => deploySigners(policy, stack).includes(name) };
+  return { name, mayDeploy: (stack) => listDeploySigners(policy, stack).includes(name) };
 }
 
-async function createKeyFileVerifier(deps: House): Promise<CommitVerifier> {
+async function createKeyFileVerifier(deps: Dependencies): Promise<CommitVerifier> {
   const roots = await parseTrustRoots(await deps.trust!.files());
   return async (object) => {
-    const verification = await judge(object, roots, new Date(deps.clock.nowMs()), { skewSeconds: SKEW_SECONDS });
+    const verification = await verifyObjectSignature(object, roots, new Date(deps.clock.nowMs()), {
+      skewSeconds: SKEW_SECONDS,
+    });
     const { verdict, principal, fingerprint, reason, detail } = verification;
     if (verdict === 'valid') return { name: principal ?? fingerprint ?? '', mayDeploy: () => true };
-    return { refusal: `${REASONS[reason].help}${detail ? ` (${detail})` : ''}`, reason };
+    return { refusal: `${SIGNATURE_REASONS[reason].help}${detail ? ` (${detail})` : ''}`, reason };
   };
 }

@@ -1,13 +1,13 @@
 // Detects request files that were changed after signing, to give a better error than "unsigned". It authorises nothing.
-import { sha256Of } from '../../core/state/trust/policy-file.ts';
+import { hashFileBytes } from '../../core/state/trust/policy-file.ts';
 import type { PolicySigners } from '../../core/state/trust/policy-signers.ts';
-import { idOfPath } from '../../core/state/trust/request-file.ts';
+import { parseRequestPath } from '../../core/state/trust/request-file.ts';
 import { verifyStatement } from '../../core/state/trust/statement.ts';
 import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
 import type { SignedObject } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
-import type { House } from '../house.ts';
-import { fileWhereSaid, readSomeWords, type Words } from './scan.ts';
+import type { Dependencies } from '../house.ts';
+import { readFileAtStatement, readStatementsUpToLimit, type StatementEntry } from './scan.ts';
 
 const MAX_FILES = 20;
 /** Only this many of the newest statements are searched. */
@@ -24,16 +24,16 @@ const digestCaches = new WeakMap<Store, Map<string, string | null>>();
  * Maps each altered path to a description of its signed version. `entries` are the statements that match no current
  * file.
  */
-export async function earlierWords(
-  deps: House,
+export async function findAlteredRequests(
+  deps: Dependencies,
   { anchor, signers, atMs }: { readonly anchor: TrustAnchor; readonly signers: PolicySigners; readonly atMs: number },
   paths: readonly string[],
-  entries: readonly Words[],
+  entries: readonly StatementEntry[],
 ): Promise<ReadonlyMap<string, string>> {
   const altered = new Map<string, string>();
-  const requestPaths = paths.filter((path) => idOfPath(path) !== null).slice(0, MAX_FILES);
+  const requestPaths = paths.filter((path) => parseRequestPath(path) !== null).slice(0, MAX_FILES);
   if (requestPaths.length === 0) return altered;
-  for (const object of (await readSomeWords(deps, entries.slice(0, MAX_SEARCHED_STATEMENTS))).values()) {
+  for (const object of (await readStatementsUpToLimit(deps, entries.slice(0, MAX_SEARCHED_STATEMENTS))).values()) {
     const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
     if (reading.kind !== 'statement') continue;
     const { type, subject, principal, fleet, oid } = reading.statement;
@@ -48,16 +48,16 @@ export async function earlierWords(
   return altered;
 }
 
-async function hashFileAtStatement(deps: House, object: SignedObject, path: string): Promise<string | null> {
+async function hashFileAtStatement(deps: Dependencies, object: SignedObject, path: string): Promise<string | null> {
   const cache = digestCaches.get(deps.store) ?? new Map<string, string | null>();
   digestCaches.set(deps.store, cache);
   const key = `${object.oid} ${path}`;
   const cached = cache.get(key);
   if (cached !== undefined) return cached;
-  const bytes = await fileWhereSaid(deps, object, path, MAX_REQUEST_BYTES);
+  const bytes = await readFileAtStatement(deps, object, path, MAX_REQUEST_BYTES);
   // Do not cache a missing object, because a later fetch may provide it.
   if (bytes === undefined) return null;
-  const digest = bytes === null ? null : sha256Of(bytes);
+  const digest = bytes === null ? null : hashFileBytes(bytes);
   if (cache.size >= MAX_CACHED_DIGESTS) cache.clear();
   cache.set(key, digest);
   return digest;

@@ -1,29 +1,29 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
 import { asFault, Fault } from '../../core/fault.ts';
 import type { RequestSnapshot } from '../../core/request/life.ts';
-import { advance } from '../../core/request/transitions.ts';
+import { advanceRequest } from '../../core/request/transitions.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { Receipt } from '../../ports/ledger.ts';
-import { isRunningHere } from '../archive/restore.ts';
-import { unfinishedRestores } from '../archive/restore-record.ts';
-import { holdLeases } from '../leases.ts';
-import type { Workbench } from '../workbench.ts';
-import { holdUnrestored, intentKey, targetsOf } from './awaited.ts';
-import { keepDiscards } from './discards-of.ts';
-import { lookAtTrust, type RequestAt, type TrustLook } from './look.ts';
+import { isRestoreRunning } from '../archive/restore.ts';
+import { listUnfinishedRestores } from '../archive/restore-record.ts';
+import { acquireLeases } from '../leases.ts';
+import type { OperationContext } from '../workbench.ts';
+import { holdUnrestoredStacks, intentKey, listRequestTargets } from './awaited.ts';
+import { storeDiscards } from './discards-of.ts';
+import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from './look.ts';
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
 import {
-  broughtBack,
-  changesOf,
-  doWork,
-  leasesOf,
-  planWork,
-  type RequestWork,
-  stackOf,
-  stacksOf,
-  takenBy,
-  workDigest,
+  computeOperationDigest,
+  describeOperationChanges,
+  executeRequestOperation,
+  findConflictingRecord,
+  getOperationStack,
+  listOperationLeases,
+  listOperationStacks,
+  listRestoreTargets,
+  planRequestOperation,
+  type RequestOperation,
 } from './request-work.ts';
 
 /** These faults are transient: the request is retried instead of failed. */
@@ -32,31 +32,31 @@ const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNRE
 const RETRY_ON_RESUME: ReadonlySet<string> = new Set([...TRANSIENT_FAULTS, 'FILES_FAILED']);
 
 export async function claimAndExecute(
-  ctx: Workbench,
-  trust: TrustLook,
-  evaluated: RequestAt,
+  ctx: OperationContext,
+  trust: TrustSnapshot,
+  evaluated: EvaluatedRequest,
   snapshot: RequestSnapshot,
   { report, log }: { readonly report: RequestLog; readonly log: RequestLog },
   signal: AbortSignal,
 ): Promise<RequestSnapshot | null> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   const { clock, store, redact } = deps;
   const { request } = evaluated.evaluation;
   if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
-  const planned = await planWork(ctx, request, signal);
+  const planned = await planRequestOperation(ctx, request, signal);
   if (planned.kind === 'wait') {
     recordWaiting(ctx, trust, snapshot, report, planned.why, planned.code);
     return null;
   }
   const { work } = planned;
-  const digest = workDigest(work);
+  const digest = computeOperationDigest(work);
   const approved = request.plan?.replace(/^sha256:/, '');
   if (approved !== undefined && approved !== digest) {
     const message = `the plan changed since it was approved: its digest was ${approved.slice(0, 12)} and is now ${digest.slice(0, 12)}`;
     recordWaiting(ctx, trust, snapshot, report, message);
     return null;
   }
-  const conflictingId = takenBy(ctx, evaluated.id, work);
+  const conflictingId = findConflictingRecord(ctx, evaluated.id, work);
   if (conflictingId !== null) {
     recordWaiting(
       ctx,
@@ -67,23 +67,23 @@ export async function claimAndExecute(
     );
     return null;
   }
-  let leases: ReturnType<typeof holdLeases>;
+  let leases: ReturnType<typeof acquireLeases>;
   try {
-    leases = holdLeases(deps, leasesOf(work), undefined, { first: true });
+    leases = acquireLeases(deps, listOperationLeases(work), undefined, { outermost: true });
   } catch (error) {
     recordWaiting(ctx, trust, snapshot, report, asFault(error, 'LOCK_HELD').message);
     return null;
   }
   try {
     const nowMs = clock.nowMs();
-    const claimed = advance(snapshot, ['CLAIM'], { atMs: nowMs, reason: 'claimed' });
+    const claimed = advanceRequest(snapshot, ['CLAIM'], { atMs: nowMs, reason: 'claimed' });
     const { subject, nonces } = evaluated.evaluation;
     const { effective } = trust.chain;
     if (subject === null || effective === null)
       throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
     // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
     store.putValue(intentKey(evaluated.id), work);
-    await keepDiscards(ctx, evaluated.id, request, signal);
+    await storeDiscards(ctx, evaluated.id, request, signal);
     const claimResult = trust.ledger.claim(
       { id: evaluated.id, subject, nonces, tip: trust.tip, policy: effective.sha256, plan: digest, claimedAtMs: nowMs },
       claimed,
@@ -114,20 +114,20 @@ export async function claimAndExecute(
 
 /** Runs a `claimed` request or resumes an `executing` one. The caller holds the leases. */
 async function executeClaimed(
-  ctx: Workbench,
-  trust: TrustLook,
+  ctx: OperationContext,
+  trust: TrustSnapshot,
   id: string,
-  work: RequestWork,
+  work: RequestOperation,
   snapshot: RequestSnapshot,
   { signal, log }: { readonly signal: AbortSignal; readonly log: RequestLog },
 ): Promise<RequestSnapshot> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   const { store, clock, redact } = deps;
-  const stack = stackOf(work);
+  const stack = getOperationStack(work);
   let current = snapshot;
   if (current.state === 'claimed') {
     // Read the policy and revocation list again, because they may have changed since the claim.
-    const reloaded = await lookAtTrust(deps, trust.tip, { except: id });
+    const reloaded = await loadTrustSnapshot(deps, trust.tip, { except: id });
     const evaluation = reloaded.requests.find((candidate) => candidate.id === id)?.evaluation;
     if (evaluation?.state !== 'ready') {
       const reason = evaluation?.reason ?? 'request-not-regular';
@@ -148,17 +148,17 @@ async function executeClaimed(
     operation: work.operation,
     trigger: `request ${id}`,
     revision: trust.tip,
-    digest: trust.ledger.claimOf(id)?.plan ?? '',
+    digest: trust.ledger.findClaim(id)?.plan ?? '',
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     outcome: 'running',
     message: '',
-    changes: changesOf(work),
+    changes: describeOperationChanges(work),
   };
   store.putRun(record);
   let detail: string;
   try {
-    detail = redact(await doWork(ctx, id, work, { signal }));
+    detail = redact(await executeRequestOperation(ctx, id, work, { signal }));
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
     const message = redact(fault.message);
@@ -169,7 +169,7 @@ async function executeClaimed(
       TRANSIENT_FAULTS.has(fault.code) || (work.operation === 'purge' && fault.code === 'FILES_FAILED');
     if (shouldRetry || signal.aborted) throw fault;
     // Hold the stacks before the request ends, so that there is no moment at which they could deploy empty.
-    holdUnrestored(deps, id, broughtBack(work));
+    holdUnrestoredStacks(deps, id, listRestoreTargets(work));
     return finishRequest(
       ctx,
       trust,
@@ -195,15 +195,15 @@ const isClaimed = ({ state }: RequestSnapshot): boolean => state === 'claimed' |
  * Finds an unfinished claimed request for the same stacks. Later requests assume that it has finished, so they wait.
  */
 export function findBlockingRequest(
-  { house: deps }: Workbench,
-  trust: TrustLook,
+  { deps }: OperationContext,
+  trust: TrustSnapshot,
   { request }: RequestEvaluation,
 ): string | null {
   if (request === null) return null;
-  const stacks = new Set([...targetsOf(request), ...('stack' in request ? [request.stack] : [])]);
+  const stacks = new Set([...listRequestTargets(request), ...('stack' in request ? [request.stack] : [])]);
   for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
-    const work = deps.store.value(intentKey(snapshot.id)) as RequestWork | undefined;
-    if (work !== undefined && stacksOf(work).some((stack) => stacks.has(stack))) return snapshot.id;
+    const work = deps.store.value(intentKey(snapshot.id)) as RequestOperation | undefined;
+    if (work !== undefined && listOperationStacks(work).some((stack) => stacks.has(stack))) return snapshot.id;
   }
   return null;
 }
@@ -213,23 +213,23 @@ export function findBlockingRequest(
  * not delay the others. `isStale` means that work was attempted, so the trust snapshot may be out of date.
  */
 export async function resumeClaimedRequests(
-  ctx: Workbench,
-  trust: TrustLook,
+  ctx: OperationContext,
+  trust: TrustSnapshot,
   isBusy: (stack: string) => boolean,
   signal: AbortSignal,
   log: RequestLog,
 ): Promise<{ readonly done: readonly RequestSnapshot[]; readonly isStale: boolean }> {
-  const { house: deps } = ctx;
+  const { deps } = ctx;
   const { store, clock, redact } = deps;
   const done: RequestSnapshot[] = [];
   let isStale = false;
   for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
-    const work = store.value(intentKey(snapshot.id)) as RequestWork | undefined;
+    const work = store.value(intentKey(snapshot.id)) as RequestOperation | undefined;
     if (work === undefined) {
       // Without the stored plan, there is no safe way to resume or repeat the request.
       const detail = 'the request was interrupted and its stored plan is missing';
       const request = trust.requests.find(({ id }) => id === snapshot.id)?.evaluation.request;
-      if (request) holdUnrestored(deps, snapshot.id, targetsOf(request));
+      if (request) holdUnrestoredStacks(deps, snapshot.id, listRequestTargets(request));
       done.push(
         finishRequest(
           ctx,
@@ -242,14 +242,14 @@ export async function resumeClaimedRequests(
       continue;
     }
     // If the controller is already resuming the restore, a later poll records the result.
-    const targets = broughtBack(work);
-    const isRestoring = unfinishedRestores(deps).some(
-      (restore) => targets.includes(restore.plan.target) && isRunningHere(deps, restore.id),
+    const targets = listRestoreTargets(work);
+    const isRestoring = listUnfinishedRestores(deps).some(
+      (restore) => targets.includes(restore.plan.target) && isRestoreRunning(deps, restore.id),
     );
     if (isRestoring || targets.some(isBusy)) continue;
-    let leases: ReturnType<typeof holdLeases> | null = null;
+    let leases: ReturnType<typeof acquireLeases> | null = null;
     try {
-      leases = holdLeases(deps, leasesOf(work), undefined, { first: true });
+      leases = acquireLeases(deps, listOperationLeases(work), undefined, { outermost: true });
       isStale = true;
       done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log }));
     } catch (error) {
@@ -265,8 +265,8 @@ export async function resumeClaimedRequests(
 }
 
 function buildReceipt(
-  trust: TrustLook,
-  { id, bytes, evaluation }: RequestAt,
+  trust: TrustSnapshot,
+  { id, bytes, evaluation }: EvaluatedRequest,
   plan: string,
   claimedAtMs: number,
 ): Receipt {

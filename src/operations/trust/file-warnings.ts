@@ -1,16 +1,16 @@
 // Warns about request files that were removed, skipped, misnamed or reused.
 
-import { isReachable, LEFT_BRANCH } from '../../core/request/life.ts';
-import { advance } from '../../core/request/transitions.ts';
+import { isReachable, REMOVED_FROM_BRANCH } from '../../core/request/life.ts';
+import { advanceRequest } from '../../core/request/transitions.ts';
 import { requestPath } from '../../core/state/trust/request-file.ts';
-import type { Workbench } from '../workbench.ts';
-import { ranAs, type TrustLook } from './look.ts';
+import type { OperationContext } from '../workbench.ts';
+import { describeClaim, type TrustSnapshot } from './look.ts';
 import type { RequestLog } from './request-status.ts';
 
 /**
  * Reports pending requests whose file was removed. Those that never passed verification are deleted from the ledger.
  */
-export function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLook, report: RequestLog): void {
+export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
   const { store, clock, redact } = deps;
   const { ledger, presentIds, tip, requests } = trust;
   const removed = ledger.snapshots().filter(({ id, state }) => !presentIds.has(id) && isReachable(state, 'scheduled'));
@@ -18,24 +18,25 @@ export function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLo
   for (const previous of removed) {
     const { id, history, subject } = previous;
     if (history.every(({ state }) => state === 'observed' || state === 'verifying')) {
-      ledger.forget(id);
+      ledger.deleteSnapshot(id);
       continue;
     }
     const claim = subject === null ? undefined : claimed.get(subject);
     const duplicate = requests.find(({ evaluation }) => subject !== null && evaluation.subject === subject);
     const duplicateNote = claim
-      ? `; an identical request ${ranAs(ledger, claim)}`
+      ? `; an identical request ${describeClaim(ledger, claim)}`
       : duplicate
         ? `; ${duplicate.path} has identical content`
         : '';
     // A record from an older release has the commit only in its text. Keep that text unless there is more to report.
-    if (previous.reason === LEFT_BRANCH && previous.removedAtCommit === undefined && duplicateNote === '') continue;
+    if (previous.reason === REMOVED_FROM_BRANCH && previous.removedAtCommit === undefined && duplicateNote === '')
+      continue;
     const removedAtCommit = previous.removedAtCommit ?? tip;
     const detail = `${requestPath(id)} is no longer on the branch at commit ${removedAtCommit.slice(0, 12)}${duplicateNote}`;
     if (previous.detail === detail) continue;
-    const updated = advance(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: LEFT_BRANCH, detail });
+    const updated = advanceRequest(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: REMOVED_FROM_BRANCH, detail });
     ledger.putSnapshot({ ...updated, removedAtCommit });
-    const message = redact(`${id} ${LEFT_BRANCH}: ${detail}`);
+    const message = redact(`${id} ${REMOVED_FROM_BRANCH}: ${detail}`);
     report(`request ${message}`);
     store.appendEvent({
       atMs: clock.nowMs(),
@@ -49,7 +50,7 @@ export function reportRemovedRequests({ house: deps }: Workbench, trust: TrustLo
 }
 
 /** Warns about skipped, misnamed and reused request files. A warning repeats only when its files change. */
-export function reportIgnoredFiles({ house: deps }: Workbench, trust: TrustLook, report: RequestLog): void {
+export function reportIgnoredFiles({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
   const { store, clock, source, redact } = deps;
   const { skippedCount, misnamed, tip, requests, ledger } = trust;
   const claimed = new Map(ledger.claims().map((claim) => [claim.id, claim.subject]));
@@ -76,7 +77,7 @@ export function reportIgnoredFiles({ house: deps }: Workbench, trust: TrustLook,
       rewritten.map(({ id, evaluation }) => `${id} ${evaluation.subject}`).join('\n'),
       rewritten.length === 0
         ? ''
-        : `${rewritten.map(({ id, path }) => `${path} differs from the request that ${ranAs(ledger, id)}`).join(', ')}: request IDs cannot be reused, so choose a new ID`,
+        : `${rewritten.map(({ id, path }) => `${path} differs from the request that ${describeClaim(ledger, id)}`).join(', ')}: request IDs cannot be reused, so choose a new ID`,
     ],
   ];
   for (const [keyPrefix, value, message] of warnings) {

@@ -1,20 +1,20 @@
 // Evaluates all requests at a branch tip. It records first-seen times and cancellations, but executes nothing.
 import { isTerminal } from '../../core/request/life.ts';
-import { evaluateRequest, MOST_STATEMENTS } from '../../core/state/trust/evaluate-request.ts';
-import { sha256Of } from '../../core/state/trust/policy-file.ts';
-import { type PolicySigners, signersOf } from '../../core/state/trust/policy-signers.ts';
+import { evaluateRequest, MAX_STATEMENTS } from '../../core/state/trust/evaluate-request.ts';
+import { hashFileBytes } from '../../core/state/trust/policy-file.ts';
+import { loadPolicySigners, type PolicySigners } from '../../core/state/trust/policy-signers.ts';
 import type { RequestEvaluation, SeenStatement } from '../../core/state/trust/request-evaluation.ts';
-import { idOfPath, isMisnamed } from '../../core/state/trust/request-file.ts';
+import { isMisnamedRequest, parseRequestPath } from '../../core/state/trust/request-file.ts';
 import { parseStatement, type Statement, verifyStatement } from '../../core/state/trust/statement.ts';
 import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { House } from '../house.ts';
-import { hasGoneOn } from '../lineage.ts';
+import type { Dependencies } from '../house.ts';
+import { descendsFrom } from '../lineage.ts';
 import { readBoundedFile } from './bounded-file.ts';
-import { earlierWords } from './earlier-words.ts';
-import { lookAtPolicy, type PolicyLook } from './policy-snapshot.ts';
-import { readWords, type Words, whereSaid } from './scan.ts';
+import { findAlteredRequests } from './earlier-words.ts';
+import { loadPolicySnapshot, type PolicySnapshot } from './policy-snapshot.ts';
+import { getStatementCommit, readAllStatements, type StatementEntry } from './scan.ts';
 
 /** Limits one snapshot, so that flooding requests/ cannot block earlier requests or deploys. */
 const MAX_REQUESTS = 2_000;
@@ -22,19 +22,19 @@ const MAX_REQUESTS = 2_000;
 const MAX_MISNAMED = 50;
 const MAX_TOTAL_REQUEST_BYTES = 8 * 1024 * 1024;
 
-export interface RequestAt {
+export interface EvaluatedRequest {
   readonly id: string;
   readonly path: string;
   readonly bytes: Uint8Array;
   readonly evaluation: RequestEvaluation;
 }
 
-export interface TrustLook extends PolicyLook {
+export interface TrustSnapshot extends PolicySnapshot {
   /** The raw statements about the requests, by object ID. */
   readonly objects: ReadonlyMap<string, SignedObject>;
-  readonly requests: readonly RequestAt[];
+  readonly requests: readonly EvaluatedRequest[];
   /** The files that look like requests but have an invalid name. Their path serves as their ID. */
-  readonly misnamed: readonly RequestAt[];
+  readonly misnamed: readonly EvaluatedRequest[];
   /** The number of request files that were skipped because of the limits. */
   readonly skippedCount: number;
   /** The IDs of all request files at the tip, including skipped ones. */
@@ -45,20 +45,20 @@ export interface TrustLook extends PolicyLook {
  * `except` names a request whose claim is ignored, to re-evaluate it before execution. Throws like
  * `loadPolicySnapshot`.
  */
-export async function lookAtTrust(
-  deps: House,
+export async function loadTrustSnapshot(
+  deps: Dependencies,
   tip: string,
   options: { readonly except?: string } = {},
-): Promise<TrustLook> {
-  const policySnapshot = await lookAtPolicy(deps, tip);
+): Promise<TrustSnapshot> {
+  const policySnapshot = await loadPolicySnapshot(deps, tip);
   const { anchor, ledger, chain, scan, atMs, descendsFromGenesis, descendsFromAccepted } = policySnapshot;
   // An incomplete scan could miss a rejection.
   if (scan.incomplete) throw scan.incomplete;
   const { effective } = chain;
   const { files, skippedCount, presentIds } = await readRequestFiles(deps, policySnapshot);
-  const subjects = new Set(files.map(({ bytes }) => sha256Of(bytes)));
+  const subjects = new Set(files.map(({ bytes }) => hashFileBytes(bytes)));
   const storedCancellations = ledger.stops();
-  const objects = new Map(await readWords(deps, selectStatements(scan.entries, subjects)));
+  const objects = new Map(await readAllStatements(deps, selectStatements(scan.entries, subjects)));
   for (const { object } of storedCancellations) {
     const parse = parseStatement(object);
     if (parse.kind === 'claims' && subjects.has(parse.claims.subject)) objects.set(object.oid, object);
@@ -66,7 +66,7 @@ export async function lookAtTrust(
   const statements = new Map<string, SeenStatement[]>();
   let altered: ReadonlyMap<string, string> = new Map();
   if (effective !== null) {
-    const signers = await signersOf(effective, anchor.revoked);
+    const signers = await loadPolicySigners(effective, anchor.revoked);
     const storedIds = new Set(storedCancellations.map(({ statementId }) => statementId));
     for (const object of objects.values()) {
       const seenStatement = await verifyAndRecordStatement(deps, object, signers, policySnapshot);
@@ -80,12 +80,14 @@ export async function lookAtTrust(
         storedIds.has(reading.statement.id)
       )
         continue;
-      ledger.keepStop(reading.statement.id, object);
+      ledger.putStop(reading.statement.id, object);
       storedIds.add(reading.statement.id);
     }
-    const unsignedFiles = files.filter(({ bytes, isRegularBlob }) => isRegularBlob && !statements.has(sha256Of(bytes)));
+    const unsignedFiles = files.filter(
+      ({ bytes, isRegularBlob }) => isRegularBlob && !statements.has(hashFileBytes(bytes)),
+    );
     const unmatchedEntries = scan.entries.filter((entry) => !entry.isPolicy && refersToOtherFiles(entry, subjects));
-    altered = await earlierWords(
+    altered = await findAlteredRequests(
       deps,
       { anchor, signers, atMs },
       unsignedFiles.map(({ path }) => path),
@@ -93,7 +95,7 @@ export async function lookAtTrust(
     );
   }
   const spent = ledger.spent(options.except);
-  const claimDescriptions = new Map(ledger.claims().map(({ id, subject }) => [subject, ranAs(ledger, id)]));
+  const claimDescriptions = new Map(ledger.claims().map(({ id, subject }) => [subject, describeClaim(ledger, id)]));
   const evaluate = (
     path: string,
     bytes: Uint8Array,
@@ -104,17 +106,17 @@ export async function lookAtTrust(
       path,
       bytes,
       tip: { tip, descendsFromGenesis, descendsFromAccepted, isRegularBlob },
-      statements: statements.get(sha256Of(bytes)) ?? [],
+      statements: statements.get(hashFileBytes(bytes)) ?? [],
       policy: effective,
       anchor,
       spent,
-      ran: claimDescriptions.get(sha256Of(bytes)),
-      earlier: altered.get(path),
+      earlierClaim: claimDescriptions.get(hashFileBytes(bytes)),
+      signedVersion: altered.get(path),
       // A duplicate that appears after the claim does not block the claimed request.
-      twins: idOfPath(path) === options.except ? [] : duplicates,
+      duplicates: parseRequestPath(path) === options.except ? [] : duplicates,
       nowMs: atMs,
     });
-  const requests = files.map(({ id, path, bytes, isRegularBlob, twins: duplicates }) => ({
+  const requests = files.map(({ id, path, bytes, isRegularBlob, duplicates }) => ({
     id,
     path,
     bytes,
@@ -122,18 +124,18 @@ export async function lookAtTrust(
   }));
   const emptyFile = new Uint8Array();
   const misnamed = (await deps.source.list(tip)).entries
-    .filter(({ path }) => isMisnamed(path))
+    .filter(({ path }) => isMisnamedRequest(path))
     .slice(0, MAX_MISNAMED)
     .map(({ path }) => ({ id: path, path, bytes: emptyFile, evaluation: evaluate(path, emptyFile, true) }));
   return { ...policySnapshot, objects, requests, misnamed, skippedCount, presentIds };
 }
 
 /** Returns true if the statement refers only to files other than these. */
-const refersToOtherFiles = ({ subjects: entrySubjects }: Words, subjects: ReadonlySet<string>): boolean =>
+const refersToOtherFiles = ({ subjects: entrySubjects }: StatementEntry, subjects: ReadonlySet<string>): boolean =>
   entrySubjects.length > 0 && !entrySubjects.some((subject) => subjects.has(subject));
 
 /** Describes the outcome of a claim, for messages about a reused request. */
-export function ranAs(ledger: Ledger, id: string): string {
+export function describeClaim(ledger: Ledger, id: string): string {
   const state = ledger.snapshot(id)?.state ?? 'claimed';
   return `${state === 'claimed' || state === 'refused' ? 'was claimed' : 'ran'} as ${id} (${state})`;
 }
@@ -144,16 +146,16 @@ interface LoadedRequestFile {
   readonly bytes: Uint8Array;
   readonly isRegularBlob: boolean;
   /** The paths of identical request files, including skipped ones. */
-  readonly twins: readonly string[];
+  readonly duplicates: readonly string[];
 }
 
 const isRegular = (mode: string): boolean => mode === '100644' || mode === '100755';
 
 /** Reads request files up to the limits: signed requests first, finished requests last, and otherwise in path order. */
 async function readRequestFiles(
-  deps: House,
-  { ledger, tip }: PolicyLook,
-): Promise<Pick<TrustLook, 'skippedCount' | 'presentIds'> & { readonly files: readonly LoadedRequestFile[] }> {
+  deps: Dependencies,
+  { ledger, tip }: PolicySnapshot,
+): Promise<Pick<TrustSnapshot, 'skippedCount' | 'presentIds'> & { readonly files: readonly LoadedRequestFile[] }> {
   const states = new Map(ledger.snapshots().map(({ id, state }) => [id, state]));
   const rank = ({ id }: { readonly id: string }): number => {
     const state = states.get(id) ?? 'observed';
@@ -161,7 +163,7 @@ async function readRequestFiles(
   };
   const requestEntries = (await deps.source.list(tip)).entries
     .flatMap((entry) => {
-      const id = idOfPath(entry.path);
+      const id = parseRequestPath(entry.path);
       return id === null ? [] : [{ ...entry, id }];
     })
     .sort((a, b) => rank(a) - rank(b));
@@ -176,7 +178,7 @@ async function readRequestFiles(
     const bytes = isRegularBlob ? await readBoundedFile(deps, oid) : new Uint8Array();
     readBytes += bytes.length;
     const duplicates = isRegularBlob ? (pathsByBlob.get(oid) ?? []).filter((other) => other !== path).sort() : [];
-    files.push({ id, path, bytes, isRegularBlob, twins: duplicates });
+    files.push({ id, path, bytes, isRegularBlob, duplicates });
   }
   return {
     files,
@@ -186,11 +188,14 @@ async function readRequestFiles(
 }
 
 /** Selects the statements about these files. One more than the limit per file is enough to refuse that request. */
-function selectStatements(entries: readonly Words[], subjects: ReadonlySet<string>): readonly Words[] {
+function selectStatements(
+  entries: readonly StatementEntry[],
+  subjects: ReadonlySet<string>,
+): readonly StatementEntry[] {
   const counts = new Map<string, number>();
   return entries.filter((entry) => {
     const belowLimit = entry.subjects.filter(
-      (subject) => subjects.has(subject) && (counts.get(subject) ?? 0) <= MOST_STATEMENTS,
+      (subject) => subjects.has(subject) && (counts.get(subject) ?? 0) <= MAX_STATEMENTS,
     );
     for (const subject of belowLimit) counts.set(subject, (counts.get(subject) ?? 0) + 1);
     return belowLimit.length > 0;
@@ -198,10 +203,10 @@ function selectStatements(entries: readonly Words[], subjects: ReadonlySet<strin
 }
 
 async function verifyAndRecordStatement(
-  deps: House,
+  deps: Dependencies,
   object: SignedObject,
   signers: PolicySigners,
-  policySnapshot: PolicyLook,
+  policySnapshot: PolicySnapshot,
 ): Promise<SeenStatement> {
   const { anchor, ledger, atMs, descendsFromGenesis, descendsFromAccepted } = policySnapshot;
   const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
@@ -212,7 +217,7 @@ async function verifyAndRecordStatement(
     beginning !== null &&
     datedMs < beginning.atMs + anchor.clockSkewMs &&
     (await isSignedAfterCommit(deps, beginning.tip, object));
-  const storedFirstSeenMs = ledger.firstSeenOf(id);
+  const storedFirstSeenMs = ledger.findFirstSeen(id);
   // Do not record an expired statement. It no longer counts, and would be stored and cleaned up over and over.
   if (storedFirstSeenMs !== null || expiresMs <= atMs)
     return { reading, firstSeenMs: storedFirstSeenMs ?? atMs, isAfterBeginning };
@@ -221,9 +226,9 @@ async function verifyAndRecordStatement(
   return { reading, firstSeenMs, isAfterBeginning };
 }
 
-async function isSignedAfterCommit(deps: House, tip: string | null, object: SignedObject): Promise<boolean> {
-  const commit = whereSaid(object);
-  return tip !== null && commit !== null && commit !== tip && (await hasGoneOn(deps, commit, tip));
+async function isSignedAfterCommit(deps: Dependencies, tip: string | null, object: SignedObject): Promise<boolean> {
+  const commit = getStatementCommit(object);
+  return tip !== null && commit !== null && commit !== tip && (await descendsFrom(deps, commit, tip));
 }
 
 /** Detects a rejection or withdrawal for this anchor. The signer's permission is checked on each evaluation. */

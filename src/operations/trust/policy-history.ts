@@ -2,10 +2,14 @@
 // it.
 import { createHash } from 'node:crypto';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
-import { type PolicyProof, provedFor, wereEnough } from '../../core/state/trust/policy-signatures.ts';
-import type { House } from '../house.ts';
-import type { PolicyLook } from './policy-snapshot.ts';
-import { readSomeWords } from './scan.ts';
+import {
+  findPolicySignatures,
+  meetsPolicyThresholds,
+  type PolicySignature,
+} from '../../core/state/trust/policy-signatures.ts';
+import type { Dependencies } from '../house.ts';
+import type { PolicySnapshot } from './policy-snapshot.ts';
+import { readStatementsUpToLimit } from './scan.ts';
 
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;
@@ -16,7 +20,7 @@ interface NewVersion {
   readonly before: PolicyVersion;
   /** The blob ID of the policy file. */
   readonly file: string;
-  readonly proofs: readonly PolicyProof[];
+  readonly proofs: readonly PolicySignature[];
 }
 
 /**
@@ -24,9 +28,9 @@ interface NewVersion {
  * doubt, the older version applies. Statements outside the range count as earlier than all its commits. So do tags,
  * which have no position in history.
  */
-export async function policyHistory(
-  deps: House,
-  { chain, scan, anchor, tip }: PolicyLook,
+export async function loadPolicyHistory(
+  deps: Dependencies,
+  { chain, scan, anchor, tip }: PolicySnapshot,
   range: ReadonlySet<string>,
   accepted: string | null,
 ): Promise<(commit: string) => Promise<PolicyVersion | null>> {
@@ -73,7 +77,7 @@ export async function policyHistory(
       const hasLaterSignatures = signatures.length < candidate.proofs.length;
       if (
         !(await containsVersion(deps, parents, candidate)) ||
-        (hasLaterSignatures && !wereEnough(candidate.before, candidate.version, signatures))
+        (hasLaterSignatures && !meetsPolicyThresholds(candidate.before, candidate.version, signatures))
       )
         break;
       version = candidate.version;
@@ -83,24 +87,28 @@ export async function policyHistory(
 }
 
 async function readSignatures(
-  deps: House,
-  entries: PolicyLook['scan']['entries'],
-  anchor: PolicyLook['anchor'],
+  deps: Dependencies,
+  entries: PolicySnapshot['scan']['entries'],
+  anchor: PolicySnapshot['anchor'],
   before: PolicyVersion,
   next: PolicyVersion,
-): Promise<readonly PolicyProof[]> {
+): Promise<readonly PolicySignature[]> {
   if (entries.length === 0) return [];
-  return provedFor(anchor, [...(await readSomeWords(deps, entries)).values()], before, next);
+  return findPolicySignatures(anchor, [...(await readStatementsUpToLimit(deps, entries)).values()], before, next);
 }
 
 const computeBlobId = (bytes: Uint8Array): string =>
   createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
 
-const findPolicyBlob = async ({ source }: House, commit: string, { version }: PolicyVersion): Promise<string | null> =>
+const findPolicyBlob = async (
+  { source }: Dependencies,
+  commit: string,
+  { version }: PolicyVersion,
+): Promise<string | null> =>
   (await source.list(commit)).entries.find(({ path }) => path === policyPath(version))?.oid ?? null;
 
 async function containsVersion(
-  deps: House,
+  deps: Dependencies,
   commits: readonly string[],
   { version, file }: NewVersion,
 ): Promise<boolean> {
@@ -108,7 +116,11 @@ async function containsVersion(
   return false;
 }
 
-async function readPreviousVersion({ source }: House, tip: string, next: PolicyVersion): Promise<PolicyVersion | null> {
+async function readPreviousVersion(
+  { source }: Dependencies,
+  tip: string,
+  next: PolicyVersion,
+): Promise<PolicyVersion | null> {
   const path = policyPath(next.version - 1);
   const entry = (await source.list(tip)).entries.find((entry) => entry.path === path);
   if (entry === undefined) return null;
@@ -118,7 +130,7 @@ async function readPreviousVersion({ source }: House, tip: string, next: PolicyV
 
 /** Maps each commit in the range to the `signingCommits` among its ancestors, including itself. */
 async function mapSigningAncestors(
-  { source }: House,
+  { source }: Dependencies,
   range: ReadonlySet<string>,
   signingCommits: ReadonlySet<string>,
 ): Promise<ReadonlyMap<string, ReadonlySet<string>>> {

@@ -1,46 +1,46 @@
 // Determines the policy in effect at a branch tip and stores it in the ledger.
 import { Fault } from '../../core/fault.ts';
-import { effectivePolicy, type PolicyChain, type PolicyMemory } from '../../core/state/trust/policy-chain.ts';
-import { type PolicyFile, sha256Of, versionOfPath } from '../../core/state/trust/policy-file.ts';
+import { type PolicyChain, resolvePolicyChain, type StoredPolicy } from '../../core/state/trust/policy-chain.ts';
+import { hashFileBytes, type PolicyFile, parsePolicyPath } from '../../core/state/trust/policy-file.ts';
 import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { House } from '../house.ts';
-import { hasGoneOn } from '../lineage.ts';
+import type { Dependencies } from '../house.ts';
+import { descendsFrom } from '../lineage.ts';
 import { OVERSIZED_FILE, readBoundedFile } from './bounded-file.ts';
-import { missingAfter } from './missing-policy.ts';
+import { findMissingPolicy } from './missing-policy.ts';
 import {
-  MOST_READ_BYTES,
-  MOST_SOME_BYTES,
-  readSomeWords,
-  readWords,
-  type Scan,
-  scanWords,
-  type Words,
+  MAX_PARTIAL_READ_BYTES,
+  MAX_TOTAL_STATEMENT_BYTES,
+  readAllStatements,
+  readStatementsUpToLimit,
+  type StatementEntry,
+  type StatementScan,
+  scanStatements,
 } from './scan.ts';
 
 /** Limits how many policy versions are read at once. The next snapshot continues from there. */
 const MAX_VERSIONS = 32;
 
 /** The policy state at one branch tip. */
-export interface PolicyLook {
+export interface PolicySnapshot {
   readonly anchor: TrustAnchor;
   readonly ledger: Ledger;
   readonly tip: string;
   readonly descendsFromGenesis: boolean;
   readonly descendsFromAccepted: boolean;
   readonly chain: PolicyChain;
-  readonly scan: Scan;
+  readonly scan: StatementScan;
   readonly atMs: number;
 }
 
 /** Throws USAGE without a trust anchor. Throws GIT_* if the repository is unreadable, which is not a refusal. */
-export async function lookAtPolicy(deps: House, tip: string): Promise<PolicyLook> {
+export async function loadPolicySnapshot(deps: Dependencies, tip: string): Promise<PolicySnapshot> {
   const { anchor, ledger } = await requireAnchor(deps);
   const accepted = ledger.acceptedTip();
-  const descendsFromGenesis = await hasGoneOn(deps, tip, anchor.genesis);
-  const descendsFromAccepted = accepted === null || (await hasGoneOn(deps, tip, accepted));
-  const scan = await scanWords(deps, tip);
+  const descendsFromGenesis = await descendsFrom(deps, tip, anchor.genesis);
+  const descendsFromAccepted = accepted === null || (await descendsFrom(deps, tip, accepted));
+  const scan = await scanStatements(deps, tip);
   const atMs = deps.clock.nowMs();
   const stored = ledger.effectivePolicy();
   const last = stored?.anchor === anchor.policySha256 ? stored : null;
@@ -61,30 +61,34 @@ export async function lookAtPolicy(deps: House, tip: string): Promise<PolicyLook
 
 interface ChainInput {
   readonly anchor: TrustAnchor;
-  readonly last: PolicyMemory | null;
-  readonly scan: Scan;
+  readonly last: StoredPolicy | null;
+  readonly scan: StatementScan;
   readonly atMs: number;
 }
 
-async function resolveChain(deps: House, tip: string, { anchor, last, scan, atMs }: ChainInput): Promise<PolicyChain> {
+async function resolveChain(
+  deps: Dependencies,
+  tip: string,
+  { anchor, last, scan, atMs }: ChainInput,
+): Promise<PolicyChain> {
   const policyEntries = scan.entries.filter((entry) => entry.isPolicy);
-  const filterBySubject = (subjects: ReadonlySet<string>): readonly Words[] =>
+  const filterBySubject = (subjects: ReadonlySet<string>): readonly StatementEntry[] =>
     policyEntries.filter((entry) => entry.subjects.some((subject) => subjects.has(subject)));
   let from = last;
   for (;;) {
     const start = from?.version ?? 1;
     const files = await readPolicyFiles(deps, tip, start);
     // Skip oversized and unread files. They cannot take effect here, and there may be any number of them.
-    const subjects = files.flatMap(({ bytes }) => (bytes === OVERSIZED_FILE ? [] : [sha256Of(bytes)]));
+    const subjects = files.flatMap(({ bytes }) => (bytes === OVERSIZED_FILE ? [] : [hashFileBytes(bytes)]));
     // With a stored policy, skipping statements is safe: that policy stays in effect and deploys continue.
     const objects =
       last === null
-        ? await readWords(deps, filterBySubject(new Set(subjects)))
+        ? await readAllStatements(deps, filterBySubject(new Set(subjects)))
         : await readStatementsPerVersion(
             deps,
             subjects.filter((subject) => subject !== last.sha256).map((subject) => filterBySubject(new Set([subject]))),
           );
-    const chain = await effectivePolicy({
+    const chain = await resolvePolicyChain({
       anchor,
       files,
       last: from,
@@ -99,8 +103,14 @@ async function resolveChain(deps: House, tip: string, { anchor, last, scan, atMs
       from = { anchor: anchor.policySha256, ...effective };
       continue;
     }
-    const next = files.find(({ path }) => versionOfPath(path) === effective.version + 1);
-    const missing = await missingAfter(deps, anchor, policyEntries, effective, next ? sha256Of(next.bytes) : null);
+    const next = files.find(({ path }) => parsePolicyPath(path) === effective.version + 1);
+    const missing = await findMissingPolicy(
+      deps,
+      anchor,
+      policyEntries,
+      effective,
+      next ? hashFileBytes(next.bytes) : null,
+    );
     return missing === null ? chain : { effective: null, drift: missing };
   }
 }
@@ -110,14 +120,14 @@ async function resolveChain(deps: House, tip: string, { anchor, last, scan, atMs
  * block its predecessor. Versions beyond the total size limit are left to the next snapshot.
  */
 async function readStatementsPerVersion(
-  deps: House,
-  entriesPerVersion: readonly (readonly Words[])[],
+  deps: Dependencies,
+  entriesPerVersion: readonly (readonly StatementEntry[])[],
 ): Promise<ReadonlyMap<string, SignedObject>> {
   const objects = new Map<string, SignedObject>();
-  let remainingBytes = MOST_READ_BYTES;
+  let remainingBytes = MAX_TOTAL_STATEMENT_BYTES;
   for (const entries of entriesPerVersion) {
-    if (remainingBytes < MOST_SOME_BYTES) break;
-    for (const [oid, object] of await readSomeWords(deps, entries)) {
+    if (remainingBytes < MAX_PARTIAL_READ_BYTES) break;
+    for (const [oid, object] of await readStatementsUpToLimit(deps, entries)) {
       remainingBytes -= object.bytes.length;
       objects.set(oid, object);
     }
@@ -129,18 +139,18 @@ async function readStatementsPerVersion(
  * Lists the policy files by version. Only those from `from` up to the version limit are read; the rest get a
  * placeholder.
  */
-async function readPolicyFiles(deps: House, tip: string, from: number): Promise<readonly PolicyFile[]> {
+async function readPolicyFiles(deps: Dependencies, tip: string, from: number): Promise<readonly PolicyFile[]> {
   const files: PolicyFile[] = [];
   for (const { path, mode, oid } of (await deps.source.list(tip)).entries) {
-    const version = versionOfPath(path);
+    const version = parsePolicyPath(path);
     if (version === null || !mode.startsWith('100')) continue;
     const isInRange = version >= from && version < from + MAX_VERSIONS;
     files.push({ path, bytes: isInRange ? await readBoundedFile(deps, oid) : OVERSIZED_FILE });
   }
-  return files.sort((a, b) => (versionOfPath(a.path) ?? 0) - (versionOfPath(b.path) ?? 0));
+  return files.sort((a, b) => (parsePolicyPath(a.path) ?? 0) - (parsePolicyPath(b.path) ?? 0));
 }
 
-async function requireAnchor(deps: House): Promise<{ anchor: TrustAnchor; ledger: Ledger }> {
+async function requireAnchor(deps: Dependencies): Promise<{ anchor: TrustAnchor; ledger: Ledger }> {
   const { trust } = deps;
   if (!trust?.anchor || !trust.ledger)
     throw new Fault(

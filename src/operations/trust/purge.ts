@@ -4,14 +4,14 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Purge } from '../../core/spec/request.ts';
 import type { Observed, ObservedVolume } from '../../core/state/observed.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
-import { liveFleet } from '../archive/current-fleet.ts';
-import { forgetKept, forgetVolumes } from '../archive/generations.ts';
-import { forgetByRequest, wasMade } from '../by-request.ts';
-import type { House } from '../house.ts';
-import { everDeployed, leftOf } from '../inventory.ts';
-import { Look } from '../look.ts';
-import { orphans } from '../uninstall.ts';
-import { Workbench } from '../workbench.ts';
+import { readCurrentFleet } from '../archive/current-fleet.ts';
+import { clearGenerationVolumes, deleteRetainedRecord } from '../archive/generations.ts';
+import { deleteRequestStack, isCreatedByRequest } from '../by-request.ts';
+import type { Dependencies } from '../house.ts';
+import { listInventory, listUndeclared } from '../inventory.ts';
+import { EngineObserver } from '../look.ts';
+import { listOrphanedVolumes } from '../uninstall.ts';
+import { OperationContext } from '../workbench.ts';
 
 export interface PurgePlan {
   readonly stack: string;
@@ -21,7 +21,7 @@ export interface PurgePlan {
 export const purgeDigest = (plan: PurgePlan): string =>
   sha256(canonicalJson({ operation: 'purge', stack: plan.stack, volumes: plan.volumes }));
 
-export type PurgeFacts =
+export type PurgePlanResult =
   | { readonly kind: 'plan'; readonly plan: PurgePlan }
   /** The request stays pending, and its approvals are not consumed. */
   | { readonly kind: 'wait'; readonly why: string };
@@ -31,10 +31,16 @@ type VolumeSelection =
   | { readonly kind: 'wait'; readonly why: string };
 
 /** Resolves the request's volume names, regardless of whether the volumes are in use. Changes nothing. */
-export async function volumesAsked(deps: House, observer: Look, request: Purge): Promise<VolumeSelection> {
-  const { observed } = await observer.fresh('known');
+export async function resolvePurgeVolumes(
+  deps: Dependencies,
+  observer: EngineObserver,
+  request: Purge,
+): Promise<VolumeSelection> {
+  const { observed } = await observer.observe('known');
   const { stack } = request;
-  const orphaned = new Set(orphans(deps).flatMap((orphan) => (orphan.stack === stack ? [orphan.volume] : [])));
+  const orphaned = new Set(
+    listOrphanedVolumes(deps).flatMap((orphan) => (orphan.stack === stack ? [orphan.volume] : [])),
+  );
   const stackVolumes = observed.volumes.filter((volume) => volume.project === stack || orphaned.has(volume.name));
   const names = new Set<string>();
   for (const requestedName of request.volumes === 'all' ? stackVolumes.map((volume) => volume.name) : request.volumes) {
@@ -63,9 +69,14 @@ export async function volumesAsked(deps: House, observer: Look, request: Purge):
 }
 
 /** Plans the purge without changing anything. The request waits while a container uses one of the volumes. */
-export async function planPurge(deps: House, observer: Look, request: Purge, signal: AbortSignal): Promise<PurgeFacts> {
+export async function planPurge(
+  deps: Dependencies,
+  observer: EngineObserver,
+  request: Purge,
+  signal: AbortSignal,
+): Promise<PurgePlanResult> {
   if (!deps.payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
-  const selection = await volumesAsked(deps, observer, request);
+  const selection = await resolvePurgeVolumes(deps, observer, request);
   if (selection.kind === 'wait') return selection;
   const { stack } = request;
   const { names, observed } = selection;
@@ -74,7 +85,8 @@ export async function planPurge(deps: House, observer: Look, request: Purge, sig
     if (used) {
       const fleet = container.project === stack ? await loadValidFleet(deps) : null;
       const isPruneCandidate =
-        fleet !== null && leftOf(fleet, everDeployed(deps.store)).some((candidate) => candidate.stack === stack);
+        fleet !== null &&
+        listUndeclared(fleet, listInventory(deps.store)).some((candidate) => candidate.stack === stack);
       const nextStep = isPruneCandidate ? `run \`windlass prune ${stack}\`` : 'remove the stack from the fleet';
       return { kind: 'wait', why: `volume ${used.name} is in use by container ${container.name}: ${nextStep} first` };
     }
@@ -113,7 +125,7 @@ function describeUnknownVolume(
  * Removes the planned volumes and returns their names. It is safe to repeat after a crash: a volume with the same name
  * but a different creation time is never removed.
  */
-export async function purge(deps: House, plan: PurgePlan, signal: AbortSignal): Promise<readonly string[]> {
+export async function purge(deps: Dependencies, plan: PurgePlan, signal: AbortSignal): Promise<readonly string[]> {
   const { payloads, store } = deps;
   if (!payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
   for (const { name, createdAt } of plan.volumes) {
@@ -125,7 +137,7 @@ export async function purge(deps: House, plan: PurgePlan, signal: AbortSignal): 
       });
     if (volume !== null) await payloads.removeVolume(name, signal);
     store.deleteValue(`orphaned/${name}`);
-    forgetKept(store, name);
+    deleteRetainedRecord(store, name);
   }
   await clearPurgedStack(deps, plan.stack);
   return plan.volumes.map((volume) => volume.name);
@@ -134,21 +146,21 @@ export async function purge(deps: House, plan: PurgePlan, signal: AbortSignal): 
 /**
  * Deletes the state of an undeclared stack once it has no containers or volumes, so that it is not redeployed empty.
  */
-async function clearPurgedStack(deps: House, stack: string): Promise<void> {
+async function clearPurgedStack(deps: Dependencies, stack: string): Promise<void> {
   const { store } = deps;
   const fleet = await loadValidFleet(deps);
   if (fleet === null || fleet.stacks.has(stack) || fleet.broken.has(stack)) return;
-  const record = everDeployed(store).find((entry) => entry.stack === stack);
+  const record = listInventory(store).find((entry) => entry.stack === stack);
   const project = record?.project ?? stack;
-  const { observed } = await new Look(deps.runtime).fresh('known');
+  const { observed } = await new EngineObserver(deps.engine).observe('known');
   if ([...observed.containers, ...observed.volumes].some((resource) => resource.project === project)) return;
-  if (record === undefined) forgetVolumes(store, stack);
-  else if (wasMade(store, record)) forgetByRequest(store, stack, true);
+  if (record === undefined) clearGenerationVolumes(store, stack);
+  else if (isCreatedByRequest(store, record)) deleteRequestStack(store, stack, true);
 }
 
 /** Returns null if the fleet is unreadable or has errors, because its declared stacks are then unknown. */
-async function loadValidFleet(deps: House): Promise<LoadedFleet | null> {
-  const live = await liveFleet(new Workbench(deps)).catch(() => null);
+async function loadValidFleet(deps: Dependencies): Promise<LoadedFleet | null> {
+  const live = await readCurrentFleet(new OperationContext(deps)).catch(() => null);
   const isValid = live?.fleet.diagnostics.every((diagnostic) => diagnostic.severity !== 'error');
   return live !== null && isValid === true ? live.fleet : null;
 }

@@ -1,7 +1,7 @@
 // Reads a claimed request and its signers from its ledger receipt, for display only.
 import type { Request } from '../../core/spec/request.ts';
 import { policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
-import { signersOf } from '../../core/state/trust/policy-signers.ts';
+import { loadPolicySigners } from '../../core/state/trust/policy-signers.ts';
 import { readRequest } from '../../core/state/trust/request-file.ts';
 import { verifyStatement } from '../../core/state/trust/statement.ts';
 import type { Receipt } from '../../ports/ledger.ts';
@@ -13,16 +13,19 @@ export interface RecordedSignature {
 }
 
 /** Returns null if the stored request file can no longer be parsed. */
-export const requestOf = ({ id, requestBase64 }: Receipt): Request | null =>
+export const readReceiptRequest = ({ id, requestBase64 }: Receipt): Request | null =>
   readRequest(`requests/${id}.yaml`, Buffer.from(requestBase64, 'base64')).file?.request ?? null;
 
 /** Verifies the statements with the policy and time of the claim, and omits those that fail. */
-export async function signaturesOf(receipt: Receipt, clockSkewMs: number): Promise<readonly RecordedSignature[]> {
+export async function readReceiptSignatures(
+  receipt: Receipt,
+  clockSkewMs: number,
+): Promise<readonly RecordedSignature[]> {
   const bytes = Buffer.from(receipt.policyBase64, 'base64');
   const number = Number(/^version:\s*(\d{1,4})\s*$/m.exec(bytes.toString('utf8'))?.[1] ?? 1);
   const { version } = readPolicy({ path: policyPath(number), bytes });
   if (version === null) return [];
-  const signers = await signersOf(version, new Uint8Array());
+  const signers = await loadPolicySigners(version, new Uint8Array());
   const signatures: RecordedSignature[] = [];
   for (const { oid, type, base64 } of receipt.statements) {
     const object = { oid, type, bytes: Buffer.from(base64, 'base64') };

@@ -1,11 +1,11 @@
 // Records a request's status changes in the ledger, the event log and the controller's log.
 import type { FaultCode } from '../../core/fault.ts';
-import { isTerminal, type LifeEvent, type RequestSnapshot } from '../../core/request/life.ts';
-import { advance, observe, settle } from '../../core/request/transitions.ts';
+import { isTerminal, type RequestEvent, type RequestSnapshot } from '../../core/request/life.ts';
+import { advanceRequest, applyEvaluation, createRequestSnapshot } from '../../core/request/transitions.ts';
 import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
-import type { Workbench } from '../workbench.ts';
+import type { OperationContext } from '../workbench.ts';
 import { intentKey } from './awaited.ts';
-import type { RequestAt, TrustLook } from './look.ts';
+import type { EvaluatedRequest, TrustSnapshot } from './look.ts';
 
 /** The stored reason of a request that is authorised but blocked. */
 const WAITING_REASON = 'waits';
@@ -15,19 +15,19 @@ export type RequestLog = (line: string) => void;
 
 /** Updates the stored snapshot from the evaluation, and emits an event if the state or reason changed. */
 export function recordEvaluation(
-  ctx: Workbench,
-  trust: TrustLook,
-  { id, evaluation }: RequestAt,
+  ctx: OperationContext,
+  trust: TrustSnapshot,
+  { id, evaluation }: EvaluatedRequest,
   report: RequestLog,
 ): RequestSnapshot {
-  const { clock } = ctx.house;
+  const { clock } = ctx.deps;
   const stored = trust.ledger.snapshot(id);
-  const previous = stored ?? observe(id, evaluation.subject, clock.nowMs());
+  const previous = stored ?? createRequestSnapshot(id, evaluation.subject, clock.nowMs());
   // A finished request never changes. A blocked request keeps its wait reason for as long as it stays authorised.
   const isWaiting =
     previous.reason === WAITING_REASON && previous.subject === evaluation.subject && evaluation.state === 'ready';
   if (isTerminal(previous.state) || isWaiting) return previous;
-  const updated = settle(previous, evaluation, clock.nowMs());
+  const updated = applyEvaluation(previous, evaluation, clock.nowMs());
   if (
     stored === null ||
     updated.state !== stored.state ||
@@ -42,12 +42,12 @@ export function recordEvaluation(
 }
 
 function emitStatusEvent(
-  ctx: Workbench,
+  ctx: OperationContext,
   evaluation: RequestEvaluation,
   snapshot: RequestSnapshot,
   report: RequestLog,
 ): void {
-  const { store, clock, redact } = ctx.house;
+  const { store, clock, redact } = ctx.deps;
   const level = ['refused', 'failed', 'indeterminate'].includes(snapshot.state) ? 'warning' : 'info';
   const status = [snapshot.state, snapshot.reason, snapshot.detail].filter((part) => part !== '').join(': ');
   const message = redact(`${snapshot.id} ${status}`);
@@ -66,12 +66,12 @@ export const getRequestStack = ({ request }: RequestEvaluation): string =>
   request === null ? '@fleet' : request.kind === 'Recover' ? (request.stacks[0] ?? '@fleet') : request.stack;
 
 export function recordTransition(
-  trust: TrustLook,
+  trust: TrustSnapshot,
   snapshot: RequestSnapshot,
-  events: readonly LifeEvent[],
+  events: readonly RequestEvent[],
   change: StateChange,
 ): RequestSnapshot {
-  const updated = advance(snapshot, events, change);
+  const updated = advanceRequest(snapshot, events, change);
   trust.ledger.putSnapshot(updated);
   return updated;
 }
@@ -84,8 +84,8 @@ interface StateChange {
 
 /** Leaves the request pending for the next poll, and emits one event per distinct cause. */
 export function recordWaiting(
-  ctx: Workbench,
-  trust: TrustLook,
+  ctx: OperationContext,
+  trust: TrustSnapshot,
   snapshot: RequestSnapshot,
   report: RequestLog,
   message: string,
@@ -96,7 +96,7 @@ export function recordWaiting(
   const lacksSpace = code === 'PAYLOAD_NO_SPACE' || code === 'ARCHIVE_NO_SPACE';
   const { waitCode: previousCode, ...base } = snapshot;
   const isNew = !lacksSpace || code !== previousCode;
-  const sinceMs = isNew ? ctx.house.clock.nowMs() : snapshot.sinceMs;
+  const sinceMs = isNew ? ctx.deps.clock.nowMs() : snapshot.sinceMs;
   const waiting = { ...base, reason: WAITING_REASON, detail: message, sinceMs, ...(lacksSpace && { waitCode: code }) };
   trust.ledger.putSnapshot(waiting);
   const evaluated = trust.requests.find(({ id }) => id === snapshot.id);
@@ -104,13 +104,13 @@ export function recordWaiting(
 }
 
 export function finishRequest(
-  ctx: Workbench,
-  trust: TrustLook,
+  ctx: OperationContext,
+  trust: TrustSnapshot,
   stack: string,
   snapshot: RequestSnapshot,
   log: RequestLog,
 ): RequestSnapshot {
-  const { store, clock, redact } = ctx.house;
+  const { store, clock, redact } = ctx.deps;
   store.deleteValue(intentKey(snapshot.id));
   store.appendEvent({
     atMs: clock.nowMs(),

@@ -2,36 +2,40 @@
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/request.ts';
 import { backup } from '../archive/backup.ts';
-import { clone } from '../archive/clone.ts';
-import { cloneRecord } from '../archive/clone-record.ts';
-import { type ClonePlan, cloneDigest, planClone } from '../archive/plan-clone.ts';
-import { planRecover, type RecoverPlan, recoverDigest, stepsOf } from '../archive/plan-recover.ts';
-import { planRestore, restoreDigest } from '../archive/plan-restore.ts';
-import { recover, recoverRecord } from '../archive/recover.ts';
+import { runClone } from '../archive/clone.ts';
+import { getCloneRecord } from '../archive/clone-record.ts';
+import { type ClonePlan, computeCloneDigest, planClone } from '../archive/plan-clone.ts';
+import { computeRecoverDigest, listRecoverSteps, planRecover, type RecoverPlan } from '../archive/plan-recover.ts';
+import { computeRestoreDigest, planRestore } from '../archive/plan-restore.ts';
+import { getRecoverRecord, recover } from '../archive/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../archive/restore.ts';
 import type { RestorePlan } from '../archive/restore-plan.ts';
-import { restoreRecord } from '../archive/restore-record.ts';
-import type { Workbench } from '../workbench.ts';
+import { getRestoreRecord } from '../archive/restore-record.ts';
+import type { OperationContext } from '../workbench.ts';
 import { type PurgePlan, planPurge, purge, purgeDigest } from './purge.ts';
 
 /** The plan is stored before the first change, for crash recovery. It must be plain JSON without secrets. */
-export type RequestWork =
+export type RequestOperation =
   | { readonly operation: 'purge'; readonly plan: PurgePlan }
   | { readonly operation: 'restore'; readonly plan: RestorePlan }
   | { readonly operation: 'recover'; readonly plan: RecoverPlan }
   | { readonly operation: 'clone' | 'move'; readonly plan: ClonePlan };
 
-export type WorkPlan =
-  | { readonly kind: 'plan'; readonly work: RequestWork }
+export type RequestPlanResult =
+  | { readonly kind: 'plan'; readonly work: RequestOperation }
   /** The request stays pending, and its approvals are not consumed. */
   | { readonly kind: 'wait'; readonly why: string; readonly code?: FaultCode };
 
 /** Plans the request without changing anything. A planning fault leaves the request pending instead of failing it. */
-export async function planWork(ctx: Workbench, request: Request, signal: AbortSignal): Promise<WorkPlan> {
+export async function planRequestOperation(
+  ctx: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<RequestPlanResult> {
   try {
     switch (request.kind) {
       case 'Purge': {
-        const planned = await planPurge(ctx.house, ctx.look, request, signal);
+        const planned = await planPurge(ctx.deps, ctx.observer, request, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'purge', plan: planned.plan } };
       }
       case 'Restore': {
@@ -53,7 +57,7 @@ export async function planWork(ctx: Workbench, request: Request, signal: AbortSi
     return {
       kind: 'wait',
       code: error.code,
-      why: ctx.house.redact(`${error.message}${formatPortHelp(request, error)}`),
+      why: ctx.deps.redact(`${error.message}${formatPortHelp(request, error)}`),
     };
   }
 }
@@ -72,18 +76,19 @@ function formatPortHelp(request: Request, { code, data }: Fault): string {
 }
 
 /** Returns the plan's hex digest, which approvers may pin in the request. */
-export const workDigest = (work: RequestWork): string => computePlanDigest(work).slice('sha256:'.length);
+export const computeOperationDigest = (work: RequestOperation): string =>
+  computePlanDigest(work).slice('sha256:'.length);
 
-function computePlanDigest(work: RequestWork): string {
+function computePlanDigest(work: RequestOperation): string {
   switch (work.operation) {
     case 'purge':
       return purgeDigest(work.plan);
     case 'restore':
-      return restoreDigest(work.plan);
+      return computeRestoreDigest(work.plan);
     case 'recover':
-      return recoverDigest(work.plan);
+      return computeRecoverDigest(work.plan);
     default:
-      return cloneDigest(work.plan);
+      return computeCloneDigest(work.plan);
   }
 }
 
@@ -91,38 +96,38 @@ function computePlanDigest(work: RequestWork): string {
  * Finds an existing record that a new request would mistake for its own finished work. This happens when recovery ID
  * collides with a restore named ID-STACK, or when an ID ran before the ledger was lost.
  */
-export function takenBy({ house: deps }: Workbench, id: string, work: RequestWork): string | null {
+export function findConflictingRecord({ deps }: OperationContext, id: string, work: RequestOperation): string | null {
   if (work.operation === 'purge') return null;
   const hasRecord =
-    (work.operation === 'recover' && recoverRecord(deps, id) !== null) ||
-    ((work.operation === 'clone' || work.operation === 'move') && cloneRecord(deps, id) !== null);
+    (work.operation === 'recover' && getRecoverRecord(deps, id) !== null) ||
+    ((work.operation === 'clone' || work.operation === 'move') && getCloneRecord(deps, id) !== null);
   if (hasRecord) return id;
-  const names = work.operation === 'restore' ? [id] : broughtBack(work).map((target) => `${id}-${target}`);
-  return names.find((name) => restoreRecord(deps, name) !== null) ?? null;
+  const names = work.operation === 'restore' ? [id] : listRestoreTargets(work).map((target) => `${id}-${target}`);
+  return names.find((name) => getRestoreRecord(deps, name) !== null) ?? null;
 }
 
 /** Returns the stack under which events and runs are recorded. A recovery uses its first stack. */
-export function stackOf(work: RequestWork): string {
+export function getOperationStack(work: RequestOperation): string {
   if (work.operation === 'purge') return work.plan.stack;
-  if (work.operation === 'recover') return stepsOf(work.plan)[0]?.target ?? '@fleet';
+  if (work.operation === 'recover') return listRecoverSteps(work.plan)[0]?.target ?? '@fleet';
   return work.plan.target;
 }
 
 /** Lists the stacks that the operation restores from an archive. */
-export function broughtBack(work: RequestWork): readonly string[] {
+export function listRestoreTargets(work: RequestOperation): readonly string[] {
   if (work.operation === 'purge') return [];
-  return work.operation === 'recover' ? stepsOf(work.plan).map((step) => step.target) : [work.plan.target];
+  return work.operation === 'recover' ? listRecoverSteps(work.plan).map((step) => step.target) : [work.plan.target];
 }
 
 /** Lists the operation's source and target stacks. */
-export const stacksOf = (work: RequestWork): readonly string[] =>
-  work.operation === 'recover' ? broughtBack(work) : [work.plan.stack, ...broughtBack(work)];
+export const listOperationStacks = (work: RequestOperation): readonly string[] =>
+  work.operation === 'recover' ? listRestoreTargets(work) : [work.plan.stack, ...listRestoreTargets(work)];
 
 /** Lists the archives that the operation needs until it finishes. */
-export function archivesOf(work: RequestWork): readonly string[] {
+export function listOperationArchives(work: RequestOperation): readonly string[] {
   if (work.operation === 'purge') return [];
   if (work.operation === 'recover')
-    return [work.plan.archive, ...stepsOf(work.plan).map((step) => step.restore.archive)];
+    return [work.plan.archive, ...listRecoverSteps(work.plan).map((step) => step.restore.archive)];
   return work.plan.archive === null ? [] : [work.plan.archive];
 }
 
@@ -130,38 +135,38 @@ export function archivesOf(work: RequestWork): readonly string[] {
  * Lists the leases that the caller must hold. Restores take their own, as do clones, whose backup needs an exclusive
  * one.
  */
-export function leasesOf(work: RequestWork): readonly string[] {
+export function listOperationLeases(work: RequestOperation): readonly string[] {
   return work.operation === 'purge' ? [work.plan.stack] : [];
 }
 
 /** Describes the planned changes for the preview and the run history. */
-export const changesOf = (work: RequestWork): readonly string[] =>
+export const describeOperationChanges = (work: RequestOperation): readonly string[] =>
   work.operation === 'purge'
     ? work.plan.volumes.map((volume) => `remove the volume ${volume.name} and its data`)
     : work.plan.lines;
 
 /** Executes the plan and returns a summary. The caller holds the leases. A repeated call with the same `id` resumes. */
-export async function doWork(
-  ctx: Workbench,
+export async function executeRequestOperation(
+  ctx: OperationContext,
   id: string,
-  work: RequestWork,
+  work: RequestOperation,
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
   if (work.operation === 'purge') {
-    const removed = await purge(ctx.house, work.plan, options.signal);
+    const removed = await purge(ctx.deps, work.plan, options.signal);
     return removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
   }
   const trigger = `request ${id}`;
-  const withSafetyBackup = restoreOptions(ctx, options, trigger);
+  const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
   if (work.operation === 'recover') return recover(ctx, work.plan, { ...withSafetyBackup, id });
   if (work.operation !== 'restore') {
     const archiveLive = async (stack: string, move?: string) =>
       (await backup(ctx, stack, { ...options, trigger, ...(move === undefined ? {} : { move }) })).archive;
-    return clone(ctx, work.plan, { ...withSafetyBackup, id, archiveLive });
+    return runClone(ctx, work.plan, { ...withSafetyBackup, id, backUpSource: archiveLive });
   }
-  if (restoreRecord(ctx.house, id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });
+  if (getRestoreRecord(ctx.deps, id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });
   else await resumeRestore(ctx, id, withSafetyBackup);
-  const record = restoreRecord(ctx.house, id);
+  const record = getRestoreRecord(ctx.deps, id);
   if (record?.phase !== 'done')
     throw new Fault(
       'RESTORE_FAILED',
@@ -170,11 +175,12 @@ export async function doWork(
   return `restored ${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}`;
 }
 
-export const restoreOptions = (
-  ctx: Workbench,
+export const buildRestoreOptions = (
+  ctx: OperationContext,
   options: Pick<RestoreOptions, 'signal' | 'note'>,
   trigger: string,
 ): Omit<RestoreOptions, 'id'> => ({
   ...options,
-  backup: async (stack, purpose) => (await backup(ctx, stack, { ...options, purpose, trigger, within: true })).archive,
+  backup: async (stack, purpose) =>
+    (await backup(ctx, stack, { ...options, purpose, trigger, isNested: true })).archive,
 });

@@ -1,16 +1,16 @@
 // Evaluates the requests at a branch tip, then claims and runs the authorised ones, each at most once.
 import { Fault } from '../../core/fault.ts';
 import type { RequestSnapshot } from '../../core/request/life.ts';
-import type { Workbench } from '../workbench.ts';
+import type { OperationContext } from '../workbench.ts';
 import { claimAndExecute, findBlockingRequest, resumeClaimedRequests } from './execute-request.ts';
 import { reportIgnoredFiles, reportRemovedRequests } from './file-warnings.ts';
-import { lookAtTrust } from './look.ts';
+import { loadTrustSnapshot } from './look.ts';
 import { getRequestStack, type RequestLog, recordEvaluation, recordWaiting } from './request-status.ts';
 
-export interface RequestsDone {
+export interface RunRequestsResult {
   readonly ran: readonly RequestSnapshot[];
   /** The redacted status changes of this run, each reported once. */
-  readonly told: readonly string[];
+  readonly messages: readonly string[];
 }
 
 /**
@@ -18,13 +18,13 @@ export interface RequestsDone {
  * `log` receives each change immediately, because an operation may take hours.
  */
 export async function runRequests(
-  ctx: Workbench,
+  ctx: OperationContext,
   tip: string,
   signal: AbortSignal,
   isBusy: (stack: string) => boolean = () => false,
   log: RequestLog = () => {},
-): Promise<RequestsDone> {
-  let trust = await lookAtTrust(ctx.house, tip);
+): Promise<RunRequestsResult> {
+  let trust = await loadTrustSnapshot(ctx.deps, tip);
   const lines: string[] = [];
   const report: RequestLog = (line) => {
     lines.push(line);
@@ -42,7 +42,7 @@ export async function runRequests(
     // The previous operation may have taken hours, and the next request may have been rejected in the meantime.
     if (isStale) {
       if (signal.aborted || (await fetchTip(ctx, signal)) !== tip) break;
-      trust = await lookAtTrust(ctx.house, tip);
+      trust = await loadTrustSnapshot(ctx.deps, tip);
       isStale = false;
       recordAll();
     }
@@ -66,11 +66,11 @@ export async function runRequests(
   }
   reportRemovedRequests(ctx, trust, report);
   reportIgnoredFiles(ctx, trust, report);
-  return { ran, told: lines };
+  return { ran, messages: lines };
 }
 
 /** Returns null if the fetch fails. */
-async function fetchTip({ house: deps }: Workbench, signal: AbortSignal): Promise<string | null> {
+async function fetchTip({ deps }: OperationContext, signal: AbortSignal): Promise<string | null> {
   try {
     return await deps.source.fetch(signal);
   } catch (error) {

@@ -1,10 +1,10 @@
 // Indexes the commits and tags that contain statements, so that an evaluation reads only the relevant objects.
 import { Fault } from '../../core/fault.ts';
 import { readGitObject } from '../../core/state/trust/git-object.ts';
-import { mentionsOf, parseStatement } from '../../core/state/trust/statement.ts';
+import { findMentionedSubjects, parseStatement } from '../../core/state/trust/statement.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { House } from '../house.ts';
-import { hasGoneOn } from '../lineage.ts';
+import type { Dependencies } from '../house.ts';
+import { descendsFrom } from '../lineage.ts';
 
 const MAX_COMMITS = 200_000;
 /** Limits the index size. This is enough for years of requests. */
@@ -12,17 +12,17 @@ const MAX_INDEXED_COMMITS = 50_000;
 /** A squash commit can mention several files, but usually only a few. */
 const MAX_SUBJECTS = 5;
 /** Limits the total size of the statements read for one snapshot. */
-export const MOST_READ_BYTES = 64 * 1024 * 1024;
+export const MAX_TOTAL_STATEMENT_BYTES = 64 * 1024 * 1024;
 /**
  * Limits the statements per policy version. This covers years of signatures and takes about half a second to verify.
  */
 const MAX_PARTIAL_READ_COUNT = 500;
-export const MOST_SOME_BYTES = 16 * 1024 * 1024;
+export const MAX_PARTIAL_READ_BYTES = 16 * 1024 * 1024;
 const READ_CONCURRENCY = 32;
 const BATCH_SIZE = 256;
 
 /** The unverified index entry of one commit or tag. It is stored as JSON. */
-export interface Words {
+export interface StatementEntry {
   readonly oid: string;
   readonly isPolicy: boolean;
   /** The digests of the files that the object refers to. The list is empty for an ordinary tag. */
@@ -31,28 +31,28 @@ export interface Words {
 
 interface StoredIndex {
   readonly tip: string;
-  readonly commits: readonly Words[];
-  readonly tags: readonly Words[];
+  readonly commits: readonly StatementEntry[];
+  readonly tags: readonly StatementEntry[];
   /** True if commits were dropped because the index reached its limit. */
   readonly isFull: boolean;
 }
 
-export interface Scan {
+export interface StatementScan {
   /** Tags come before commits, each with the most recently pushed first. */
-  readonly entries: readonly Words[];
+  readonly entries: readonly StatementEntry[];
   /**
    * Why the scan is incomplete, if it is. The caller must then authorise no request, because it could miss a rejection.
    */
   readonly incomplete: Fault | null;
 }
 
-export async function scanWords(deps: House, tip: string): Promise<Scan> {
+export async function scanStatements(deps: Dependencies, tip: string): Promise<StatementScan> {
   const { source, store } = deps;
   const key = `trust-words/${source.spec.name}`;
   const stored = store.value(key) as StoredIndex | undefined;
-  const isFastForward = stored !== undefined && (await hasGoneOn(deps, tip, stored.tip));
+  const isFastForward = stored !== undefined && (await descendsFrom(deps, tip, stored.tip));
   const tags = await scanTags(deps, stored?.tags ?? []);
-  let { commits, isFull } = isFastForward ? stored : { commits: [] as readonly Words[], isFull: false };
+  let { commits, isFull } = isFastForward ? stored : { commits: [] as readonly StatementEntry[], isFull: false };
   if (!isFastForward || stored.tip !== tip) {
     let newCommits: readonly string[];
     try {
@@ -61,7 +61,7 @@ export async function scanWords(deps: House, tip: string): Promise<Scan> {
       if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
       return { entries: [...tags.entries, ...commits], incomplete: error };
     }
-    const newEntries: Words[] = [];
+    const newEntries: StatementEntry[] = [];
     for await (const entry of indexObjects(deps, newCommits)) {
       if (entry.subjects.length === 0) continue;
       if (commits.length + newEntries.length < MAX_INDEXED_COMMITS) newEntries.push(entry);
@@ -78,9 +78,9 @@ export async function scanWords(deps: House, tip: string): Promise<Scan> {
 }
 
 async function scanTags(
-  deps: House,
-  stored: readonly Words[],
-): Promise<{ readonly entries: readonly Words[]; readonly incomplete: Fault | null }> {
+  deps: Dependencies,
+  stored: readonly StatementEntry[],
+): Promise<{ readonly entries: readonly StatementEntry[]; readonly incomplete: Fault | null }> {
   let oids: readonly string[];
   try {
     oids = await deps.source.tags();
@@ -94,12 +94,12 @@ async function scanTags(
   if (present.size === known.size && oids.every((oid) => known.has(oid))) return { entries: stored, incomplete: null };
   // New tags go first regardless of their names, so that a signature pushed after a flood is still read.
   const unknown = [...present].filter((oid) => !known.has(oid));
-  const newEntries: Words[] = [];
+  const newEntries: StatementEntry[] = [];
   for await (const entry of indexObjects(deps, unknown)) newEntries.push(entry);
   return { entries: [...newEntries, ...stored.filter((entry) => present.has(entry.oid))], incomplete: null };
 }
 
-async function* indexObjects(deps: House, oids: readonly string[]): AsyncGenerator<Words> {
+async function* indexObjects(deps: Dependencies, oids: readonly string[]): AsyncGenerator<StatementEntry> {
   for (let offset = 0; offset < oids.length; offset += READ_CONCURRENCY) {
     const batch = oids.slice(offset, offset + READ_CONCURRENCY);
     const objects = await Promise.all(batch.map((oid) => tryReadObject(deps, oid)));
@@ -107,24 +107,25 @@ async function* indexObjects(deps: House, oids: readonly string[]): AsyncGenerat
   }
 }
 
-function indexObject(oid: string, object: SignedObject | null): Words {
+function indexObject(oid: string, object: SignedObject | null): StatementEntry {
   const parse = object === null ? null : parseStatement(object);
   if (object === null || parse === null || parse.kind === 'none') return { oid, isPolicy: false, subjects: [] };
-  if (parse.kind === 'refused') return { oid, isPolicy: false, subjects: mentionsOf(object).slice(0, MAX_SUBJECTS) };
+  if (parse.kind === 'refused')
+    return { oid, isPolicy: false, subjects: findMentionedSubjects(object).slice(0, MAX_SUBJECTS) };
   const { type, subject } = parse.claims;
   return { oid, isPolicy: type === 'policy', subjects: [subject] };
 }
 
 /** Reads the first statements up to the limits. Use it only where a skipped statement cannot grant a permission. */
-export async function readSomeWords(
-  deps: House,
-  entries: readonly Words[],
+export async function readStatementsUpToLimit(
+  deps: Dependencies,
+  entries: readonly StatementEntry[],
 ): Promise<ReadonlyMap<string, SignedObject>> {
   const objects = new Map<string, SignedObject>();
   let sizeBytes = 0;
   for (const { oid } of entries.slice(0, MAX_PARTIAL_READ_COUNT)) {
     const object = await tryReadObject(deps, oid);
-    if (object === null || sizeBytes + object.bytes.length > MOST_SOME_BYTES) continue;
+    if (object === null || sizeBytes + object.bytes.length > MAX_PARTIAL_READ_BYTES) continue;
     sizeBytes += object.bytes.length;
     objects.set(oid, object);
   }
@@ -132,17 +133,20 @@ export async function readSomeWords(
 }
 
 /** Reads all the statements. Throws GIT_TOO_LARGE if their total size exceeds the limit. */
-export async function readWords(deps: House, entries: readonly Words[]): Promise<ReadonlyMap<string, SignedObject>> {
+export async function readAllStatements(
+  deps: Dependencies,
+  entries: readonly StatementEntry[],
+): Promise<ReadonlyMap<string, SignedObject>> {
   const objects = new Map<string, SignedObject>();
   let sizeBytes = 0;
   for (const { oid } of entries) {
     const object = await tryReadObject(deps, oid);
     if (object === null) continue;
     sizeBytes += object.bytes.length;
-    if (sizeBytes > MOST_READ_BYTES)
+    if (sizeBytes > MAX_TOTAL_STATEMENT_BYTES)
       throw new Fault(
         'GIT_TOO_LARGE',
-        `the statements for this commit exceed ${MOST_READ_BYTES / 1024 / 1024} MiB in total; remove finished requests`,
+        `the statements for this commit exceed ${MAX_TOTAL_STATEMENT_BYTES / 1024 / 1024} MiB in total; remove finished requests`,
       );
     objects.set(oid, object);
   }
@@ -150,7 +154,10 @@ export async function readWords(deps: House, entries: readonly Words[]): Promise
 }
 
 /** Reads all the statements in batches, to bound memory use. */
-export async function* eachOf(deps: House, entries: readonly Words[]): AsyncGenerator<readonly SignedObject[]> {
+export async function* readStatementBatches(
+  deps: Dependencies,
+  entries: readonly StatementEntry[],
+): AsyncGenerator<readonly SignedObject[]> {
   for (let offset = 0; offset < entries.length; offset += BATCH_SIZE) {
     const batch = entries.slice(offset, offset + BATCH_SIZE);
     const objects: SignedObject[] = [];
@@ -164,7 +171,7 @@ export async function* eachOf(deps: House, entries: readonly Words[]): AsyncGene
 }
 
 /** Returns the statement's own commit, or the target of its tag. */
-export function whereSaid({ oid, type, bytes }: SignedObject): string | null {
+export function getStatementCommit({ oid, type, bytes }: SignedObject): string | null {
   if (type === 'commit') return oid;
   const tag = readGitObject(type, bytes, { strict: true });
   return tag.kind === 'parsed' && tag.object.kind === 'tag' ? tag.object.target : null;
@@ -174,13 +181,13 @@ export function whereSaid({ oid, type, bytes }: SignedObject): string | null {
  * Reads a file at a statement's commit. Returns null if the file is absent or too large, and undefined if a missing git
  * object makes that unknown.
  */
-export async function fileWhereSaid(
-  { source }: House,
+export async function readFileAtStatement(
+  { source }: Dependencies,
   object: SignedObject,
   path: string,
   maxBytes: number,
 ): Promise<Uint8Array | null | undefined> {
-  const commit = whereSaid(object);
+  const commit = getStatementCommit(object);
   if (commit === null) return null;
   try {
     const entry = (await source.list(commit)).entries.find((entry) => entry.path === path);
@@ -195,7 +202,7 @@ export async function fileWhereSaid(
 const UNUSABLE_FILE_FAULTS: ReadonlySet<string> = new Set(['GIT_TOO_LARGE', 'GIT_REFUSED', 'TREE_REFUSED']);
 
 /** Returns null for an oversized object or one of another type, so that it cannot abort the scan. */
-async function tryReadObject({ source }: House, oid: string): Promise<SignedObject | null> {
+async function tryReadObject({ source }: Dependencies, oid: string): Promise<SignedObject | null> {
   try {
     return await source.object(oid);
   } catch (error) {

@@ -1,9 +1,14 @@
 // Collects the reasons that signers gave in their verified statements about a request, for display only.
-import { signersOf } from '../../core/state/trust/policy-signers.ts';
-import { parseStatement, reasonOf, type StatementType, verifyStatement } from '../../core/state/trust/statement.ts';
-import type { TrustLook } from './look.ts';
+import { loadPolicySigners } from '../../core/state/trust/policy-signers.ts';
+import {
+  parseStatement,
+  readStatementReason,
+  type StatementType,
+  verifyStatement,
+} from '../../core/state/trust/statement.ts';
+import type { TrustSnapshot } from './look.ts';
 
-export interface Spoken {
+export interface SignerComment {
   readonly type: StatementType;
   readonly principal: string;
   readonly oid: string;
@@ -14,18 +19,18 @@ export interface Spoken {
 const MAX_COMMENTS = 50;
 
 /** Returns the reasons oldest first. Stored rejections and withdrawals are included even if the file was removed. */
-export async function spokenOf(trust: TrustLook, id: string): Promise<readonly Spoken[]> {
+export async function listSignerComments(trust: TrustSnapshot, id: string): Promise<readonly SignerComment[]> {
   const { anchor, ledger, chain, objects, requests, atMs } = trust;
   const request = requests.find((candidate) => candidate.id === id);
   const subject = request?.evaluation.subject ?? ledger.snapshot(id)?.subject ?? null;
   if (subject === null || chain.effective === null) return [];
-  const signers = await signersOf(chain.effective, anchor.revoked);
+  const signers = await loadPolicySigners(chain.effective, anchor.revoked);
   const statements = new Map([...ledger.stops().map(({ object }) => [object.oid, object] as const), ...objects]);
-  const comments: (Spoken & { readonly datedMs: number })[] = [];
+  const comments: (SignerComment & { readonly datedMs: number })[] = [];
   for (const object of statements.values()) {
     const parse = parseStatement(object);
     if (parse.kind !== 'claims' || parse.claims.subject !== subject) continue;
-    const reason = reasonOf(object);
+    const reason = readStatementReason(object);
     if (reason === null || reason === '') continue;
     const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
     if (reading.kind !== 'statement') continue;

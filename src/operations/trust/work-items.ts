@@ -1,24 +1,24 @@
 // Reports a request's progress per stack and item, from the stored restore, clone and recovery records.
-import { cloneRecord } from '../archive/clone-record.ts';
-import { recoverRecord } from '../archive/recover.ts';
-import { type RestoreRecord, restoreRecord } from '../archive/restore-record.ts';
-import type { House } from '../house.ts';
+import { getCloneRecord } from '../archive/clone-record.ts';
+import { getRecoverRecord } from '../archive/recover.ts';
+import { getRestoreRecord, type RestoreRecord } from '../archive/restore-record.ts';
+import type { Dependencies } from '../house.ts';
 
-export interface WorkItem {
+export interface RequestProgressItem {
   readonly item: string;
   /** A human-readable status. */
   readonly state: string;
 }
 
 /** The list is empty for a purge and for a request that has not started. */
-export function itemsOf(deps: Pick<House, 'store'>, id: string): readonly WorkItem[] {
-  const recovered = recoverRecord(deps, id);
+export function listRequestProgress(deps: Pick<Dependencies, 'store'>, id: string): readonly RequestProgressItem[] {
+  const recovered = getRecoverRecord(deps, id);
   if (recovered)
     return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => [
       { item: target, state: message === '' ? state : `${state}: ${message}` },
       ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listRestoreItems(attempt, `${target}, `)),
     ]);
-  const cloned = cloneRecord(deps, id);
+  const cloned = getCloneRecord(deps, id);
   if (cloned)
     return [
       ...(cloned.archive === null ? [] : [{ item: 'archive', state: cloned.archive }]),
@@ -27,21 +27,21 @@ export function itemsOf(deps: Pick<House, 'store'>, id: string): readonly WorkIt
         ? []
         : listAttempts(deps, `${id}-${cloned.restore.target}`).flatMap((attempt) => listRestoreItems(attempt, ''))),
     ];
-  const restored = restoreRecord(deps, id);
+  const restored = getRestoreRecord(deps, id);
   return restored ? listRestoreItems(restored, '') : [];
 }
 
 /** Lists all attempts. An aborted restore is retried under the same ID with a numeric suffix. */
-function listAttempts(deps: Pick<House, 'store'>, id: string): readonly RestoreRecord[] {
+function listAttempts(deps: Pick<Dependencies, 'store'>, id: string): readonly RestoreRecord[] {
   const attempts: RestoreRecord[] = [];
   for (let count = 1; ; count++) {
-    const record = restoreRecord(deps, count === 1 ? id : `${id}-${count}`);
+    const record = getRestoreRecord(deps, count === 1 ? id : `${id}-${count}`);
     if (!record) return attempts;
     attempts.push(record);
   }
 }
 
-const listRestoreItems = ({ items, fault }: RestoreRecord, prefix: string): readonly WorkItem[] => [
+const listRestoreItems = ({ items, fault }: RestoreRecord, prefix: string): readonly RequestProgressItem[] => [
   ...Object.entries(items).map(([item, state]) => ({ item: prefix + item, state })),
   ...(fault === null ? [] : [{ item: `${prefix}failed`, state: `${fault.code}: ${fault.message}` }]),
 ];

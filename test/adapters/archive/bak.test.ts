@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { exportArchive, type ImportOptions, importArchive } from '../../../src/adapters/archive/bak.ts';
+import { type ArchiveImportOptions, exportArchive, importArchive } from '../../../src/adapters/archive/bak.ts';
 import { DirStore } from '../../../src/adapters/archive/dir-store.ts';
-import { checkSignature, openSigningKey } from '../../../src/adapters/archive/signing.ts';
+import { openSigningKey, verifyManifestSignature } from '../../../src/adapters/archive/signing.ts';
 import { type EnvelopeFile, readEnvelope, writeEnvelope } from '../../../src/adapters/archive/tar-envelope.ts';
 import { canonicalBytes } from '../../../src/core/archive/canonical.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '../../core/archive/sample.ts';
-import { chunksOf, readAll, saidOf } from './store-fixture.ts';
+import { catchFaultText, chunksOf, readAll } from './store-fixture.ts';
 
 let directory = '';
 let source: DirStore;
@@ -62,7 +62,7 @@ async function repack(bytes: Uint8Array, change: (files: [string, Buffer][]) => 
   return await readAll(writeEnvelope(again()));
 }
 
-const importing = (bytes: Uint8Array, options: ImportOptions = {}) =>
+const importing = (bytes: Uint8Array, options: ArchiveImportOptions = {}) =>
   importArchive(destination, chunksOf(bytes), options);
 
 describe('a .bak', () => {
@@ -126,9 +126,9 @@ describe('a .bak', () => {
     await writeFile(path, 'x'.repeat(SAMPLE_TEXTS[0].length));
     const file = join(directory, 'x.bak');
     await expect(writeFile(file, exportArchive(source, id))).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
-    expect(await saidOf(importing(await readFile(file)))).toMatch(/^ARCHIVE_(DAMAGED|INVALID)/);
+    expect(await catchFaultText(importing(await readFile(file)))).toMatch(/^ARCHIVE_(DAMAGED|INVALID)/);
     expect(await destination.list()).toEqual([]);
-    expect(await saidOf(readAll(exportArchive(source, 'f'.repeat(64))))).toMatch(/^ARCHIVE_MISSING/);
+    expect(await catchFaultText(readAll(exportArchive(source, 'f'.repeat(64))))).toMatch(/^ARCHIVE_MISSING/);
   });
 
   it('keeps its signature, which is checked before any blob is stored', async () => {
@@ -137,10 +137,10 @@ describe('a .bak', () => {
     const { bytes } = encodeManifest(sampleManifest());
     const id = await putSample(source, {}, key.sign(bytes));
     const file = await readAll(exportArchive(source, id));
-    const trusting = (publicKey: string): ImportOptions => ({
-      check: (manifest, signature) => checkSignature(manifest, signature, [publicKey]),
+    const trusting = (publicKey: string): ArchiveImportOptions => ({
+      check: (manifest, signature) => verifyManifestSignature(manifest, signature, [publicKey]),
     });
-    expect(await saidOf(importing(file, trusting(other.publicKey)))).toMatch(/^ARCHIVE_UNTRUSTED/);
+    expect(await catchFaultText(importing(file, trusting(other.publicKey)))).toMatch(/^ARCHIVE_UNTRUSTED/);
     expect(await destination.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
     expect((await importing(file, trusting(key.publicKey))).id).toBe(id);
   });
@@ -164,7 +164,9 @@ describe('a .bak', () => {
       controller.abort();
       await new Promise(() => {});
     }
-    expect(await saidOf(importArchive(destination, hanging(), { signal: controller.signal }))).toMatch(/^CANCELLED/);
+    expect(await catchFaultText(importArchive(destination, hanging(), { signal: controller.signal }))).toMatch(
+      /^CANCELLED/,
+    );
     expect(await destination.list()).toEqual([]);
   });
 });
@@ -231,7 +233,7 @@ describe('an untrusted .bak', () => {
   ])('%s is refused, and nothing is listed or kept', async (_, change, expected) => {
     const id = await putSample(source);
     const bytes = await repack(await readAll(exportArchive(source, id)), change);
-    const failure = await saidOf(importing(bytes));
+    const failure = await catchFaultText(importing(bytes));
     expect(failure).toMatch(expected);
     expect(await destination.list()).toEqual([]);
     expect(await readdir(join(directory, 'there/blobs'), { recursive: true }).then(filterBlobs, () => [])).toEqual([]);
@@ -246,7 +248,7 @@ describe('an untrusted .bak', () => {
     const known = await putSample(destination, { stack: 'pg', project: 'pg', payloads: [payloadOf('data', shared)] });
     const id = await putSample(source, { payloads });
     const bytes = await repack(await readAll(exportArchive(source, id)), (files) => files.slice(0, -1));
-    expect(await saidOf(importing(bytes))).toMatch(/^ARCHIVE_INVALID/);
+    expect(await catchFaultText(importing(bytes))).toMatch(/^ARCHIVE_INVALID/);
     expect((await destination.verify(known)).wrong).toEqual([]);
     expect(await destination.hasBlob(blobOf(own).digest)).toBe(false);
   });
@@ -255,7 +257,8 @@ describe('an untrusted .bak', () => {
     const key = openSigningKey(join(directory, 'ours'));
     const id = await putSample(source, {}, key.sign(encodeManifest(sampleManifest()).bytes));
     const whole = await readAll(exportArchive(source, id));
-    const check: ImportOptions['check'] = (bytes, signature) => checkSignature(bytes, signature, [key.publicKey]);
+    const check: ArchiveImportOptions['check'] = (bytes, signature) =>
+      verifyManifestSignature(bytes, signature, [key.publicKey]);
     const places = fc.record({
       at: fc.integer({ min: 0, max: whole.length - 1 }),
       bit: fc.integer({ min: 0, max: 7 }),
@@ -264,7 +267,7 @@ describe('an untrusted .bak', () => {
       fc.asyncProperty(places, async ({ at, bit }) => {
         const bytes = Buffer.from(whole);
         bytes[at]! ^= 1 << bit;
-        expect(await saidOf(importing(bytes, { check }))).toMatch(/^ARCHIVE_/);
+        expect(await catchFaultText(importing(bytes, { check }))).toMatch(/^ARCHIVE_/);
         expect(await destination.list()).toEqual([]);
       }),
       { numRuns: 60 },
@@ -276,7 +279,7 @@ describe('an untrusted .bak', () => {
     const bytes = await repack(await readAll(exportArchive(source, id)), (files) =>
       replaceContent(files, 0, Buffer.from(files[0]![1].toString().replace('sso', 'ssp'))),
     );
-    expect(await saidOf(importing(bytes, { expectedId: id }))).toMatch(/^ARCHIVE_INVALID/);
+    expect(await catchFaultText(importing(bytes, { expectedId: id }))).toMatch(/^ARCHIVE_INVALID/);
     const { id: other } = await importing(bytes);
     expect(other).not.toBe(id);
     expect((await destination.list()).map((archive) => archive.id)).toEqual([other]);
@@ -285,7 +288,9 @@ describe('an untrusted .bak', () => {
   it('is rejected when truncated at any offset', async () => {
     const bytes = await readAll(exportArchive(source, await putSample(source)));
     for (let end = 0; end < bytes.length; end += 500)
-      expect(await saidOf(importing(bytes.subarray(0, end))), String(end)).toMatch(/^ARCHIVE_(INVALID|DAMAGED)/);
+      expect(await catchFaultText(importing(bytes.subarray(0, end))), String(end)).toMatch(
+        /^ARCHIVE_(INVALID|DAMAGED)/,
+      );
     expect(await destination.list()).toEqual([]);
   });
 });
@@ -323,7 +328,7 @@ describe('a .bkg', () => {
   ])('%s is refused, and nothing is listed', async (_, change, expected) => {
     const { group } = await putGroup(source);
     const bytes = await repack(await readAll(exportArchive(source, group)), change);
-    expect(await saidOf(importing(bytes))).toMatch(expected);
+    expect(await catchFaultText(importing(bytes))).toMatch(expected);
     expect(await destination.list()).toEqual([]);
   });
 });

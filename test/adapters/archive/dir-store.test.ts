@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/dir-store.ts';
-import { storedManifest } from '../../../src/adapters/archive/store-rules.ts';
+import { loadStoredManifest } from '../../../src/adapters/archive/store-rules.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { blobOf, SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
-import { chunksOf, codeOf } from './store-fixture.ts';
+import { catchFaultCode, chunksOf } from './store-fixture.ts';
 
 let directory = '';
 const children: ChildProcess[] = [];
@@ -102,7 +102,7 @@ describe('the store directory', () => {
     const reading = (async () => {
       for await (const _ of store.readBlob(digest));
     })();
-    expect(await codeOf(reading)).toBe('ARCHIVE_FAILED');
+    expect(await catchFaultCode(reading)).toBe('ARCHIVE_FAILED');
     const id = 'a'.repeat(64);
     await writeFile(join(directory, 'manifests', `${id}.json`), Buffer.alloc(17 * 1024 * 1024));
     expect(await store.list()).toMatchObject([{ kind: 'damaged', id }]);
@@ -184,14 +184,14 @@ describe('a full disk', () => {
       async function* endless() {
         for (;;) yield Buffer.alloc(65_536, 1);
       }
-      expect(await codeOf(store.putBlob(endless()))).toBe('ARCHIVE_NO_SPACE');
+      expect(await catchFaultCode(store.putBlob(endless()))).toBe('ARCHIVE_NO_SPACE');
       const free = await store.freeBytes();
       expect(free, 'the temporary file was removed').toBeGreaterThan(500_000);
       await writeFile(join(mounted, 'filler'), Buffer.alloc(free!)).catch(() => {});
       const more = encodeManifest(
         sampleManifest({ notCaptured: Array.from({ length: 2_000 }, () => 'x'.repeat(400)) }),
       );
-      expect(await codeOf(store.putManifest(more.bytes, 'signed'))).toBe('ARCHIVE_NO_SPACE');
+      expect(await catchFaultCode(store.putManifest(more.bytes, 'signed'))).toBe('ARCHIVE_NO_SPACE');
       expect((await store.list()).map((archive) => archive.id)).toEqual([id]);
       expect((await store.verify(id)).wrong).toEqual([]);
       const other = new DirStore({ directory: join(mounted, 'archives') });
@@ -300,9 +300,9 @@ describe('a killed writer', () => {
   it('reports an archive that is removed during a read as missing, not damaged', async () => {
     const { bytes, id } = encodeManifest(sampleManifest());
     const reads = [bytes, null];
-    const work = storedManifest(id, { manifest: async () => reads.shift() ?? null, signature: async () => null });
-    expect(await codeOf(work)).toBe('ARCHIVE_MISSING');
-    const damaged = storedManifest(id, { manifest: async () => bytes, signature: async () => null });
-    expect(await codeOf(damaged)).toBe('ARCHIVE_DAMAGED');
+    const work = loadStoredManifest(id, { manifest: async () => reads.shift() ?? null, signature: async () => null });
+    expect(await catchFaultCode(work)).toBe('ARCHIVE_MISSING');
+    const damaged = loadStoredManifest(id, { manifest: async () => bytes, signature: async () => null });
+    expect(await catchFaultCode(damaged)).toBe('ARCHIVE_DAMAGED');
   });
 });

@@ -33,7 +33,7 @@ it('loads the SDK on the first request, and trusts a private CA only if it is co
   const open = (ca: S3Config['ca']): S3Objects => {
     const credentials = async () => ({ accessKeyId: 'id', secretAccessKey: 'secret' });
     const config = { endpoint, bucket: 'archives', region: 'eu-test-1', prefix: '', pathStyle: true, ca, credentials };
-    const objects = new S3Objects({ place: config });
+    const objects = new S3Objects({ config });
     onTestFinished(() => objects.close());
     return objects;
   };

@@ -7,7 +7,15 @@ import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { blobOf, SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
 import { ACCESS_KEY, type S3Call, S3Double, SECRET_KEY } from './s3-double.ts';
-import { asks, chunksOf, eachOnDouble, faultOf, putArchives, readAll, s3PlaceOf } from './store-fixture.ts';
+import {
+  catchFault,
+  chunksOf,
+  createS3Config,
+  listReadOperations,
+  putArchives,
+  readAll,
+  useServerDouble,
+} from './store-fixture.ts';
 
 const RETRY = { tries: 3, deadlineMs: 30_000, pauseMs: 2 };
 /** Only the tests of timeouts use short ones, so that a busy machine cannot fail the others. */
@@ -17,7 +25,7 @@ const KIB = 1024;
 const withSecret = (secretAccessKey: string) => async () => ({ accessKeyId: ACCESS_KEY, secretAccessKey });
 
 describe('the s3 store', () => {
-  const fixture = eachOnDouble(S3Double.start);
+  const fixture = useServerDouble(S3Double.start);
   let double: S3Double;
   beforeEach(() => {
     double = fixture.double;
@@ -38,20 +46,20 @@ describe('the s3 store', () => {
     const { deadlineMs = RETRY.deadlineMs, lastTryMs } = options;
     const policy = { ...RETRY, deadlineMs, ...(lastTryMs === undefined ? {} : { lastTryMs }) };
     const objects = new S3Objects({
-      place: s3PlaceOf(double, {
+      config: createS3Config(double, {
         prefix: 'windlass',
         ...(options.bucket === undefined ? {} : { bucket: options.bucket }),
         ...(options.region === undefined ? {} : { region: options.region }),
         ...(options.secret === undefined ? {} : { credentials: withSecret(options.secret) }),
       }),
-      patience: policy,
+      retry: policy,
       partBytes: 64 * KIB,
       copyPartBytes: 100 * KIB,
       idleMs: options.idleMs ?? deadlineMs,
       ...(options.slowUplink ? {} : { slowestBytesPerMs: 1_000 }),
       ...(options.maxKeys === undefined ? {} : { maxKeys: options.maxKeys }),
     });
-    return fixture.keep(new RemoteStore({ objects, patience: policy }));
+    return fixture.keep(new RemoteStore({ objects, retry: policy }));
   };
 
   const isBlob = (call: S3Call): boolean => call.key.includes('/blobs/');
@@ -85,7 +93,7 @@ describe('the s3 store', () => {
       .mockRejectedValueOnce(denied)
       .mockResolvedValueOnce({ accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY, sessionToken: 'old' });
     const store = fixture.keep(
-      new RemoteStore({ objects: new S3Objects({ place: s3PlaceOf(double, { credentials }) }) }),
+      new RemoteStore({ objects: new S3Objects({ config: createS3Config(double, { credentials }) }) }),
     );
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());
@@ -110,7 +118,7 @@ describe('the s3 store', () => {
     ['an error document', '<Error><Code>QuotaExceeded</Code></Error>', 'ARCHIVE_NO_SPACE'],
   ])('does not mistake status 200 with %s for an empty listing', async (_, body, code) => {
     double.behave = () => ({ kind: 'page', status: 200, body });
-    expect((await faultOf(open().list())).code).toBe(code);
+    expect((await catchFault(open().list())).code).toBe(code);
   });
 
   it.each([
@@ -118,17 +126,17 @@ describe('the s3 store', () => {
     ['oversized', `<Error><Code>NoSuchBucket</Code>${' '.repeat(64 * KIB)}</Error>`],
   ])('classifies an error page that is %s by its status, and adds no retries from the SDK', async (_, body) => {
     double.behave = () => ({ kind: 'page', status: 502, body });
-    expect((await faultOf(open().list())).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(open().list())).code).toBe('ARCHIVE_UNREACHABLE');
     expect(double.calls).toHaveLength(RETRY.tries);
   });
 
   it('keeps the path of the endpoint', async () => {
-    const config = s3PlaceOf(double, {
+    const config = createS3Config(double, {
       endpoint: `${double.endpoint}/archives/`,
       bucket: 'Old_Bucket',
       prefix: 'a//b',
     });
-    const objects = new S3Objects({ place: config });
+    const objects = new S3Objects({ config });
     onTestFinished(() => objects.close());
     await objects.write('key', Buffer.from('x'));
     expect([...double.objects.keys()]).toEqual(['Old_Bucket/a//b/key']);
@@ -141,8 +149,8 @@ describe('the s3 store', () => {
       [{ region: 'us-east-1' }, 'AuthorizationHeaderMalformed'],
     ] as const) {
       const store = open(options);
-      for (const work of [...asks(store, 'a'.repeat(64)), () => store.putBlob(chunksOf('x'))]) {
-        const fault = await faultOf(work());
+      for (const work of [...listReadOperations(store, 'a'.repeat(64)), () => store.putBlob(chunksOf('x'))]) {
+        const fault = await catchFault(work());
         if (phrase !== 'AuthorizationHeaderMalformed') expect(fault.code).toBe('ARCHIVE_DENIED');
         expect(fault.message).toContain(phrase);
         expect(JSON.stringify([fault.message, fault.data, String(fault.cause)])).not.toContain('another secret');
@@ -162,7 +170,7 @@ describe('the s3 store', () => {
     const store = open(behaviour.kind === 'hang' ? SHORT_TIMEOUTS : {});
     const { digest } = await open().putBlob(chunksOf('there'));
     double.behave = () => behaviour;
-    for (const work of asks(store, digest)) expect((await faultOf(work())).code).toBe(code);
+    for (const work of listReadOperations(store, digest)) expect((await catchFault(work())).code).toBe(code);
   });
 
   it('retries when an error document is truncated', async () => {
@@ -174,7 +182,7 @@ describe('the s3 store', () => {
 
   it('does not retry a missing object', async () => {
     const store = open();
-    expect((await faultOf(store.manifest('b'.repeat(64)))).code).toBe('ARCHIVE_MISSING');
+    expect((await catchFault(store.manifest('b'.repeat(64)))).code).toBe('ARCHIVE_MISSING');
     expect(await store.hasBlob('b'.repeat(64))).toBe(false);
     expect(double.calls).toHaveLength(2);
   });
@@ -214,7 +222,7 @@ describe('the s3 store', () => {
     const { digest } = await open().putBlob(chunksOf(randomBytes(700 * KIB)));
     double.behave = (call) =>
       call.method === 'GET' && isBlob(call) && call.headers.range !== 'bytes=0-0' ? { kind: 'hang' } : null;
-    const fault = await faultOf(readAll(store.readBlob(digest)));
+    const fault = await catchFault(readAll(store.readBlob(digest)));
     expect(fault.code).toBe('ARCHIVE_UNREACHABLE');
     expect(fault.message).toContain('no data');
   });
@@ -227,10 +235,10 @@ describe('the s3 store', () => {
         ? { kind: 'drip', everyMs: 20 }
         : null;
     const before = double.calls.length;
-    expect(await faultOf(store.list())).toMatchObject({ code: 'ARCHIVE_UNREACHABLE' });
+    expect(await catchFault(store.list())).toMatchObject({ code: 'ARCHIVE_UNREACHABLE' });
     // The total time limit ends the retries early.
     expect(double.calls.length - before).toBeLessThan(RETRY.tries);
-    const fault = await faultOf(readAll(store.readBlob(digest)));
+    const fault = await catchFault(readAll(store.readBlob(digest)));
     expect(fault).toMatchObject({ code: 'ARCHIVE_UNREACHABLE', message: expect.stringContaining('less than 16 KiB') });
   });
 
@@ -250,7 +258,7 @@ describe('the s3 store', () => {
     const store = open();
     const { digest } = await store.putBlob(chunksOf(randomBytes(9 * KIB)));
     double.behave = (call) => (isBlob(call) ? { kind: 'spoil' } : null);
-    expect((await faultOf(readAll(store.readBlob(digest)))).code).toBe('ARCHIVE_DAMAGED');
+    expect((await catchFault(readAll(store.readBlob(digest)))).code).toBe('ARCHIVE_DAMAGED');
   });
 
   it('extends the deadline of an upload according to its size', async () => {
@@ -261,7 +269,7 @@ describe('the s3 store', () => {
     const blob = await store.putBlob(chunksOf(content));
     expect(blob.sizeBytes).toBe(content.length);
     double.behave = (call) => (call.method === 'PUT' && isBlob(call) ? { kind: 'hang' } : null);
-    expect((await faultOf(store.putBlob(chunksOf(randomBytes(60 * KIB))))).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(store.putBlob(chunksOf(randomBytes(60 * KIB))))).code).toBe('ARCHIVE_UNREACHABLE');
   });
 
   it.each([
@@ -285,7 +293,7 @@ describe('the s3 store', () => {
     double.objects.delete(key);
     const other = Buffer.from(content);
     other[other.length - 1]! ^= 1;
-    const fault = await faultOf(store.putBlob(chunksOf(other), undefined, { digest, sizeBytes }));
+    const fault = await catchFault(store.putBlob(chunksOf(other), undefined, { digest, sizeBytes }));
     expect(fault.code).toBe('ARCHIVE_DAMAGED');
     expect(double.objects.has(key)).toBe(false);
     expect(double.uploads.size, 'the upload was aborted').toBe(0);
@@ -331,7 +339,7 @@ describe('the s3 store', () => {
     double.behave = (call) =>
       call.method === 'PUT' && call.key.endsWith('.json') ? { kind: 'answer', status: 503, code: 'SlowDown' } : null;
     const { bytes } = encodeManifest(sampleManifest());
-    expect((await faultOf(store.putManifest(bytes, 'signed'))).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(store.putManifest(bytes, 'signed'))).code).toBe('ARCHIVE_UNREACHABLE');
     double.behave = () => null;
     expect(await store.list()).toEqual([]);
     await store.putManifest(bytes, 'signed');
@@ -345,14 +353,14 @@ describe('the s3 store', () => {
     expect(await open().list()).toHaveLength(8);
     double.behave = (call) =>
       call.query.has('continuation-token') ? { kind: 'late-error', code: 'InternalError' } : null;
-    expect((await faultOf(open().list())).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(open().list())).code).toBe('ARCHIVE_UNREACHABLE');
   });
 
   it('rejects a listing that exceeds the key limit', async () => {
     double.pageSize = 3;
     const store = open();
     await putArchives(store, 4);
-    const fault = await faultOf(open({ maxKeys: 7 }).list());
+    const fault = await catchFault(open({ maxKeys: 7 }).list());
     expect(fault).toMatchObject({ code: 'ARCHIVE_FAILED', message: expect.stringContaining('more than 7') });
     expect(await open({ maxKeys: 8 }).list()).toHaveLength(4);
   });
@@ -372,7 +380,7 @@ describe('the s3 store', () => {
     const store = open();
     double.behave = (call) =>
       call.method === 'POST' && call.query.has('uploadId') ? { kind: 'late-error', code: 'InternalError' } : null;
-    expect((await faultOf(store.putBlob(chunksOf(randomBytes(200 * KIB))))).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(store.putBlob(chunksOf(randomBytes(200 * KIB))))).code).toBe('ARCHIVE_UNREACHABLE');
     expect([...double.objects.keys()].filter((key) => key.includes('/blobs/'))).toEqual([]);
   });
 
@@ -380,7 +388,7 @@ describe('the s3 store', () => {
     const store = open();
     double.behave = (call) =>
       call.method === 'PUT' && isBlob(call) ? { kind: 'answer', status: 507, code: 'XMinioStorageFull' } : null;
-    expect((await faultOf(store.putBlob(chunksOf('x')))).code).toBe('ARCHIVE_NO_SPACE');
+    expect((await catchFault(store.putBlob(chunksOf('x')))).code).toBe('ARCHIVE_NO_SPACE');
   });
 
   it('aborts the upload when the source fails, and collects the blobs of a writer whose marker has expired', async () => {
@@ -389,7 +397,7 @@ describe('the s3 store', () => {
       yield randomBytes(200 * KIB);
       throw new Fault('PAYLOAD_FAILED', 'the source broke');
     };
-    expect((await faultOf(store.putBlob(failing()))).code).toBe('PAYLOAD_FAILED');
+    expect((await catchFault(store.putBlob(failing()))).code).toBe('PAYLOAD_FAILED');
     expect(double.uploads.size).toBe(0);
 
     const { digest } = await store.putBlob(chunksOf('kept by a living writer'));

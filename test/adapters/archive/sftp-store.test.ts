@@ -3,27 +3,35 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { readdir, utimes, writeFile } from 'node:fs/promises';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { RemoteStore } from '../../../src/adapters/archive/remote-store.ts';
-import { fingerprintOf, knownHostKeys, pinnedKey } from '../../../src/adapters/archive/sftp-host-key.ts';
-import type { SftpPlace } from '../../../src/adapters/archive/sftp-link.ts';
+import { fingerprintHostKey, parseKnownHosts, pinHostKey } from '../../../src/adapters/archive/sftp-host-key.ts';
+import type { SftpConfig } from '../../../src/adapters/archive/sftp-link.ts';
 import { SftpObjects } from '../../../src/adapters/archive/sftp-objects.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
 import { PASSWORD, SftpDouble } from './sftp-double.ts';
-import { asks, chunksOf, eachOnDouble, faultOf, putArchives, readAll, sftpPlaceOf } from './store-fixture.ts';
+import {
+  catchFault,
+  chunksOf,
+  createSftpConfig,
+  listReadOperations,
+  putArchives,
+  readAll,
+  useServerDouble,
+} from './store-fixture.ts';
 
 const RETRY = { tries: 3, deadlineMs: 700, pauseMs: 2 };
 
 describe('the sftp store', () => {
-  const fixture = eachOnDouble(SftpDouble.start);
+  const fixture = useServerDouble(SftpDouble.start);
   let double: SftpDouble;
   beforeEach(() => {
     double = fixture.double;
   });
 
-  const open = (change: Partial<SftpPlace> = {}, more: { maxKeys?: number } = {}): RemoteStore => {
-    const objects = new SftpObjects({ place: sftpPlaceOf(double, change), patience: RETRY, ...more });
-    return fixture.keep(new RemoteStore({ objects, patience: RETRY }));
+  const open = (change: Partial<SftpConfig> = {}, more: { maxKeys?: number } = {}): RemoteStore => {
+    const objects = new SftpObjects({ config: createSftpConfig(double, change), retry: RETRY, ...more });
+    return fixture.keep(new RemoteStore({ objects, retry: RETRY }));
   };
 
   const listTempFiles = async (): Promise<readonly string[]> =>
@@ -56,8 +64,8 @@ describe('the sftp store', () => {
   });
 
   it('rejects an unknown host key and reports its fingerprint', async () => {
-    const store = open({ hostKeys: async () => pinnedKey(`SHA256:${'A'.repeat(43)}`) });
-    const fault = await faultOf(store.list());
+    const store = open({ hostKeys: async () => pinHostKey(`SHA256:${'A'.repeat(43)}`) });
+    const fault = await catchFault(store.list());
     expect(fault.code).toBe('ARCHIVE_DENIED');
     expect(fault.message).toContain(double.fingerprint);
     expect(double.calls).toEqual([]);
@@ -66,28 +74,30 @@ describe('the sftp store', () => {
   it('accepts only a host key that known_hosts lists', async () => {
     const line = `[127.0.0.1]:${double.port} ssh-ed25519 ${double.hostKey.toString('base64')}`;
     const trustKnownHosts = (text: string) => async () => {
-      const keys = knownHostKeys(text, '127.0.0.1', double.port);
+      const keys = parseKnownHosts(text, '127.0.0.1', double.port);
       if (keys === null) throw new Fault('ARCHIVE_DENIED', 'unknown host');
       return keys;
     };
     expect(await open({ hostKeys: trustKnownHosts(`# mine\n${line}\n`) }).list()).toEqual([]);
     const other = line.replace(/AAAA[^ ]{20}/, (key) => `${key.slice(0, -1)}${key.endsWith('A') ? 'B' : 'A'}`);
     for (const text of [other, `@revoked ${line}\n${line}`, line.replace('127.0.0.1', '127.0.0.2')])
-      expect((await faultOf(open({ hostKeys: trustKnownHosts(text) }).list())).code, text).toBe('ARCHIVE_DENIED');
+      expect((await catchFault(open({ hostKeys: trustKnownHosts(text) }).list())).code, text).toBe('ARCHIVE_DENIED');
   });
 
   it('logs in with a key or password, and does not leak a rejected one', async () => {
     expect(await open({ login: async () => ({ password: PASSWORD }) }).list()).toEqual([]);
-    const fault = await faultOf(open({ login: async () => ({ password: 'a wrong one of mine' }) }).list());
+    const fault = await catchFault(open({ login: async () => ({ password: 'a wrong one of mine' }) }).list());
     expect(fault.code).toBe('ARCHIVE_DENIED');
     expect(JSON.stringify([fault.message, fault.data, String(fault.cause)])).not.toContain('a wrong one');
-    expect((await faultOf(open({ login: async () => ({ privateKey: 'no key' }) }).list())).code).toBe('ARCHIVE_DENIED');
+    expect((await catchFault(open({ login: async () => ({ privateKey: 'no key' }) }).list())).code).toBe(
+      'ARCHIVE_DENIED',
+    );
   });
 
   it('reports a refused connection', async () => {
     const store = open();
     await double.stop();
-    const fault = await faultOf(store.list());
+    const fault = await catchFault(store.list());
     expect(fault.code).toBe('ARCHIVE_UNREACHABLE');
     expect(fault.message).toContain('ECONNREFUSED');
     fixture.double = await SftpDouble.start();
@@ -97,7 +107,7 @@ describe('the sftp store', () => {
     const store = open();
     const content = randomBytes(900_000);
     double.behave = ({ name, nth }) => (name === 'WRITE' && nth === 12 ? 'cut' : null);
-    expect((await faultOf(store.putBlob(chunksOf(content)))).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(store.putBlob(chunksOf(content)))).code).toBe('ARCHIVE_UNREACHABLE');
     const blob = await store.putBlob(chunksOf(content));
     expect((await readAll(store.readBlob(blob.digest))).equals(content)).toBe(true);
     expect(double.connections).toBe(2);
@@ -127,7 +137,7 @@ describe('the sftp store', () => {
     await store.release([(await store.putBlob(chunksOf('first'))).digest]);
     // Let the small writer marker succeed, so that the blob is the write that fails.
     double.behave = ({ name, nth }) => (name === 'WRITE' && nth > 6 ? { status } : null);
-    const fault = await faultOf(store.putBlob(chunksOf(randomBytes(400_000))));
+    const fault = await catchFault(store.putBlob(chunksOf(randomBytes(400_000))));
     expect(fault.code).toBe(code);
     expect(fault.message).toContain(phrase);
     double.behave = () => null;
@@ -143,7 +153,7 @@ describe('the sftp store', () => {
     const store = open();
     const { digest } = await store.putBlob(chunksOf('there'));
     double.behave = ({ name }) => (/LSTAT|OPENDIR|OPEN|READ/.test(name) ? behaviour : null);
-    for (const work of asks(store, digest)) expect((await faultOf(work())).code).toBe(code);
+    for (const work of listReadOperations(store, digest)) expect((await catchFault(work())).code).toBe(code);
   });
 
   it('resumes an interrupted download', async () => {
@@ -158,7 +168,7 @@ describe('the sftp store', () => {
   it('rejects a listing that exceeds the key limit', async () => {
     const store = open();
     await putArchives(store, 4);
-    const fault = await faultOf(open({}, { maxKeys: 7 }).list());
+    const fault = await catchFault(open({}, { maxKeys: 7 }).list());
     expect(fault).toMatchObject({ code: 'ARCHIVE_FAILED', message: expect.stringContaining('more than 7') });
     expect(await open({}, { maxKeys: 8 }).list()).toHaveLength(4);
   });
@@ -167,7 +177,7 @@ describe('the sftp store', () => {
     const store = open();
     await putArchives(store, 1);
     double.behave = ({ name }) => (name === 'READDIR' ? 'nothing' : null);
-    expect(await faultOf(store.list())).toMatchObject({
+    expect(await catchFault(store.list())).toMatchObject({
       code: 'ARCHIVE_FAILED',
       message: expect.stringContaining('empty responses'),
     });
@@ -181,7 +191,7 @@ describe('the sftp store', () => {
   it('times out when the server never starts SFTP, and recovers when it does', async () => {
     double.offersSftp = false;
     const store = open();
-    expect((await faultOf(store.list())).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(store.list())).code).toBe('ARCHIVE_UNREACHABLE');
     double.offersSftp = true;
     await new Promise((resolve) => setTimeout(resolve, RETRY.deadlineMs));
     expect(await store.list()).toEqual([]);
@@ -192,7 +202,7 @@ describe('the sftp store', () => {
     for (const text of SAMPLE_TEXTS) await store.putBlob(chunksOf(text));
     double.behave = ({ name, path }) => (name === 'RENAME' && path.endsWith('.json') ? 'cut' : null);
     const { bytes } = encodeManifest(sampleManifest());
-    expect((await faultOf(store.putManifest(bytes, 'signed'))).code).toBe('ARCHIVE_UNREACHABLE');
+    expect((await catchFault(store.putManifest(bytes, 'signed'))).code).toBe('ARCHIVE_UNREACHABLE');
     double.behave = () => null;
     expect(await store.list()).toEqual([]);
     await store.putManifest(bytes, 'signed');
@@ -225,19 +235,19 @@ describe('known hosts', () => {
     ],
     ['not in a comment', `# nas.example ssh-ed25519 ${key}`, 'nas.example', 22, false],
   ])('know a key %s', (_, text, host, port, isKnown) => {
-    const keys = knownHostKeys(text, host, port);
+    const keys = parseKnownHosts(text, host, port);
     expect(keys?.isKnown(Buffer.from(key, 'base64')) ?? false).toBe(isKnown);
     expect(keys?.isKnown(randomBytes(51)) ?? false).toBe(false);
   });
 
   it('negotiate only the known key types, and never RSA with SHA-1', () => {
-    const keys = knownHostKeys(`h ssh-rsa ${key}\nh ssh-ed25519 ${randomBytes(51).toString('base64')}`, 'h', 22);
+    const keys = parseKnownHosts(`h ssh-rsa ${key}\nh ssh-ed25519 ${randomBytes(51).toString('base64')}`, 'h', 22);
     expect(keys?.types).toEqual(['rsa-sha2-512', 'rsa-sha2-256', 'ssh-ed25519']);
   });
 
   it('are fingerprinted as ssh-keygen prints them', () => {
     const blob = Buffer.from('AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl', 'base64');
-    expect(fingerprintOf(blob)).toBe('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU');
-    expect(pinnedKey('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU').isKnown(blob)).toBe(true);
+    expect(fingerprintHostKey(blob)).toBe('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU');
+    expect(pinHostKey('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU').isKnown(blob)).toBe(true);
   });
 });

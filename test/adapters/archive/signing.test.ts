@@ -4,7 +4,7 @@ import { chmod, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { checkSignature, openSigningKey } from '../../../src/adapters/archive/signing.ts';
+import { openSigningKey, verifyManifestSignature } from '../../../src/adapters/archive/signing.ts';
 import { Fault } from '../../../src/core/fault.ts';
 
 let directory = '';
@@ -85,10 +85,10 @@ describe('a signature', () => {
   it('identifies its signer, and is rejected if that key is not trusted', () => {
     const [ours, theirs] = [openSigningKey(join(directory, 'a')), openSigningKey(join(directory, 'b'))];
     const signature = theirs.sign(BYTES);
-    expect(checkSignature(BYTES, signature, [ours.publicKey, theirs.publicKey])).toBe(theirs.publicKey);
-    expect(checkSignature(BYTES, signature, null)).toBe(theirs.publicKey);
-    expect(describeFailure(() => checkSignature(BYTES, signature, [ours.publicKey]))).toContain(theirs.keyId);
-    expect(describeFailure(() => checkSignature(BYTES, signature, []))).toMatch(/^ARCHIVE_UNTRUSTED/);
+    expect(verifyManifestSignature(BYTES, signature, [ours.publicKey, theirs.publicKey])).toBe(theirs.publicKey);
+    expect(verifyManifestSignature(BYTES, signature, null)).toBe(theirs.publicKey);
+    expect(describeFailure(() => verifyManifestSignature(BYTES, signature, [ours.publicKey]))).toContain(theirs.keyId);
+    expect(describeFailure(() => verifyManifestSignature(BYTES, signature, []))).toMatch(/^ARCHIVE_UNTRUSTED/);
   });
 
   it.each<[string, (line: string) => string]>([
@@ -106,11 +106,15 @@ describe('a signature', () => {
   ])('that %s is refused', (_, change) => {
     const signature = openSigningKey(directory).sign(BYTES);
     expect(change(signature)).not.toBe(signature);
-    expect(describeFailure(() => checkSignature(BYTES, change(signature), null))).toMatch(/^ARCHIVE_UNTRUSTED/);
+    expect(describeFailure(() => verifyManifestSignature(BYTES, change(signature), null))).toMatch(
+      /^ARCHIVE_UNTRUSTED/,
+    );
   });
 
   it('of other bytes is refused', () => {
     const signature = openSigningKey(directory).sign(BYTES);
-    expect(describeFailure(() => checkSignature(Buffer.from(`${BYTES} `), signature, null))).toMatch(/does not match/);
+    expect(describeFailure(() => verifyManifestSignature(Buffer.from(`${BYTES} `), signature, null))).toMatch(
+      /does not match/,
+    );
   });
 });

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach } from 'vitest';
 import type { RemoteStore } from '../../../src/adapters/archive/remote-store.ts';
 import type { S3Config } from '../../../src/adapters/archive/s3-client.ts';
-import { pinnedKey } from '../../../src/adapters/archive/sftp-host-key.ts';
-import type { SftpPlace } from '../../../src/adapters/archive/sftp-link.ts';
+import { pinHostKey } from '../../../src/adapters/archive/sftp-host-key.ts';
+import type { SftpConfig } from '../../../src/adapters/archive/sftp-link.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { ArchiveStore } from '../../../src/ports/archive.ts';
@@ -35,20 +35,20 @@ const thrownBy = (work: Promise<unknown>): Promise<unknown> =>
   );
 
 /** Returns the Fault that `work` rejects with, and throws on any other outcome. */
-export async function faultOf(work: Promise<unknown>): Promise<Fault> {
+export async function catchFault(work: Promise<unknown>): Promise<Fault> {
   const error = await thrownBy(work);
   if (error instanceof Fault) return error;
   throw new Error(`expected a Fault, but got ${String(error)}`);
 }
 
 /** Returns the Fault's code, the text of any other error, or 'null' if `work` succeeds. */
-export async function codeOf(work: Promise<unknown>): Promise<string> {
+export async function catchFaultCode(work: Promise<unknown>): Promise<string> {
   const error = await thrownBy(work);
   return error instanceof Fault ? error.code : String(error);
 }
 
 /** Works like `catchFaultCode`, but appends the Fault's message. */
-export async function saidOf(work: Promise<unknown>): Promise<string> {
+export async function catchFaultText(work: Promise<unknown>): Promise<string> {
   const error = await thrownBy(work);
   return error instanceof Fault ? `${error.code} ${error.message}` : String(error);
 }
@@ -60,7 +60,7 @@ interface Double {
 }
 
 /** Starts a server for each test of the enclosing suite, and closes it and the registered stores afterwards. */
-export function eachOnDouble<D extends Double>(start: () => Promise<D>) {
+export function useServerDouble<D extends Double>(start: () => Promise<D>) {
   let double: D | null = null;
   const opened: RemoteStore[] = [];
   beforeEach(async () => {
@@ -86,7 +86,7 @@ export function eachOnDouble<D extends Double>(start: () => Promise<D>) {
   };
 }
 
-export const s3PlaceOf = (double: S3Double, change: Partial<S3Config> = {}): S3Config => ({
+export const createS3Config = (double: S3Double, change: Partial<S3Config> = {}): S3Config => ({
   endpoint: double.endpoint,
   bucket: double.bucket,
   region: double.region,
@@ -97,18 +97,18 @@ export const s3PlaceOf = (double: S3Double, change: Partial<S3Config> = {}): S3C
   ...change,
 });
 
-export const sftpPlaceOf = (double: SftpDouble, change: Partial<SftpPlace> = {}): SftpPlace => ({
+export const createSftpConfig = (double: SftpDouble, change: Partial<SftpConfig> = {}): SftpConfig => ({
   host: '127.0.0.1',
   port: double.port,
   username: USER,
   path: '/archives',
-  hostKeys: async () => pinnedKey(double.fingerprint),
+  hostKeys: async () => pinHostKey(double.fingerprint),
   login: async () => ({ privateKey: double.clientKey }),
   ...change,
 });
 
 /** Returns one call for each read-only operation of a store. */
-export const asks = (
+export const listReadOperations = (
   store: {
     hasBlob(digest: string): Promise<boolean>;
     manifest(id: string): Promise<unknown>;

@@ -10,7 +10,7 @@ import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { ArchiveStore } from '../../../src/ports/archive.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
-import { chunksOf, codeOf, readAll } from './store-fixture.ts';
+import { catchFaultCode, chunksOf, readAll } from './store-fixture.ts';
 
 /** Returns a store that fails every call with `fault`. */
 const broken = (fault: Fault): ArchiveStore => {
@@ -81,13 +81,13 @@ describe('an archive store with replicas', () => {
     expect(await store.list()).toEqual([]);
     expect(await store.remove(id)).toBe(false);
     expect(await first.list()).toHaveLength(1);
-    expect(await codeOf(store.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(store.putManifest(bytes, 'signed'))).toBe('ARCHIVE_MISSING');
   });
 
   it('reports ARCHIVE_MISSING when no store has the data', async () => {
     const store = openWithReplicas(first, second);
-    expect(await codeOf(store.manifest('a'.repeat(64)))).toBe('ARCHIVE_MISSING');
-    expect(await codeOf(readAll(store.readBlob('a'.repeat(64))))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(store.manifest('a'.repeat(64)))).toBe('ARCHIVE_MISSING');
+    expect(await catchFaultCode(readAll(store.readBlob('a'.repeat(64))))).toBe('ARCHIVE_MISSING');
   });
 
   it('skips an unreachable replica, but never reports its data as missing', async () => {
@@ -95,14 +95,14 @@ describe('an archive store with replicas', () => {
     const { digest } = await second.putBlob(chunksOf('there'));
     expect((await readAll(openWithReplicas(down, second).readBlob(digest))).toString()).toBe('there');
     for (const store of [openWithReplicas(down, first), openWithReplicas(first, down)]) {
-      expect(await codeOf(readAll(store.readBlob(digest)))).toBe('ARCHIVE_UNREACHABLE');
-      expect(await codeOf(store.manifest('a'.repeat(64)))).toBe('ARCHIVE_UNREACHABLE');
+      expect(await catchFaultCode(readAll(store.readBlob(digest)))).toBe('ARCHIVE_UNREACHABLE');
+      expect(await catchFaultCode(store.manifest('a'.repeat(64)))).toBe('ARCHIVE_UNREACHABLE');
     }
   });
 
   it('does not fall back when the primary store fails', async () => {
     const { digest } = await first.putBlob(chunksOf('there'));
     const store = withReplicas(broken(new Fault('ARCHIVE_DENIED', 'no')), [{ name: 'r', store: first }]);
-    expect(await codeOf(readAll(store.readBlob(digest)))).toBe('ARCHIVE_DENIED');
+    expect(await catchFaultCode(readAll(store.readBlob(digest)))).toBe('ARCHIVE_DENIED');
   });
 });

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { addressOf, findHost } from '../../../src/adapters/compose/host.ts';
-import { registryAuth, registryOf } from '../../../src/adapters/compose/registry-auth.ts';
+import { parseEngineAddress, resolveEngineHost } from '../../../src/adapters/compose/host.ts';
+import { getImageRegistry, readRegistryAuth } from '../../../src/adapters/compose/registry-auth.ts';
 import type { Run } from '../../../src/adapters/process/run.ts';
 
 let folder: string;
@@ -24,32 +24,39 @@ function addContext(name: string, host: string): void {
 
 describe('the engine endpoint', () => {
   test('defaults to the standard socket', () => {
-    expect(findHost({ DOCKER_CONFIG: folder })).toEqual({ url: 'unix:///var/run/docker.sock', certificates: null });
+    expect(resolveEngineHost({ DOCKER_CONFIG: folder })).toEqual({
+      url: 'unix:///var/run/docker.sock',
+      certificates: null,
+    });
     writeFileSync(join(folder, 'config.json'), 'not JSON');
-    expect(findHost({ DOCKER_CONFIG: folder }).url).toBe('unix:///var/run/docker.sock');
+    expect(resolveEngineHost({ DOCKER_CONFIG: folder }).url).toBe('unix:///var/run/docker.sock');
   });
 
   test('comes from DOCKER_HOST, then DOCKER_CONTEXT, then the current context', () => {
     addContext('far', 'tcp://10.0.0.1:2375');
     addContext('near', 'unix:///near.sock');
     configure({ currentContext: 'far' });
-    expect(findHost({ DOCKER_CONFIG: folder }).url).toBe('tcp://10.0.0.1:2375');
-    expect(findHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'near' }).url).toBe('unix:///near.sock');
-    expect(findHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'default' }).url).toBe('unix:///var/run/docker.sock');
-    expect(findHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'near', DOCKER_HOST: 'unix:///h' }).url).toBe('unix:///h');
+    expect(resolveEngineHost({ DOCKER_CONFIG: folder }).url).toBe('tcp://10.0.0.1:2375');
+    expect(resolveEngineHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'near' }).url).toBe('unix:///near.sock');
+    expect(resolveEngineHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'default' }).url).toBe(
+      'unix:///var/run/docker.sock',
+    );
+    expect(resolveEngineHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'near', DOCKER_HOST: 'unix:///h' }).url).toBe(
+      'unix:///h',
+    );
   });
 
   test.each(['nowhere', '../../x'])('is not guessed when the context "%s" cannot be read', (name) => {
-    expect(() => findHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: name })).toThrow(
+    expect(() => resolveEngineHost({ DOCKER_CONFIG: folder, DOCKER_CONTEXT: name })).toThrow(
       expect.objectContaining({ code: 'ENGINE_UNREACHABLE' }),
     );
   });
 
   test('is parsed as a socket or TCP address', () => {
-    expect(addressOf('unix:///a/b.sock')).toEqual({ kind: 'socket', path: '/a/b.sock' });
-    expect(addressOf('tcp://[::1]:99')).toEqual({ kind: 'tcp', hostname: '::1', port: 99 });
-    expect(addressOf('tcp://h')).toEqual({ kind: 'tcp', hostname: 'h', port: 2375 });
-    expect(() => addressOf('ssh://h')).toThrow(expect.objectContaining({ code: 'ENGINE_UNREACHABLE' }));
+    expect(parseEngineAddress('unix:///a/b.sock')).toEqual({ kind: 'socket', path: '/a/b.sock' });
+    expect(parseEngineAddress('tcp://[::1]:99')).toEqual({ kind: 'tcp', hostname: '::1', port: 99 });
+    expect(parseEngineAddress('tcp://h')).toEqual({ kind: 'tcp', hostname: 'h', port: 2375 });
+    expect(() => parseEngineAddress('ssh://h')).toThrow(expect.objectContaining({ code: 'ENGINE_UNREACHABLE' }));
   });
 });
 
@@ -62,7 +69,7 @@ describe('credentials for a registry', () => {
       stderr: '',
     })) as unknown as Run;
   const readAuth = async (image: string, run: Run = helper({})) => {
-    const text = await registryAuth(image, { DOCKER_CONFIG: folder }, run, signal);
+    const text = await readRegistryAuth(image, { DOCKER_CONFIG: folder }, run, signal);
     return text === null ? null : JSON.parse(Buffer.from(text, 'base64url').toString('utf8'));
   };
 
@@ -74,7 +81,7 @@ describe('credentials for a registry', () => {
     ['r.example.org/x/y:1', 'r.example.org'],
     ['r:5000/x', 'r:5000'],
   ])('%s belongs to %s', (image, registry) => {
-    expect(registryOf(image)).toBe(registry);
+    expect(getImageRegistry(image)).toBe(registry);
   });
 
   test('come from config.json or a credential helper, and are optional', async () => {

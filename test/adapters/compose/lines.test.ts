@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { FrameReader, LineCutter, PlainReader } from '../../../src/adapters/compose/lines.ts';
+import { BoundedLineSplitter, FrameReader, TtyReader } from '../../../src/adapters/compose/lines.ts';
 
 const frame = (stream: 1 | 2, text: string): Buffer => {
   const header = Buffer.from([stream, 0, 0, 0, 0, 0, 0, 0]);
@@ -21,7 +21,7 @@ describe('lines', () => {
   test('do not depend on chunk boundaries', () => {
     fc.assert(
       fc.property(fc.array(fc.nat()), (cuts) => {
-        const splitter = new LineCutter();
+        const splitter = new BoundedLineSplitter();
         const lines = splitAt(Buffer.from('one\r\nzwölf\n\nlast'), cuts).flatMap((piece) => splitter.push(piece));
         expect([...lines, ...splitter.flush()].map((line) => line.text)).toEqual(['one', 'zwölf', '', 'last']);
       }),
@@ -29,7 +29,7 @@ describe('lines', () => {
   });
 
   test('are truncated at the limit without affecting the next line', () => {
-    const splitter = new LineCutter(4);
+    const splitter = new BoundedLineSplitter(4);
     expect(splitter.push(Buffer.from('123456'))).toEqual([]);
     expect(splitter.push(Buffer.from('78\nab\n'))).toEqual([
       { text: '1234', truncated: true },
@@ -62,7 +62,7 @@ describe('lines', () => {
   });
 
   test('from a TTY all count as stdout', () => {
-    const reader = new PlainReader();
+    const reader = new TtyReader();
     expect(reader.push(Buffer.from('a\r\nb'))).toEqual([{ stream: 'stdout', text: 'a' }]);
     expect(reader.flush()).toEqual([{ stream: 'stdout', text: 'b' }]);
   });

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { describe, expect, it } from 'vitest';
-import { deafPorts, portsIn } from '../../../src/adapters/compose/listening.ts';
+import { findPortsWithoutListener, parseListeningPorts } from '../../../src/adapters/compose/listening.ts';
 import type { ApiContainer, ApiNetwork } from '../../../src/adapters/compose/reading.ts';
 
 const localAddress = Object.values(networkInterfaces()).flat()[0]!.address;
@@ -43,32 +43,36 @@ describe('published ports without a listener', () => {
   it('are reported if the container still runs at the second check', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', openPort, closedPort)];
-      expect(await deafPorts(all, localNetworks, async () => all)).toEqual(new Map([['b', [closedPort]]]));
+      expect(await findPortsWithoutListener(all, localNetworks, async () => all)).toEqual(
+        new Map([['b', [closedPort]]]),
+      );
     }));
 
   it('are not reported if the container has stopped since it was listed', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', closedPort)];
-      expect(await deafPorts(all, localNetworks, async () => [publishing('a', openPort)])).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, localNetworks, async () => [publishing('a', openPort)])).toEqual(
+        new Map(),
+      );
     }));
 
   it('are not reported if no port has a listener, as without the userland proxy', () =>
     withPorts(async (_openPort, closedPort) => {
       const all = [publishing('a', closedPort), publishing('b', closedPort)];
-      expect(await deafPorts(all, localNetworks, async () => all)).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, localNetworks, async () => all)).toEqual(new Map());
     }));
 
   it('are not reported if the engine is in another network namespace', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', closedPort)];
-      expect(await deafPorts(all, remoteNetworks, async () => all)).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, remoteNetworks, async () => all)).toEqual(new Map());
     }));
 
   it('need no second list call when every port has a listener', () =>
     withPorts(async (openPort) => {
       const all = [publishing('a', openPort)];
       const again = () => Promise.reject(new Error('asked again'));
-      expect(await deafPorts(all, localNetworks, again)).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, localNetworks, again)).toEqual(new Map());
     }));
 });
 
@@ -78,5 +82,5 @@ it('parses only the listening sockets of /proc/net/tcp', () => {
    1: 0100007F:1F91 0100007F:9C40 01 00000000:00000000
    2: 00000000000000000000000000000000:01BB 00000000000000000000000000000000:0000 0A 00000000:00000000
 `;
-  expect(portsIn(table)).toEqual([8080, 443]);
+  expect(parseListeningPorts(table)).toEqual([8080, 443]);
 });

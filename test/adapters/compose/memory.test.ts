@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { type Happening, Memory } from '../../../src/adapters/compose/memory.ts';
+import { type CacheEvent, ContainerCache } from '../../../src/adapters/compose/memory.ts';
 import type { ContainerDetail } from '../../../src/core/state/observed.ts';
 
 const detail = { startedAt: 'x' } as ContainerDetail;
-const createEvent = (action: string, extra: Partial<Happening> = {}): Happening => ({
+const createEvent = (action: string, extra: Partial<CacheEvent> = {}): CacheEvent => ({
   kind: 'container',
   action,
   containerId: 'c',
@@ -12,73 +12,73 @@ const createEvent = (action: string, extra: Partial<Happening> = {}): Happening 
   ...extra,
 });
 
-function openCache(nowMs = () => 0): Memory {
-  const cache = new Memory(nowMs);
+function openCache(nowMs = () => 0): ContainerCache {
+  const cache = new ContainerCache(nowMs);
   cache.streamOpened();
   return cache;
 }
 
 describe('details', () => {
   test('are cached only while an event stream is open', () => {
-    const cache = new Memory(() => 0);
-    cache.remember('c', cache.ticket('c'), detail);
-    expect(cache.detail('c')).toBeNull();
+    const cache = new ContainerCache(() => 0);
+    cache.putDetail('c', cache.getVersion('c'), detail);
+    expect(cache.getDetail('c')).toBeNull();
     cache.streamOpened();
-    cache.remember('c', cache.ticket('c'), detail);
-    expect(cache.detail('c')).toBe(detail);
+    cache.putDetail('c', cache.getVersion('c'), detail);
+    expect(cache.getDetail('c')).toBe(detail);
     cache.streamClosed();
-    expect(cache.detail('c')).toBeNull();
+    expect(cache.getDetail('c')).toBeNull();
   });
 
   test('are not cached if an event arrived during the inspect', () => {
     const cache = openCache();
-    const version = cache.ticket('c');
-    cache.happened(createEvent('update'), 'p');
-    cache.remember('c', version, detail);
-    expect(cache.detail('c')).toBeNull();
+    const version = cache.getVersion('c');
+    cache.recordEvent(createEvent('update'), 'p');
+    cache.putDetail('c', version, detail);
+    expect(cache.getDetail('c')).toBeNull();
   });
 
   test('are not cached if the stream reconnected during the inspect', () => {
     const cache = openCache();
-    const version = cache.ticket('c');
+    const version = cache.getVersion('c');
     cache.streamClosed();
     cache.streamOpened();
-    cache.remember('c', version, detail);
-    expect(cache.detail('c')).toBeNull();
+    cache.putDetail('c', version, detail);
+    expect(cache.getDetail('c')).toBeNull();
   });
 
   test('are invalidated by a network event for the container', () => {
     const cache = openCache();
-    cache.remember('c', cache.ticket('c'), detail);
-    cache.happened(createEvent('connect', { kind: 'network' }), 'p');
-    expect(cache.detail('c')).toBeNull();
+    cache.putDetail('c', cache.getVersion('c'), detail);
+    cache.recordEvent(createEvent('connect', { kind: 'network' }), 'p');
+    expect(cache.getDetail('c')).toBeNull();
   });
 
   test('are evicted when the container is no longer listed', () => {
     const cache = openCache();
-    cache.remember('c', cache.ticket('c'), detail);
-    cache.saw(new Map([['other', 'p']]));
-    expect(cache.detail('c')).toBeNull();
+    cache.putDetail('c', cache.getVersion('c'), detail);
+    cache.syncContainers(new Map([['other', 'p']]));
+    expect(cache.getDetail('c')).toBeNull();
   });
 
   test('can be invalidated for a whole project', () => {
     const cache = openCache();
-    cache.saw(
+    cache.syncContainers(
       new Map([
         ['c', 'p'],
         ['d', 'q'],
       ]),
     );
-    for (const id of ['c', 'd']) cache.remember(id, cache.ticket(id), detail);
-    cache.forgetProject('p');
-    expect([cache.detail('c'), cache.detail('d')]).toEqual([null, detail]);
+    for (const id of ['c', 'd']) cache.putDetail(id, cache.getVersion(id), detail);
+    cache.invalidateProject('p');
+    expect([cache.getDetail('c'), cache.getDetail('d')]).toEqual([null, detail]);
   });
 });
 
 describe('manual stop detection', () => {
-  const isManualAfter = (cache: Memory, ...events: Happening[]) => {
-    for (const event of events) cache.happened(event, 'p');
-    return cache.stoppedByHand('c');
+  const isManualAfter = (cache: ContainerCache, ...events: CacheEvent[]) => {
+    for (const event of events) cache.recordEvent(event, 'p');
+    return cache.wasStoppedManually('c');
   };
 
   test.each([
@@ -108,7 +108,7 @@ describe('manual stop detection', () => {
   test('a stop by Windlass is not manual, even if its events arrive late', async () => {
     let nowMs = 0;
     const cache = openCache(() => nowMs);
-    await cache.asOurs('p', async () => {});
+    await cache.runOwnOperation('p', async () => {});
     nowMs = 100;
     expect(isManualAfter(cache, createEvent('kill', { signal: '9' }), createEvent('die'), createEvent('stop'))).toBe(
       false,
@@ -118,10 +118,10 @@ describe('manual stop detection', () => {
   });
 
   test('a finished operation does not affect an overlapping one', async () => {
-    const cache = new Memory(() => 0, 0);
+    const cache = new ContainerCache(() => 0, 0);
     cache.streamOpened();
-    await cache.asOurs('c', async () => {
-      await cache.asOurs('c', async () => {});
+    await cache.runOwnOperation('c', async () => {
+      await cache.runOwnOperation('c', async () => {});
       expect(isManualAfter(cache, createEvent('stop'))).toBe(false);
     });
     expect(isManualAfter(cache, createEvent('stop'))).toBe(true);

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { refusal } from '../../../src/adapters/compose/refusal.ts';
+import { classifyEngineError } from '../../../src/adapters/compose/refusal.ts';
 
 describe('classifying Docker and Compose errors', () => {
   test('removes the endpoint ID, which differs on every attempt', () => {
     const formatError = (id: string) =>
       `driver failed programming external connectivity on endpoint a-1 (${id}): Bind for 0.0.0.0:80 failed: port is already allocated`;
-    expect(refusal(formatError('b2e8'.repeat(16)), 'COMPOSE_FAILED').message).toBe(
+    expect(classifyEngineError(formatError('b2e8'.repeat(16)), 'COMPOSE_FAILED').message).toBe(
       'driver failed programming external connectivity on endpoint a-1: Bind for 0.0.0.0:80 failed: port is already allocated',
     );
   });
@@ -69,7 +69,7 @@ describe('classifying Docker and Compose errors', () => {
     ],
     ['an unrecognised error', 'COMPOSE_FAILED', {}],
   ])('%s', (message, code, data) => {
-    const fault = refusal(message, 'COMPOSE_FAILED', { status: 500 });
+    const fault = classifyEngineError(message, 'COMPOSE_FAILED', { status: 500 });
     expect(fault).toMatchObject({ code, message, data: { status: 500, ...data } });
   });
 });

@@ -2,10 +2,10 @@
 import type { ServerResponse } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { RealClock } from '../../../src/adapters/clock/real-clock.ts';
-import { openRuntime } from '../../../src/adapters/compose/runtime.ts';
+import { openDockerEngine } from '../../../src/adapters/compose/runtime.ts';
 import type { Run } from '../../../src/adapters/process/run.ts';
 import type { EngineEvent } from '../../../src/core/state/observed.ts';
-import type { Runtime } from '../../../src/ports/runtime.ts';
+import type { ContainerEngine } from '../../../src/ports/runtime.ts';
 import { type FakeEngine, openFakeEngine } from './fake-engine.ts';
 
 const noRun = (() => Promise.reject(new Error('no program may be started here'))) as unknown as Run;
@@ -24,7 +24,7 @@ const listed = (id: string, extra: object = {}) => ({
 });
 
 let engine: FakeEngine;
-let runtime: Runtime;
+let runtime: ContainerEngine;
 
 beforeEach(async () => {
   engine = await openFakeEngine();
@@ -32,7 +32,7 @@ beforeEach(async () => {
   engine.on('GET /networks', []);
   engine.on('GET /volumes', { Volumes: null });
   engine.on('GET /images/json', []);
-  runtime = openRuntime({ host: engine.host, run: noRun, clock: new RealClock(), environment: {} });
+  runtime = openDockerEngine({ host: engine.host, run: noRun, clock: new RealClock(), environment: {} });
 });
 afterEach(async () => {
   await runtime.close();

@@ -441,7 +441,7 @@ describe('a concurrent change by a service', () => {
           return objects.get(oid)!;
         },
         isKnown: async (oid) => objects.has(oid),
-        cut: (written) => {
+        onPartialWrite: (written) => {
           cut = written;
         },
       }),
@@ -539,7 +539,7 @@ describe('a concurrent change by a service', () => {
         return objects.get(oid)!;
       },
       isKnown: async (oid) => objects.has(oid),
-      left: (path, reason) => left.push(`${path}: ${reason}`),
+      onConflict: (path, reason) => left.push(`${path}: ${reason}`),
     });
     expect(left.sort()).toEqual([
       expect.stringMatching(/^kept: .* kept .*on disk and in git/),

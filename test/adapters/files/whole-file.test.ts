@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { readThrough } from '../../../src/adapters/files/whole-file.ts';
+import { streamRegularFile } from '../../../src/adapters/files/whole-file.ts';
 
 let dir: string;
 beforeAll(() => {
@@ -14,7 +14,7 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 async function readText(path: string): Promise<string> {
   const chunks: Uint8Array[] = [];
-  for await (const chunk of readThrough(path)) chunks.push(chunk);
+  for await (const chunk of streamRegularFile(path)) chunks.push(chunk);
   return Buffer.concat(chunks).toString();
 }
 

@@ -4,11 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { credentialsFrom } from '../../../src/adapters/git/access.ts';
+import { createCredentialReader } from '../../../src/adapters/git/access.ts';
 import { PROGRAM, warmStart } from '../../program.ts';
-import { faultOf, type GitServer, makeBench, serve } from './fixture.ts';
+import { catchFault, createGitFixture, type GitServer, serve } from './fixture.ts';
 
-const ctx = makeBench();
+const ctx = createGitFixture();
 let server: GitServer;
 let url: string;
 const token = `tok-${randomBytes(12).toString('hex')}`;
@@ -80,11 +80,12 @@ describe('a private source', () => {
 });
 
 describe('the password file', () => {
-  const read = (path: string) => credentialsFrom({ passwordFile: path }, { WINDLASS_SOURCE_PASSWORD: 'not this' })();
+  const read = (path: string) =>
+    createCredentialReader({ passwordFile: path }, { WINDLASS_SOURCE_PASSWORD: 'not this' })();
 
   it('is reread for each fetch', async () => {
     const path = join(ctx.folder, 'token');
-    const credentials = credentialsFrom({ username: 'robot', passwordFile: path }, {});
+    const credentials = createCredentialReader({ username: 'robot', passwordFile: path }, {});
     writeFileSync(path, 'one\n');
     expect(await credentials()).toEqual({ username: 'robot', password: 'one' });
     writeFileSync(path, 'two\r\n');
@@ -99,7 +100,7 @@ describe('the password file', () => {
   ])('is rejected without showing its content if it %s', async (_what, content, pattern) => {
     const path = join(ctx.folder, 'token');
     if (content !== undefined) writeFileSync(path, content);
-    const fault = await faultOf(read(path));
+    const fault = await catchFault(read(path));
     expect(fault.code).toBe('GIT_AUTH');
     expect(fault.message).toMatch(pattern);
     expect(fault.message).not.toContain(token);
@@ -107,6 +108,6 @@ describe('the password file', () => {
 
   it('may not be a folder', async () => {
     mkdirSync(join(ctx.folder, 'folder'));
-    expect((await faultOf(read(join(ctx.folder, 'folder')))).message).toMatch(/regular file/);
+    expect((await catchFault(read(join(ctx.folder, 'folder')))).message).toMatch(/regular file/);
   });
 });

@@ -26,18 +26,18 @@ const environment = {
   ...{ GIT_CONFIG_COUNT: '1', GIT_CONFIG_KEY_0: 'maintenance.auto', GIT_CONFIG_VALUE_0: 'false' },
 };
 
-export interface Bench {
+export interface GitFixture {
   /** A new folder for each test. */
   readonly folder: string;
   readonly mirror: string;
   /** An empty repository in `folder`. */
   readonly repository: TestRepository;
   /** Opens a source, by default of `repository` into `mirror`; it is closed after the test. */
-  openHere(more?: Parameters<typeof open>[2] & { url?: string; mirror?: string }): Source;
+  openTestSource(more?: Parameters<typeof open>[2] & { url?: string; mirror?: string }): Source;
 }
 
 /** Call this once at the top of a test file. The folders and repository are recreated for each test. */
-export function makeBench(): Bench {
+export function createGitFixture(): GitFixture {
   const root = mkdtempSync(join(tmpdir(), 'windlass-git-'));
   let count = 0;
   let opened: Source[] = [];
@@ -64,7 +64,7 @@ export function makeBench(): Bench {
     get repository() {
       return repository;
     },
-    openHere: ({ url = repository.path, mirror = join(folder, 'mirrors', 'fleet.git'), ...rest } = {}) => {
+    openTestSource: ({ url = repository.path, mirror = join(folder, 'mirrors', 'fleet.git'), ...rest } = {}) => {
       const source = open(mirror, url, rest);
       opened.push(source);
       return source;
@@ -160,7 +160,7 @@ export function open(mirrorDir: string, url: string, more: Partial<SourceOptions
   });
 }
 
-export async function faultOf(work: Promise<unknown> | (() => unknown)): Promise<Fault> {
+export async function catchFault(work: Promise<unknown> | (() => unknown)): Promise<Fault> {
   const error = await (typeof work === 'function' ? Promise.try(work) : work).then(
     () => undefined,
     (thrown: unknown) => thrown,

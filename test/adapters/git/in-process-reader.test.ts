@@ -8,10 +8,10 @@ import { InProcessReader } from '../../../src/adapters/git/in-process-reader.ts'
 import { PackBudget } from '../../../src/adapters/git/pack-budget.ts';
 import { openRawObjects } from '../../../src/adapters/git/raw-objects.ts';
 import { run, spawnStream } from '../../../src/adapters/process/run.ts';
-import { makeBench } from './fixture.ts';
+import { createGitFixture } from './fixture.ts';
 
 const MIB = 1024 * 1024;
-const ctx = makeBench();
+const ctx = createGitFixture();
 
 function openReader(maxPackBytes: number) {
   const gitDir = join(ctx.repository.path, '.git');

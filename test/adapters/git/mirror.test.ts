@@ -18,7 +18,7 @@ it('removes leftovers but keeps newer files, which may belong to another process
     for (const path of [leftover, newer, lock]) writeFileSync(path, '');
     const soon = new Date(Date.now() + 60_000);
     utimesSync(newer, soon, soon);
-    await mirror.clearFetch();
+    await mirror.cleanUpFailedFetch();
     expect([leftover, newer, lock].map((path) => existsSync(path))).toEqual([false, true, false]);
   } finally {
     await mirror.close();

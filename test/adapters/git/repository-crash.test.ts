@@ -2,10 +2,10 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { makeBench, serve, type TestRepository } from './fixture.ts';
+import { createGitFixture, serve, type TestRepository } from './fixture.ts';
 
-const ctx = makeBench();
-const { openHere } = ctx;
+const ctx = createGitFixture();
+const { openTestSource: openHere } = ctx;
 let folder = '';
 let mirror = '';
 let repository: TestRepository;

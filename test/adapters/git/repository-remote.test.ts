@@ -7,10 +7,10 @@ import { DEFAULT_SOURCE_LIMITS } from '../../../src/adapters/git/repository.ts';
 import { redactor } from '../../../src/adapters/process/redact.ts';
 import { type Programs, type RunInput, run, spawnStream } from '../../../src/adapters/process/run.ts';
 import type { Source } from '../../../src/ports/source.ts';
-import { faultOf, type GitServer, makeBench, serve, type TestRepository } from './fixture.ts';
+import { catchFault, createGitFixture, type GitServer, serve, type TestRepository } from './fixture.ts';
 
-const ctx = makeBench();
-const { openHere } = ctx;
+const ctx = createGitFixture();
+const { openTestSource: openHere } = ctx;
 let folder = '';
 let mirror = '';
 let repository: TestRepository;
@@ -51,9 +51,9 @@ describe('over http', () => {
       expect(await listPaths(source, third)).toEqual(['a', 'b']);
       expect(await source.descends(third, first)).toBe(true);
       repository.git('branch', '-m', 'main', 'trunk');
-      expect((await faultOf(source.fetch())).code).toBe('GIT_REF_MISSING');
+      expect((await catchFault(source.fetch())).code).toBe('GIT_REF_MISSING');
       expect(
-        (await faultOf(openHere({ url: `${server.url}/gone`, client, mirror: join(folder, 'g.git') }).fetch())).code,
+        (await catchFault(openHere({ url: `${server.url}/gone`, client, mirror: join(folder, 'g.git') }).fetch())).code,
       ).toBe('GIT_UNREACHABLE');
       expect(await source.tip()).toBe(third);
     },
@@ -84,7 +84,7 @@ describe('over http', () => {
       repository.commit('one');
       const token = `tok-${randomBytes(12).toString('hex')}`;
       for (const credentials of [{}, { password: token }]) {
-        const fault = await faultOf(
+        const fault = await catchFault(
           openHere({ url: `${server.url}/fleet`, client, credentials: async () => credentials }).fetch(),
         );
         expect(fault.code).toBe('GIT_AUTH');
@@ -105,7 +105,7 @@ describe('over http', () => {
         client,
         credentials: async () => ({ password: 'a-secret-token' }),
       });
-      const fault = await faultOf(source.fetch());
+      const fault = await catchFault(source.fetch());
       expect(fault.code).toBe('GIT_REFUSED');
       expect(other.requests).toEqual([]);
       await other.close();
@@ -118,7 +118,7 @@ describe('over http', () => {
       repository.commit('one');
       server.options = { hold: new Promise(() => {}) };
       const limits = { ...DEFAULT_SOURCE_LIMITS, fetchMs: 400 };
-      const fault = await faultOf(openHere({ url: `${server.url}/fleet`, client, limits }).fetch());
+      const fault = await catchFault(openHere({ url: `${server.url}/fleet`, client, limits }).fetch());
       expect([fault.code, fault.message]).toEqual(['GIT_UNREACHABLE', expect.stringContaining('did not respond')]);
     },
   );
@@ -129,7 +129,7 @@ describe('over http', () => {
     const controller = new AbortController();
     const source = openHere({ url: `${server.url}/fleet`, client });
     setTimeout(() => controller.abort(new Error('enough')), 200);
-    expect((await faultOf(source.fetch(controller.signal))).code).toBe('CANCELLED');
+    expect((await catchFault(source.fetch(controller.signal))).code).toBe('CANCELLED');
     const startedAt = performance.now();
     await source.close();
     expect(performance.now() - startedAt).toBeLessThan(4_000);
@@ -141,14 +141,14 @@ describe('over http', () => {
       repository.commit('one', { big: randomBytes(2_000_000) });
       const limits = { ...DEFAULT_SOURCE_LIMITS, fetchBytes: 500_000 };
       const source = openHere({ url: `${server.url}/fleet`, client, limits });
-      expect((await faultOf(source.fetch())).code).toBe('GIT_TOO_LARGE');
+      expect((await catchFault(source.fetch())).code).toBe('GIT_TOO_LARGE');
       expect(await source.tip()).toBeNull();
     },
   );
 
   test('a stopped server is unreachable', async () => {
     await server.close();
-    const fault = await faultOf(openHere({ url: `${server.url}/fleet` }).fetch());
+    const fault = await catchFault(openHere({ url: `${server.url}/fleet` }).fetch());
     expect(fault.code).toBe('GIT_UNREACHABLE');
   });
 });
@@ -217,17 +217,17 @@ eval "exec $last"
   ])('%j is %s', async (stderr, code, phrase) => {
     repository.commit('one');
     writeFileSync(join(folder, 'ssh-says'), `${stderr}\n`);
-    const fault = await faultOf(openHere({ url: 'git@example.org:fleet' }).fetch());
+    const fault = await catchFault(openHere({ url: 'git@example.org:fleet' }).fetch());
     expect([fault.code, fault.message]).toEqual([code, expect.stringContaining(phrase)]);
   });
 
   test('a key file with a name that ssh could misread is refused', async () => {
     const credentials = async () => ({ sshKeyFile: '/keys/%h$(id)' });
-    expect((await faultOf(openHere({ url: 'git@example.org:fleet', credentials }).fetch())).code).toBe('USAGE');
+    expect((await catchFault(openHere({ url: 'git@example.org:fleet', credentials }).fetch())).code).toBe('USAGE');
   });
 
   test('the error asks to install git if it is missing', async () => {
-    const fault = await faultOf(openHere({ url: 'git@example.org:fleet', client: 'none' }).fetch());
+    const fault = await catchFault(openHere({ url: 'git@example.org:fleet', client: 'none' }).fetch());
     expect(fault.message).toContain('install git');
   });
 });

@@ -4,16 +4,16 @@ import { chmodSync, cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFil
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { CatFileReader } from '../../../src/adapters/git/cat-file-reader.ts';
-import { mirrorArguments } from '../../../src/adapters/git/git-command.ts';
+import { buildMirrorArguments } from '../../../src/adapters/git/git-command.ts';
 import { InProcessReader } from '../../../src/adapters/git/in-process-reader.ts';
-import { refPaths } from '../../../src/adapters/git/ref-files.ts';
+import { listRefWatchPaths } from '../../../src/adapters/git/ref-files.ts';
 import { DEFAULT_SOURCE_LIMITS } from '../../../src/adapters/git/repository.ts';
 import { type Programs, type RunInput, run, spawnStream } from '../../../src/adapters/process/run.ts';
 import type { Source } from '../../../src/ports/source.ts';
-import { commitBytes, faultOf, makeBench, TestRepository, treeBytes } from './fixture.ts';
+import { catchFault, commitBytes, createGitFixture, TestRepository, treeBytes } from './fixture.ts';
 
-const ctx = makeBench();
-const { openHere } = ctx;
+const ctx = createGitFixture();
+const { openTestSource: openHere } = ctx;
 let folder = '';
 let mirror = '';
 let repository: TestRepository;
@@ -113,15 +113,15 @@ describe('fetching a local repository', () => {
     const again = openHere();
     expect(await again.tip()).toBe(tip);
     expect(await listPaths(again, tip)).toEqual(['a']);
-    expect((await faultOf(again.fetch())).code).toBe('GIT_UNREACHABLE');
+    expect((await catchFault(again.fetch())).code).toBe('GIT_UNREACHABLE');
     expect(await again.tip()).toBe(tip);
   });
 
   test('lists the paths to watch for a branch', async () => {
     repository.commit('one');
-    const paths = await refPaths(repository.path, 'refs/heads/main');
+    const paths = await listRefWatchPaths(repository.path, 'refs/heads/main');
     expect(paths).toEqual([join(repository.path, '.git/refs/heads'), join(repository.path, '.git/packed-refs')]);
-    expect(await refPaths(folder, 'refs/heads/main')).toEqual([]);
+    expect(await listRefWatchPaths(folder, 'refs/heads/main')).toEqual([]);
   });
 
   test('changing the source resets the tip and keeps the pins', async () => {
@@ -238,12 +238,12 @@ describe('history changes', () => {
     const tip = repository.commit('one');
     const source = openHere();
     const controller = new AbortController();
-    const aborted = faultOf(source.fetch(controller.signal));
+    const aborted = catchFault(source.fetch(controller.signal));
     const kept = source.fetch();
     controller.abort(new Error('not needed'));
     expect((await aborted).code).toBe('CANCELLED');
     expect(await kept).toBe(tip);
-    expect((await faultOf(source.fetch(controller.signal))).code).toBe('CANCELLED');
+    expect((await catchFault(source.fetch(controller.signal))).code).toBe('CANCELLED');
   });
 });
 
@@ -262,7 +262,7 @@ describe('a fetch that fails leaves everything as it was', () => {
 
   test('a missing branch is reported with the existing branches', async () => {
     repository.git('branch', '-m', 'main', 'trunk');
-    const fault = await faultOf(source.fetch());
+    const fault = await catchFault(source.fetch());
     expect([fault.code, fault.data['branches']]).toEqual(['GIT_REF_MISSING', ['trunk']]);
     expect(fault.data['ref']).toBe('refs/heads/main');
     expect(fault.message).toContain('trunk');
@@ -271,7 +271,7 @@ describe('a fetch that fails leaves everything as it was', () => {
 
   test('an empty repository lacks the branch', async () => {
     const empty = new TestRepository(join(folder, 'empty'));
-    const fault = await faultOf(openHere({ url: empty.path, mirror: join(folder, 'empty.git') }).fetch());
+    const fault = await catchFault(openHere({ url: empty.path, mirror: join(folder, 'empty.git') }).fetch());
     expect(fault).toMatchObject({
       code: 'GIT_REF_MISSING',
       data: { source: 'fleet', ref: 'refs/heads/main', branches: [] },
@@ -281,14 +281,14 @@ describe('a fetch that fails leaves everything as it was', () => {
 
   test('a folder that is not a repository is unreachable', async () => {
     mkdirSync(join(folder, 'nothing'));
-    const fault = await faultOf(openHere({ url: join(folder, 'nothing'), mirror: join(folder, 'n.git') }).fetch());
+    const fault = await catchFault(openHere({ url: join(folder, 'nothing'), mirror: join(folder, 'n.git') }).fetch());
     expect(fault.code).toBe('GIT_UNREACHABLE');
   });
 
   test('a SHA-256 repository is rejected', async () => {
     const sha256 = new TestRepository(join(folder, 'sha256'), ['--object-format=sha256']);
     sha256.commit('one');
-    const fault = await faultOf(openHere({ url: sha256.path, mirror: join(folder, 's.git') }).fetch());
+    const fault = await catchFault(openHere({ url: sha256.path, mirror: join(folder, 's.git') }).fetch());
     expect(fault.code).toBe('GIT_REFUSED');
     expect(fault.message).toContain('SHA-256');
   });
@@ -297,7 +297,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     repository.commit('two');
     const shallow = join(folder, 'shallow');
     execFileSync('git', ['clone', '-q', '--depth=1', `file://${repository.path}`, shallow]);
-    const fault = await faultOf(openHere({ url: shallow, mirror: join(folder, 's.git') }).fetch());
+    const fault = await catchFault(openHere({ url: shallow, mirror: join(folder, 's.git') }).fetch());
     expect([fault.code, fault.message.includes('--unshallow')]).toEqual(['GIT_REFUSED', true]);
   });
 
@@ -315,7 +315,7 @@ describe('a fetch that fails leaves everything as it was', () => {
         repository.git('tag', '-f', 'odd-later', blob);
       }
       // A rejected ref must fail every time, and not count as unchanged.
-      for (let tries = 0; tries < 3; tries += 1) expect((await faultOf(tagged.fetch())).code).toBe('GIT_REFUSED');
+      for (let tries = 0; tries < 3; tries += 1) expect((await catchFault(tagged.fetch())).code).toBe('GIT_REFUSED');
       expect(await tagged.tip()).toBe(ref === 'odd-later' ? good : null);
     }
   });
@@ -345,7 +345,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     const blob = repository.gitWith('x', 'hash-object', '-w', '--stdin');
     const hostile = repository.store('commit', commitBytes(repository.store('tree', make(blob)), [good]));
     repository.setMain(hostile);
-    const fault = await faultOf(source.fetch());
+    const fault = await catchFault(source.fetch());
     expect([fault.code, fault.message]).toEqual(['GIT_REFUSED', expect.stringContaining('malformed')]);
     await expectUnharmed();
     const fixed = repository.store('commit', commitBytes((await source.commit(good)).tree, [hostile]));
@@ -357,7 +357,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     const blob = repository.gitWith('x', 'hash-object', '-w', '--stdin');
     const tree = repository.store('tree', treeBytes([['100644', '', blob]]));
     repository.setMain(repository.store('commit', commitBytes(tree, [good])));
-    expect((await faultOf(source.fetch())).code).toBe('GIT_OBJECT_MISSING');
+    expect((await catchFault(source.fetch())).code).toBe('GIT_OBJECT_MISSING');
     await expectUnharmed();
   });
 
@@ -367,7 +367,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     const packs = readdirSync(join(mirror, 'objects/pack'));
     repository.commit('big', { big: randomBytes(1_000_000) });
     for (let tries = 0; tries < 2; tries += 1) {
-      const fault = await faultOf(source.fetch());
+      const fault = await catchFault(source.fetch());
       expect([fault.code, fault.data['fetchBytes']]).toEqual(['GIT_TOO_LARGE', 300_000]);
       expect(readdirSync(join(mirror, 'objects/pack'))).toEqual(packs);
     }
@@ -392,7 +392,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     source = openHere({ limits, programs: { run: late, spawnStream } });
     const packs = readdirSync(join(mirror, 'objects/pack'));
     repository.commit('big', { big: randomBytes(1_000_000) });
-    expect((await faultOf(source.fetch())).code).toBe('GIT_TOO_LARGE');
+    expect((await catchFault(source.fetch())).code).toBe('GIT_TOO_LARGE');
     expect(readdirSync(join(mirror, 'objects/pack'))).toEqual(packs);
     await expectUnharmed();
   });
@@ -401,7 +401,7 @@ describe('a fetch that fails leaves everything as it was', () => {
     const tip = repository.commit('two', { b: 'lost' });
     const blob = repository.git('rev-parse', `${tip}:b`);
     rmSync(join(repository.path, '.git/objects', blob.slice(0, 2), blob.slice(2)));
-    const fault = await faultOf(source.fetch());
+    const fault = await catchFault(source.fetch());
     expect(['GIT_OBJECT_MISSING', 'GIT_UNREACHABLE']).toContain(fault.code);
     await expectUnharmed();
   });
@@ -409,7 +409,7 @@ describe('a fetch that fails leaves everything as it was', () => {
   test('the tip is unchanged after ten consecutive failures', async () => {
     const away = `${repository.path}.away`;
     renameSync(repository.path, away);
-    for (let cycle = 0; cycle < 10; cycle += 1) expect((await faultOf(source.fetch())).code).toBe('GIT_UNREACHABLE');
+    for (let cycle = 0; cycle < 10; cycle += 1) expect((await catchFault(source.fetch())).code).toBe('GIT_UNREACHABLE');
     await expectUnharmed();
     renameSync(away, repository.path);
     expect(await source.fetch()).toBe(good);
@@ -418,7 +418,7 @@ describe('a fetch that fails leaves everything as it was', () => {
   test('an unwritable mirror is FILES_FAILED', async () => {
     await source.close();
     writeFileSync(join(folder, 'file'), '');
-    const fault = await faultOf(openHere({ mirror: join(folder, 'file', 'm.git') }).tip());
+    const fault = await catchFault(openHere({ mirror: join(folder, 'file', 'm.git') }).tip());
     expect(fault.code).toBe('FILES_FAILED');
   });
 });
@@ -491,14 +491,14 @@ describe('malformed and unexpected objects', () => {
     for (let above = 0; above < 3; above += 1) tip = repository.store('commit', commitBytes(tree, [tip]));
     repository.setMain(tip);
     await openHere().fetch();
-    execFileSync('git', [...mirrorArguments(mirror), 'gc', '--quiet'], { timeout: 15_000, killSignal: 'SIGKILL' });
+    execFileSync('git', [...buildMirrorArguments(mirror), 'gc', '--quiet'], { timeout: 15_000, killSignal: 'SIGKILL' });
   });
 
   test('a mirror without its objects folder is reported as damaged, with advice', async () => {
     const tip = repository.commit('one', { a: '1' });
     await openHere().fetch();
     rmSync(join(mirror, 'objects'), { recursive: true });
-    const fault = await faultOf(openHere().commit(tip));
+    const fault = await catchFault(openHere().commit(tip));
     expect(fault.code).toBe('GIT_UNREACHABLE');
     for (const part of [tip, mirror, 'remove that folder']) expect(fault.message).toContain(part);
     rmSync(mirror, { recursive: true });
@@ -519,12 +519,12 @@ describe('malformed and unexpected objects', () => {
     const source = openHere();
     await source.fetch();
     const { tree } = await source.commit(tip);
-    expect((await faultOf(source.blob(tree, 100))).code).toBe('GIT_REFUSED');
-    expect((await faultOf(source.commit(tree))).code).toBe('GIT_REFUSED');
-    expect((await faultOf(source.blob('f'.repeat(40), 100))).code).toBe('GIT_OBJECT_MISSING');
+    expect((await catchFault(source.blob(tree, 100))).code).toBe('GIT_REFUSED');
+    expect((await catchFault(source.commit(tree))).code).toBe('GIT_REFUSED');
+    expect((await catchFault(source.blob('f'.repeat(40), 100))).code).toBe('GIT_OBJECT_MISSING');
     for (const rev of ['main', 'HEAD', tip.slice(0, 10), `${tip}\n${tip}`, '--help', `${tip}:a`]) {
-      expect((await faultOf(source.commit(rev))).code).toBe('GIT_OBJECT_MISSING');
-      expect((await faultOf(source.descends(tip, rev))).code).toBe('GIT_OBJECT_MISSING');
+      expect((await catchFault(source.commit(rev))).code).toBe('GIT_OBJECT_MISSING');
+      expect((await catchFault(source.descends(tip, rev))).code).toBe('GIT_OBJECT_MISSING');
     }
   });
 
@@ -561,7 +561,7 @@ describe('a pin', () => {
     const again = openHere();
     expect(decode(await again.blob((await again.list(old)).entries[0]!.oid, 10))).toBe('1');
     await again.pin('shop', base);
-    expect((await faultOf(again.pin('shop', 'f'.repeat(40)))).code).toBe('GIT_OBJECT_MISSING');
+    expect((await catchFault(again.pin('shop', 'f'.repeat(40)))).code).toBe('GIT_OBJECT_MISSING');
     for (const name of ['', '../x', '-x', 'a b', 'a.lock', 'a..b', 'a/b', '.a', 'a.']) {
       await expect(again.pin(name, base)).rejects.toThrow('invalid pin name');
     }
@@ -616,7 +616,7 @@ describe('the in-process reader and the git client', () => {
     const oid = repository.gitWith('damaged', 'hash-object', '-w', '--stdin');
     const path = join(gitDir, 'objects', oid.slice(0, 2), oid.slice(2));
     const readFaultData = async (reader: CatFileReader | InProcessReader) => {
-      const { data } = await faultOf(reader.read(oid, 1_000));
+      const { data } = await catchFault(reader.read(oid, 1_000));
       await reader.close();
       return data;
     };
@@ -683,10 +683,10 @@ test('a repeatedly killed git process is GIT_UNREACHABLE, not a missing object',
   await source.fetch();
   expect(await source.descends(tip, root)).toBe(true);
   isKilled = true;
-  expect((await faultOf(source.descends(tip, root))).code).toBe('GIT_UNREACHABLE');
-  expect((await faultOf(source.commitsSince(tip, null, 1_000))).code).toBe('GIT_UNREACHABLE');
+  expect((await catchFault(source.descends(tip, root))).code).toBe('GIT_UNREACHABLE');
+  expect((await catchFault(source.commitsSince(tip, null, 1_000))).code).toBe('GIT_UNREACHABLE');
   const unread = new CatFileReader(mirror, programs);
-  expect((await faultOf(unread.read(root, 1_000))).code).toBe('GIT_UNREACHABLE');
+  expect((await catchFault(unread.read(root, 1_000))).code).toBe('GIT_UNREACHABLE');
   await unread.close();
 });
 
@@ -740,8 +740,8 @@ describe('statement tags', () => {
       cwd: mirror,
       input: Array.from({ length: 10_000 }, (_, index) => `create refs/windlass/tags/a${index} ${oid}\n`).join(''),
     });
-    expect((await faultOf(source.tags())).code).toBe('GIT_TOO_LARGE');
-    expect((await faultOf(openHere({ tags: true, client: 'none' }).tags())).code).toBe('GIT_UNREACHABLE');
+    expect((await catchFault(source.tags())).code).toBe('GIT_TOO_LARGE');
+    expect((await catchFault(openHere({ tags: true, client: 'none' }).tags())).code).toBe('GIT_UNREACHABLE');
     expect(await openHere().tags()).toEqual([]);
   });
 });
@@ -755,7 +755,7 @@ describe('a commit whose message is larger than any statement', () => {
     const large = repository.git('rev-parse', 'HEAD');
     const source = openHere();
     expect(await source.fetch()).toBe(large);
-    expect((await faultOf(source.object(large))).code).toBe('GIT_TOO_LARGE');
+    expect((await catchFault(source.object(large))).code).toBe('GIT_TOO_LARGE');
     expect(await source.commit(large)).toMatchObject({
       tree: repository.git('rev-parse', 'HEAD^{tree}'),
       parents: [first],
@@ -771,7 +771,7 @@ describe('a commit whose message is larger than any statement', () => {
     }
     repository.git('tag', '-a', '-F', messageFile, 'huge');
     expect(
-      (await faultOf(openHere({ ref: 'refs/tags/huge', mirror: join(ctx.folder, 'other.git') }).fetch())).code,
+      (await catchFault(openHere({ ref: 'refs/tags/huge', mirror: join(ctx.folder, 'other.git') }).fetch())).code,
     ).toBe('GIT_TOO_LARGE');
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { parseAddress, parseRef } from '../../../src/adapters/git/source-address.ts';
 import { redactor } from '../../../src/adapters/process/redact.ts';
-import { faultOf } from './fixture.ts';
+import { catchFault } from './fixture.ts';
 
 describe('supported source URLs', () => {
   test.each([
@@ -50,7 +50,7 @@ describe('rejected source URLs', () => {
     ['file://host/srv/fleet'],
     [`https://example.org/${'x'.repeat(3_000)}`],
   ])('%j', async (text) => {
-    const fault = await faultOf(() => parseAddress(text));
+    const fault = await catchFault(() => parseAddress(text));
     expect(fault.code).toBe('USAGE');
     expect(fault.message).toMatch(/use https:\/\/host\/path/);
   });
@@ -58,7 +58,7 @@ describe('rejected source URLs', () => {
   test.each([['ssh://git:s3cr3t-in-url@example.org/fleet']])(
     '%s is rejected without showing its password',
     async (text) => {
-      const fault = await faultOf(() => parseAddress(text));
+      const fault = await catchFault(() => parseAddress(text));
       expect(fault.code).toBe('USAGE');
       expect(fault.message).not.toContain('s3cr3t');
       expect(redactor.redact('s3cr3t-in-url')).toBe('[redacted]');
@@ -66,7 +66,7 @@ describe('rejected source URLs', () => {
   );
 
   test('a token in the query is not shown either', async () => {
-    const fault = await faultOf(() => parseAddress('https://example.org/fleet?token=s3cr3t'));
+    const fault = await catchFault(() => parseAddress('https://example.org/fleet?token=s3cr3t'));
     expect(fault.message).not.toContain('s3cr3t');
   });
 });
@@ -105,6 +105,6 @@ describe('a ref', () => {
     'a\0',
     'x'.repeat(300),
   ])('%j is refused', async (text) => {
-    expect((await faultOf(() => parseRef(text))).code).toBe('USAGE');
+    expect((await catchFault(() => parseRef(text))).code).toBe('USAGE');
   });
 });

@@ -2,9 +2,9 @@ import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Source } from '../../../src/ports/source.ts';
-import { faultOf, type GitServer, makeBench, serve } from './fixture.ts';
+import { catchFault, createGitFixture, type GitServer, serve } from './fixture.ts';
 
-const ctx = makeBench();
+const ctx = createGitFixture();
 
 async function startServer(): Promise<GitServer> {
   const server = await serve(ctx.folder);
@@ -25,13 +25,13 @@ describe.each(['detect', 'none'] as const)('over http with client %s', (client) 
     const options = { url: `${server.url}/fleet/`, ref: '', client };
     const commit = ctx.repository.commit('one');
     ctx.repository.git('branch', '-m', 'master');
-    const first = ctx.openHere(options);
+    const first = ctx.openTestSource(options);
     expect(await first.fetch()).toBe(commit);
     ctx.repository.git('switch', '-c', 'main');
     ctx.repository.commit('two');
-    expect(await ctx.openHere({ ...options, lastAccepted: first.spec }).fetch()).toBe(commit);
+    expect(await ctx.openTestSource({ ...options, lastAccepted: first.spec }).fetch()).toBe(commit);
     await server.close();
-    const offline = ctx.openHere({ ...options, lastAccepted: first.spec });
+    const offline = ctx.openTestSource({ ...options, lastAccepted: first.spec });
     expect([offline.spec.ref, await offline.tip()]).toEqual(['master', commit]);
   });
 
@@ -43,7 +43,7 @@ describe.each(['detect', 'none'] as const)('over http with client %s', (client) 
     server.options = { authorization: `Basic ${btoa(login)}` };
     const commit = ctx.repository.commit('one');
     const url = `${server.url}/moved/fleet`;
-    const source = ctx.openHere({ url: url.replace('//', `//${userInfo}@`), client });
+    const source = ctx.openTestSource({ url: url.replace('//', `//${userInfo}@`), client });
     expect([await source.fetch(), source.spec.url]).toEqual([commit, url]);
   });
 });
@@ -54,22 +54,22 @@ describe('choosing a ref', () => {
     ctx.repository.git('branch', '-m', 'other');
     ctx.repository.git('tag', 'main');
     const lastAccepted = { name: 'fleet', url: ctx.repository.path, ref: 'main' };
-    expect((await faultOf(ctx.openHere({ ref, lastAccepted }).fetch())).code).toBe('GIT_REF_MISSING');
+    expect((await catchFault(ctx.openTestSource({ ref, lastAccepted }).fetch())).code).toBe('GIT_REF_MISSING');
   });
 
   test('a short name is a tag only if there is no such branch', async () => {
     const url = `${(await startServer()).url}/fleet`;
     const tagged = ctx.repository.commit('one');
     ctx.repository.git('tag', '-am', 'release', 'v1');
-    const source = ctx.openHere({ url, ref: 'v1' });
+    const source = ctx.openTestSource({ url, ref: 'v1' });
     expect([await source.fetch(), source.spec.ref]).toEqual([tagged, 'refs/tags/v1']);
     const newer = ctx.repository.commit('two');
     ctx.repository.git('branch', 'v1');
-    expect(await ctx.openHere({ url, ref: 'v1' }).fetch()).toBe(newer);
+    expect(await ctx.openTestSource({ url, ref: 'v1' }).fetch()).toBe(newer);
   });
 
   test('a trust anchor supplies the default', () => {
-    expect(ctx.openHere({ ref: '', anchorRef: 'refs/heads/master' }).spec.ref).toBe('master');
+    expect(ctx.openTestSource({ ref: '', anchorRef: 'refs/heads/master' }).spec.ref).toBe('master');
   });
 });
 
@@ -80,7 +80,7 @@ describe('snapshots', () => {
     ctx.repository.git('tag', 'v1');
     const url = join(ctx.folder, 'shallow');
     ctx.repository.git('clone', '--depth=1', '--branch=v1', `file://${ctx.repository.path}`, url);
-    expect(await readFiles(ctx.openHere({ url, ref: '', snapshot: 'commit' }))).toEqual({ a: 'two' });
+    expect(await readFiles(ctx.openTestSource({ url, ref: '', snapshot: 'commit' }))).toEqual({ a: 'two' });
   });
 
   test('reads the working tree without writing to the repository', async () => {
@@ -103,7 +103,7 @@ describe('snapshots', () => {
         statSync(join(repository.path, path)).mtimeMs,
       ]);
     const before = listTimes();
-    const source = ctx.openHere({ snapshot: 'worktree' });
+    const source = ctx.openTestSource({ snapshot: 'worktree' });
     expect(await readFiles(source)).toEqual({ ...changes, '.gitignore': 'ignored', staged: 'new' });
     expect(await source.listUncommitted?.()).toEqual(expect.arrayContaining(['deleted', 'edited', 'staged']));
     expect(listTimes()).toEqual(before);
@@ -111,6 +111,6 @@ describe('snapshots', () => {
 
   test('reads the working tree before the first commit', async () => {
     ctx.repository.write({ a: 'new' });
-    expect(await readFiles(ctx.openHere({ snapshot: 'worktree' }))).toEqual({ a: 'new' });
+    expect(await readFiles(ctx.openTestSource({ snapshot: 'worktree' }))).toEqual({ a: 'new' });
   });
 });

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { checkedObject, type ObjectReader } from '../../../src/adapters/git/object-reader.ts';
+import { type ObjectReader, verifyObjectHash } from '../../../src/adapters/git/object-reader.ts';
 import { TreeReader } from '../../../src/adapters/git/tree-reader.ts';
-import { faultOf, treeBytes } from './fixture.ts';
+import { catchFault, treeBytes } from './fixture.ts';
 
 const BLOB = '1'.repeat(40);
 
@@ -23,7 +23,7 @@ class MemoryObjects implements ObjectReader {
 
   async read(oid: string) {
     this.reads += 1;
-    return checkedObject(oid, 'tree', this.objects.get(oid)!);
+    return verifyObjectHash(oid, 'tree', this.objects.get(oid)!);
   }
 
   async close() {}
@@ -31,7 +31,7 @@ class MemoryObjects implements ObjectReader {
 
 async function catchMessage(entries: Parameters<typeof treeBytes>[0]): Promise<string> {
   const objects = new MemoryObjects();
-  const fault = await faultOf(new TreeReader(objects).list('c', objects.tree(entries)));
+  const fault = await catchFault(new TreeReader(objects).list('c', objects.tree(entries)));
   expect(fault.code).toBe('GIT_REFUSED');
   return fault.message;
 }
@@ -89,7 +89,7 @@ describe('a hostile tree is refused, with its reason', () => {
     for (const length of [1, 6, 7, 8, 20, whole.length - 1]) {
       const objects = new MemoryObjects();
       const oid = objects.put(whole.subarray(0, length));
-      expect((await faultOf(new TreeReader(objects).list('c', oid))).message).toContain('truncated');
+      expect((await catchFault(new TreeReader(objects).list('c', oid))).message).toContain('truncated');
     }
   });
 
@@ -97,7 +97,7 @@ describe('a hostile tree is refused, with its reason', () => {
     const objects = new MemoryObjects();
     let oid = objects.tree([['100644', 'a', BLOB]]);
     for (let depth = 0; depth < 66; depth += 1) oid = objects.tree([['40000', 'a', oid]]);
-    expect((await faultOf(new TreeReader(objects).list('c', oid))).message).toContain('folders deep');
+    expect((await catchFault(new TreeReader(objects).list('c', oid))).message).toContain('folders deep');
   });
 
   test('a git bomb that expands to a billion files', async () => {
@@ -110,7 +110,7 @@ describe('a hostile tree is refused, with its reason', () => {
       ]);
     }
     const startedAt = performance.now();
-    expect((await faultOf(new TreeReader(objects).list('c', oid))).message).toContain('more than 200000 files');
+    expect((await catchFault(new TreeReader(objects).list('c', oid))).message).toContain('more than 200000 files');
     expect(performance.now() - startedAt).toBeLessThan(5_000);
   });
 
@@ -129,7 +129,7 @@ describe('a hostile tree is refused, with its reason', () => {
           objects.tree([...many, ['100644', `g${index}`, BLOB]]),
         ] as const,
     );
-    expect((await faultOf(new TreeReader(objects).list('c', objects.tree(folders)))).message).toContain(
+    expect((await catchFault(new TreeReader(objects).list('c', objects.tree(folders)))).message).toContain(
       'more than 200000',
     );
   });

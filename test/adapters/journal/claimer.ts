@@ -1,10 +1,10 @@
 // A child process that claims a request, prints the result and waits to be killed.
 import { openLedger } from '../../../src/adapters/journal/ledger.ts';
-import { advance, observe } from '../../../src/core/request/transitions.ts';
+import { advanceRequest, createRequestSnapshot } from '../../../src/core/request/transitions.ts';
 
 const [directory, id, nonce] = process.argv.slice(2);
 const ledger = openLedger({ directory: directory!, fleet: 'fleet-4b1d2c' });
-const snapshot = advance(observe(id!, 'a'.repeat(64), 1), ['VERIFY', 'SCHEDULE', 'CLAIM'], {
+const snapshot = advanceRequest(createRequestSnapshot(id!, 'a'.repeat(64), 1), ['VERIFY', 'SCHEDULE', 'CLAIM'], {
   atMs: 2,
   reason: 'authorised',
 });

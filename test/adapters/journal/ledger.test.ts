@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LEDGER_FILE, openLedger } from '../../../src/adapters/journal/ledger.ts';
-import type { LifeEvent, RequestSnapshot } from '../../../src/core/request/life.ts';
-import { advance, observe } from '../../../src/core/request/transitions.ts';
+import type { RequestEvent, RequestSnapshot } from '../../../src/core/request/life.ts';
+import { advanceRequest, createRequestSnapshot } from '../../../src/core/request/transitions.ts';
 import type { Claim, Ledger, Receipt } from '../../../src/ports/ledger.ts';
 
 const FLEET = 'fleet-4b1d2c';
@@ -44,8 +44,8 @@ const createClaim = (id: string, more: Partial<Claim> = {}): Claim => ({
   claimedAtMs: 5,
   ...more,
 });
-const snapshotAfter = (id: string, ...events: readonly LifeEvent[]): RequestSnapshot =>
-  advance(observe(id, subject('a'), 1), events, { atMs: 2, reason: 'authorised' });
+const snapshotAfter = (id: string, ...events: readonly RequestEvent[]): RequestSnapshot =>
+  advanceRequest(createRequestSnapshot(id, subject('a'), 1), events, { atMs: 2, reason: 'authorised' });
 const createReceipt = (id: string, more: Partial<Receipt> = {}): Receipt => ({
   id,
   subject: subject('a'),
@@ -87,7 +87,7 @@ describe('a claim', () => {
       claimed('two'),
       createReceipt('two'),
     );
-    expect(ledger.claimOf('two')).toBeNull();
+    expect(ledger.findClaim('two')).toBeNull();
     expect(ledger.snapshot('two')).toBeNull();
     expect(ledger.spent().nonces).toEqual(new Set(['one-1', 'one-2']));
   });
@@ -96,7 +96,7 @@ describe('a claim', () => {
     const ledger = open();
     ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'));
     expect(ledger.snapshot('one')?.state).toBe('claimed');
-    expect(ledger.claimOf('one')).toEqual(createClaim('one'));
+    expect(ledger.findClaim('one')).toEqual(createClaim('one'));
     expect(ledger.spent()).toEqual({
       ids: new Set(['one']),
       subjects: new Set([subject('a')]),
@@ -112,7 +112,7 @@ describe('a claim', () => {
     expect(() => ledger.claim(createClaim('one'), claimed('one'), createReceipt('one'))).toThrow(
       'is rejected and cannot become claimed',
     );
-    expect([ledger.claimOf('one'), ledger.spent().nonces.size, ledger.snapshot('one')?.state]).toEqual([
+    expect([ledger.findClaim('one'), ledger.spent().nonces.size, ledger.snapshot('one')?.state]).toEqual([
       null,
       0,
       'rejected',
@@ -136,7 +136,7 @@ describe('a claim', () => {
     ledger.putSnapshot(snapshotAfter('two', 'VERIFY', 'REJECT'));
     ledger.putSnapshot(snapshotAfter('three', 'VERIFY', 'AWAIT'));
     ledger.putSnapshot(snapshotAfter('four', 'VERIFY'));
-    for (const { id } of ledger.snapshots()) ledger.forget(id);
+    for (const { id } of ledger.snapshots()) ledger.deleteSnapshot(id);
     expect(ledger.snapshots().map(({ id }) => id)).toEqual(['one', 'three', 'two']);
   });
 
@@ -189,7 +189,7 @@ describe('claims across processes', () => {
       kind: 'refused',
       reason: 'request-claimed',
     });
-    ledger.putSnapshot(advance(ledger.snapshot('one')!, ['DOUBT'], { atMs: 9, reason: 'interrupted' }));
+    ledger.putSnapshot(advanceRequest(ledger.snapshot('one')!, ['DOUBT'], { atMs: 9, reason: 'interrupted' }));
     expect(ledger.snapshot('one')?.state).toBe('indeterminate');
     // A process that starts after the crash is refused too.
     const next = await start('one', 'n2');
@@ -224,7 +224,7 @@ describe('a snapshot', () => {
       ['VERIFY'],
       ['VERIFY', 'SCHEDULE', 'CLAIM'],
       ['VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'FAIL'],
-    ] as LifeEvent[][])
+    ] as RequestEvent[][])
       expect(() => ledger.putSnapshot(snapshotAfter('one', ...events))).toThrow('is succeeded and cannot become');
     expect(ledger.snapshots().map(({ id, state }) => `${id} ${state}`)).toEqual(['one succeeded']);
   });
@@ -236,7 +236,7 @@ describe('a snapshot', () => {
       ['CLAIM', 'EXECUTE'],
       ['CLAIM', 'EXECUTE', 'SUCCEED'],
       ['CLAIM', 'DOUBT'],
-    ] as LifeEvent[][])
+    ] as RequestEvent[][])
       expect(() => ledger.putSnapshot(snapshotAfter('one', 'VERIFY', 'SCHEDULE', ...events))).toThrow(
         'was never claimed',
       );
@@ -247,10 +247,10 @@ describe('a snapshot', () => {
 describe('the ledger', () => {
   it('keeps the time at which a statement was first seen', () => {
     const ledger = open();
-    expect(ledger.firstSeenOf('s')).toBeNull();
+    expect(ledger.findFirstSeen('s')).toBeNull();
     expect([100, 50, 900].map((atMs) => ledger.firstSeen('s', atMs, 1_000))).toEqual([100, 100, 100]);
     ledger.close();
-    expect(open().firstSeenOf('s')).toBe(100);
+    expect(open().findFirstSeen('s')).toBe(100);
   });
 
   it('deletes first-seen times only long after the statement expired', () => {
@@ -259,9 +259,9 @@ describe('the ledger', () => {
     ledger.firstSeen('short', 0, day);
     ledger.firstSeen('long', 0, 20 * day);
     ledger.firstSeen('next', 90 * day, 91 * day);
-    expect(ledger.firstSeenOf('short')).toBe(0);
+    expect(ledger.findFirstSeen('short')).toBe(0);
     ledger.firstSeen('last', 92 * day, 93 * day);
-    expect(['short', 'long', 'next', 'last'].map((id) => ledger.firstSeenOf(id))).toEqual([
+    expect(['short', 'long', 'next', 'last'].map((id) => ledger.findFirstSeen(id))).toEqual([
       null,
       0,
       90 * day,
@@ -271,8 +271,8 @@ describe('the ledger', () => {
 
   it('keeps the exact bytes of each rejection and withdrawal, once', () => {
     const object = { oid: 'd'.repeat(40), type: 'tag' as const, bytes: Uint8Array.of(0, 255, 10) };
-    open().keepStop('s1', object);
-    open().keepStop('s1', { ...object, oid: 'e'.repeat(40) });
+    open().putStop('s1', object);
+    open().putStop('s1', { ...object, oid: 'e'.repeat(40) });
     expect(open().stops()).toEqual([{ statementId: 's1', object }]);
     expect(open('fleet-other').stops()).toEqual([]);
   });
@@ -336,9 +336,13 @@ describe('the ledger', () => {
       [createReceipt('one')],
       null,
     ]);
-    ledger.putSnapshot(advance(claimed('one'), ['EXECUTE'], { atMs: 3, reason: 'executing' }));
+    ledger.putSnapshot(advanceRequest(claimed('one'), ['EXECUTE'], { atMs: 3, reason: 'executing' }));
     expect(ledger.receipt('one')?.outcome).toBeNull();
-    const done = advance(ledger.snapshot('one')!, ['SUCCEED'], { atMs: 4, reason: 'done', detail: 'removed it' });
+    const done = advanceRequest(ledger.snapshot('one')!, ['SUCCEED'], {
+      atMs: 4,
+      reason: 'done',
+      detail: 'removed it',
+    });
     ledger.putSnapshot(done);
     ledger.putSnapshot({ ...done, detail: 'something else', sinceMs: 9 });
     expect(open().receipt('one')).toEqual(

@@ -121,7 +121,7 @@ describe('stored state', () => {
     expect(again.holds('shop')).toEqual([hold]);
     expect(again.conditions('shop')).toEqual([condition]);
     expect(again.runs({})).toEqual([run('1')]);
-    expect(again.journalOf('1')).toEqual([entry('1')]);
+    expect(again.readJournal('1')).toEqual([entry('1')]);
     expect(again.value('trust/tip')).toEqual({ commit: 'c' });
   });
 
@@ -134,10 +134,10 @@ describe('stored state', () => {
     expect(store.holds('x')).toEqual([]);
     expect(store.conditions('x')).toEqual([]);
     expect(store.value('x')).toBeUndefined();
-    expect(store.journalOf('x')).toEqual([]);
+    expect(store.readJournal('x')).toEqual([]);
     store.deleteApplied('x');
     store.deleteHold('x', 'held', '');
-    store.forget('x');
+    store.deleteStack('x');
   });
 
   it('is not affected by later changes to the caller’s object', () => {
@@ -169,7 +169,7 @@ describe('stored state', () => {
     store.putConditions('other', [condition]);
     store.putRun(run('1'));
     store.appendEvent({ atMs: 1, stack: 'shop', level: 'info', reason: 'Deployed', message: '', revision: 'r' });
-    store.forget('shop');
+    store.deleteStack('shop');
     expect(store.applied('shop')).toBeNull();
     expect(store.attempt('shop')).toBeNull();
     expect(store.holds('shop')).toEqual([]);
@@ -239,21 +239,21 @@ describe('events and history', () => {
       store.putRun(run(`${index}`, index === 3 ? { outcome: 'interrupted' } : {}));
     }
     expect(store.runs({ stack: 'shop' }).map((row) => row.id)).toEqual(['5', '4', '3', '2', 'open']);
-    const withJournal = ['open', '0', '1', '2', '3', '4', '5'].filter((id) => store.journalOf(id).length > 0);
+    const withJournal = ['open', '0', '1', '2', '3', '4', '5'].filter((id) => store.readJournal(id).length > 0);
     expect(withJournal).toEqual(['open', '3', '4', '5']);
     expect(store.runs({ stack: 'other' })).toHaveLength(1);
   });
 
   it('orphaned journal entries are trimmed', () => {
-    const store = open({ limits: { strayEntries: 5 } });
+    const store = open({ limits: { orphanedEntries: 5 } });
     store.putRun(run('known', { outcome: 'running' }));
     store.journal(entry('known'));
     for (let index = 0; index < 1_100; index += 1)
       if (index % 2 === 0) store.appendEvent(event('a'));
       else if (index < 60) store.journal(entry('stray'));
     for (let index = 0; index < 500; index += 1) store.appendEvent(event('a'));
-    expect(store.journalOf('stray').length).toBeLessThanOrEqual(5);
-    expect(store.journalOf('known')).toHaveLength(1);
+    expect(store.readJournal('stray').length).toBeLessThanOrEqual(5);
+    expect(store.readJournal('known')).toHaveLength(1);
   });
 });
 
@@ -300,7 +300,7 @@ describe('concurrent connections', () => {
     second.putHold('shop', hold);
     first.putHold('shop', { ...hold, service: 'web' });
     expect(second.holds('shop')).toHaveLength(2);
-    second.forget('shop');
+    second.deleteStack('shop');
     expect(first.applied('shop')).toBeNull();
     expect(first.allApplied()).toEqual([]);
     expect(first.holds('shop')).toEqual([]);
@@ -370,7 +370,7 @@ describe('crash safety', () => {
       const acknowledged = output.split('\n').slice(0, -1).length;
 
       const store = openStore({ directory });
-      const steps = store.journalOf(`run-${round}`).map((row) => Number(row.step));
+      const steps = store.readJournal(`run-${round}`).map((row) => Number(row.step));
       store.close();
       expect(steps.length).toBeGreaterThanOrEqual(acknowledged);
       expect(steps).toEqual(steps.map((_, index) => index));

@@ -1,7 +1,7 @@
 // Builds valid and malicious tars, with full control over every header field.
 import { Buffer } from 'node:buffer';
 
-export interface MadeEntry {
+export interface TarEntrySpec {
   readonly path: string | Buffer;
   /** `0` file, `1` hard link, `2` symlink, `3` and `4` devices, `5` folder, `6` fifo. */
   readonly type?: string;
@@ -16,13 +16,13 @@ export interface MadeEntry {
   readonly pax?: Readonly<Record<string, string>> | readonly (readonly [string, string | Buffer])[];
 }
 
-export const folder = (path: string, more: Partial<MadeEntry> = {}): MadeEntry => ({
+export const folder = (path: string, more: Partial<TarEntrySpec> = {}): TarEntrySpec => ({
   path,
   type: '5',
   mode: 0o755,
   ...more,
 });
-export const file = (path: string, content: string | Buffer = '', more: Partial<MadeEntry> = {}): MadeEntry => ({
+export const file = (path: string, content: string | Buffer = '', more: Partial<TarEntrySpec> = {}): TarEntrySpec => ({
   path,
   content,
   ...more,
@@ -30,11 +30,11 @@ export const file = (path: string, content: string | Buffer = '', more: Partial<
 
 export const END = Buffer.alloc(1024);
 
-export function tarOf(entries: readonly MadeEntry[]): Buffer {
-  return Buffer.concat([...entries.flatMap(blocksOf), END]);
+export function buildTar(entries: readonly TarEntrySpec[]): Buffer {
+  return Buffer.concat([...entries.flatMap(buildTarBlocks), END]);
 }
 
-export function blocksOf(entry: MadeEntry): Buffer[] {
+export function buildTarBlocks(entry: TarEntrySpec): Buffer[] {
   const name = Buffer.isBuffer(entry.path) ? entry.path : Buffer.from(entry.path, 'utf8');
   const records: (readonly [string, string | Buffer])[] = [];
   if (name.length > 100) records.push(['path', name]);
@@ -42,11 +42,11 @@ export function blocksOf(entry: MadeEntry): Buffer[] {
   if (link.length > 100) records.push(['linkpath', link]);
   records.push(...(Array.isArray(entry.pax) ? entry.pax : Object.entries(entry.pax ?? {})));
   const content = Buffer.from(entry.content ?? '');
-  const head = headerOf(entry, name.subarray(0, 100), link.subarray(0, 100), entry.size ?? content.length);
+  const head = buildTarHeader(entry, name.subarray(0, 100), link.subarray(0, 100), entry.size ?? content.length);
   const body = [head, content, padding(content.length)];
   if (records.length === 0) return body;
   const extended = Buffer.concat(records.map(([key, value]) => buildPaxRecord(key, Buffer.from(value))));
-  const extendedHead = headerOf({ path: '', type: 'x' }, Buffer.from('pax'), Buffer.alloc(0), extended.length);
+  const extendedHead = buildTarHeader({ path: '', type: 'x' }, Buffer.from('pax'), Buffer.alloc(0), extended.length);
   return [extendedHead, extended, padding(extended.length), ...body];
 }
 
@@ -59,7 +59,7 @@ function buildPaxRecord(key: string, value: Buffer): Buffer {
   return Buffer.concat([Buffer.from(String(length)), rest]);
 }
 
-export function headerOf(entry: MadeEntry, name: Buffer, link: Buffer, size: number): Buffer {
+export function buildTarHeader(entry: TarEntrySpec, name: Buffer, link: Buffer, size: number): Buffer {
   const header = Buffer.alloc(512);
   const octal = (value: number, offset: number, width: number) =>
     header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');

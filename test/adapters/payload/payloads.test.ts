@@ -32,7 +32,7 @@ import type {
   Payloads,
   PayloadTarget,
 } from '../../../src/ports/payloads.ts';
-import { blocksOf, END, file, folder, type MadeEntry, tarOf } from './made-tar.ts';
+import { buildTar, buildTarBlocks, END, file, folder, type TarEntrySpec } from './made-tar.ts';
 
 interface FakeVolume {
   readonly Options?: Record<string, string>;
@@ -338,7 +338,7 @@ describe('reading a volume', () => {
     const warnings: string[] = [];
     const reading = payloads({ programs: fakeTar(script), stallMs: 600 }).read(
       { kind: 'volume', name: 'data' },
-      { signal: never, onStill: (message) => void warnings.push(message) },
+      { signal: never, onStall: (message) => void warnings.push(message) },
     );
     const fault = await catchFault(collectPayload(reading));
     expect(fault).toMatchObject({ code: 'PAYLOAD_STALLED', message: expect.stringContaining('the volume data') });
@@ -530,7 +530,7 @@ describe('reading a bind mount of the project folder', () => {
     const within = join(engine.dir, 'project');
     mkdirSync(within);
     const { blob, facts } = recordPayload(
-      tarOf([folder('./'), { path: './l', type: '2', link: OUTSIDE, mode: 0o777 }]),
+      buildTar([folder('./'), { path: './l', type: '2', link: OUTSIDE, mode: 0o777 }]),
     );
     const fault = await catchFault(write(payloads(), blob, facts, { kind: 'folder', path: join(within, 'd'), within }));
     expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_HOSTILE', 'ENTRY_LINK_ESCAPE']);
@@ -540,7 +540,7 @@ describe('reading a bind mount of the project folder', () => {
 });
 
 describe('writing into a volume', () => {
-  const small = () => recordPayload(tarOf([folder('./', { mode: 0o700 }), file('./f', 'content', { mode: 0o600 })]));
+  const small = () => recordPayload(buildTar([folder('./', { mode: 0o700 }), file('./f', 'content', { mode: 0o600 })]));
   const expectVolumeRemoved = () => {
     expect(engine.volumes.has('fresh')).toBe(false);
     expect(existsSync(engine.pathOf('fresh'))).toBe(false);
@@ -585,7 +585,7 @@ describe('writing into a volume', () => {
   });
 
   const data = folder('./');
-  const hostile: readonly (readonly [string, readonly MadeEntry[]])[] = [
+  const hostile: readonly (readonly [string, readonly TarEntrySpec[]])[] = [
     ['ENTRY_ABSOLUTE', [data, file(`${OUTSIDE}/x`)]],
     ['ENTRY_PARENT', [data, file('./a/../../x')]],
     ['ENTRY_PARENT', [data, file('..')]],
@@ -618,7 +618,7 @@ describe('writing into a volume', () => {
     ],
   ];
   it.each(hostile)('rejects an archive with %s before creating the volume', async (rule, entries) => {
-    const { blob, facts } = recordPayload(tarOf([...entries, file('./after', 'x')]));
+    const { blob, facts } = recordPayload(buildTar([...entries, file('./after', 'x')]));
     const fault = await catchFault(write(payloads(), blob, facts));
     expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_HOSTILE', rule]);
     expect(engine.calls).toEqual([]);
@@ -653,7 +653,7 @@ describe('writing into a volume', () => {
 
   it('stops decompressing at the recorded size', async () => {
     const { facts } = small();
-    const bomb = zstdCompressSync(Buffer.concat([...blocksOf(file('./f', Buffer.alloc(64 * 1024 * 1024))), END]));
+    const bomb = zstdCompressSync(Buffer.concat([...buildTarBlocks(file('./f', Buffer.alloc(64 * 1024 * 1024))), END]));
     expect((await catchFault(write(payloads(), bomb, facts))).data['rule']).toBe('SIZE');
   });
 
@@ -722,7 +722,7 @@ describe('writing into a volume', () => {
   });
 
   it('times out a tar that stops reading, and removes the volume', async () => {
-    const { blob, facts } = recordPayload(tarOf([folder('./'), file('./f', randomBytes(1_000_000))]));
+    const { blob, facts } = recordPayload(buildTar([folder('./'), file('./f', randomBytes(1_000_000))]));
     const wrapped = 'case "$1" in --create) exec $TAR "$@";; esac\nexec sleep 60';
     const fault = await catchFault(write(payloads({ programs: fakeTar(wrapped), stallMs: 500 }), blob, facts));
     expect(fault).toMatchObject({ code: 'PAYLOAD_STALLED', message: expect.stringContaining('the volume fresh') });
@@ -731,7 +731,7 @@ describe('writing into a volume', () => {
 
   it('removes the volume when the blob changes after validation', async () => {
     const { blob, facts } = small();
-    const other = recordPayload(tarOf([folder('./', { mode: 0o700 }), file('./f', 'CONTENT', { mode: 0o600 })]));
+    const other = recordPayload(buildTar([folder('./', { mode: 0o700 }), file('./f', 'CONTENT', { mode: 0o600 })]));
     const blobs = [blob, other.blob];
     const work = payloads().write(
       async function* () {
@@ -797,12 +797,12 @@ describe('volumes', () => {
 describe('the disk', () => {
   it('is found for a folder that does not exist yet, and for volumes of a local engine', async () => {
     const folder = join(engine.dir, 'not', 'yet', 'there');
-    const disk = await payloads().diskOf({ folder }, never);
+    const disk = await payloads().findDisk({ folder }, never);
     expect(disk).toMatchObject({ path: engine.dir });
     expect(disk?.freeBytes).toBeGreaterThan(0);
-    expect(await payloads().diskOf('volumes', never)).toMatchObject({ id: disk?.id });
+    expect(await payloads().findDisk('volumes', never)).toMatchObject({ id: disk?.id });
     engine.id = 'of another host';
-    expect(await payloads().diskOf('volumes', never)).toBeNull();
+    expect(await payloads().findDisk('volumes', never)).toBeNull();
   });
 });
 

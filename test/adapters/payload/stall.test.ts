@@ -1,6 +1,6 @@
 // Tests the warning and the timeout for stalled payload transfers.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { moving, STALL_MS, within } from '../../../src/adapters/payload/stall.ts';
+import { STALL_TIMEOUT_MS, streamWithStallTimeout, withStallTimeout } from '../../../src/adapters/payload/stall.ts';
 
 beforeEach(() => void vi.useFakeTimers({ now: Date.UTC(2026, 11, 1) }));
 afterEach(() => void vi.useRealTimers());
@@ -8,7 +8,7 @@ afterEach(() => void vi.useRealTimers());
 it('warns once after a minute, and fails after 15 minutes', async () => {
   const warnings: string[] = [];
   const errors: unknown[] = [];
-  const work = within(new Promise(() => {}), STALL_MS, 'reading the volume v', (message) => {
+  const work = withStallTimeout(new Promise(() => {}), STALL_TIMEOUT_MS, 'reading the volume v', (message) => {
     warnings.push(message);
   }).catch((error: unknown) => void errors.push(error));
   await vi.advanceTimersByTimeAsync(59_999);
@@ -31,10 +31,15 @@ it('does not warn while the transfer makes progress', async () => {
     }
   }
   const all = (async () => {
-    for await (const _ of moving(slow(), STALL_MS, 'reading the volume v', (message) => void warnings.push(message)));
+    for await (const _ of streamWithStallTimeout(
+      slow(),
+      STALL_TIMEOUT_MS,
+      'reading the volume v',
+      (message) => void warnings.push(message),
+    ));
   })();
   await vi.advanceTimersByTimeAsync(180_000);
   await all;
-  await vi.advanceTimersByTimeAsync(STALL_MS);
+  await vi.advanceTimersByTimeAsync(STALL_TIMEOUT_MS);
   expect(warnings).toEqual([]);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { removeOwnerHelpers, sweepHelpers } from '../../../src/adapters/payload/sweep-helpers.ts';
+import { removeOrphanedHelpers, removeOwnerHelpers } from '../../../src/adapters/payload/sweep-helpers.ts';
 
 const never = new AbortController().signal;
 const helper = (id: string, owner?: string) => ({
@@ -23,13 +23,13 @@ function engine(found: readonly object[]) {
       return { status: 204 };
     },
   };
-  return { client: client as unknown as Parameters<typeof sweepHelpers>[0], asked: filters, removed };
+  return { client: client as unknown as Parameters<typeof removeOrphanedHelpers>[0], asked: filters, removed };
 }
 
 describe('leftover helper containers', () => {
   it('are removed only if their owner is known to have exited', async () => {
     const { client, removed } = engine([helper('a', 'here:1'), helper('b', 'here:2'), helper('c')]);
-    expect(await sweepHelpers(client, (owner) => owner === 'here:1', never)).toEqual(['windlass-payload-a']);
+    expect(await removeOrphanedHelpers(client, (owner) => owner === 'here:1', never)).toEqual(['windlass-payload-a']);
     expect(removed).toEqual(['/containers/a']);
   });
 

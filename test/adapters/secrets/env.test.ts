@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { envSecrets } from '../../../src/adapters/secrets/env.ts';
+import { createEnvSecretProvider } from '../../../src/adapters/secrets/env.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
 
 const TREE: Listing = { commit: '', entries: [], trees: new Map() };
 
 function provider(env: Record<string, string>, allowed: readonly string[] = []) {
   const redacted: string[] = [];
-  const secrets = envSecrets({ env, allowed, redactor: { add: (value) => void redacted.push(value) } });
+  const secrets = createEnvSecretProvider({ env, allowed, redactor: { add: (value) => void redacted.push(value) } });
   return { read: (name: string) => secrets.read(name, TREE), redacted };
 }
 

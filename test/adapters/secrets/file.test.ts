@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { fileSecrets } from '../../../src/adapters/secrets/file.ts';
+import { createFileSecretProvider } from '../../../src/adapters/secrets/file.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
 
 const TREE: Listing = { commit: '', entries: [], trees: new Map() };
@@ -20,7 +20,7 @@ beforeEach(() => {
 afterEach(() => rmSync(base, { recursive: true, force: true }));
 
 const read = (path: string, directory: string | null = secrets): Promise<string | null> =>
-  fileSecrets({ directory, redactor: { add: (value) => void redacted.push(value) } }).read(path, TREE);
+  createFileSecretProvider({ directory, redactor: { add: (value) => void redacted.push(value) } }).read(path, TREE);
 
 it('reads a file without its trailing newline and registers it for redaction', async () => {
   mkdirSync(join(secrets, 'shop'));

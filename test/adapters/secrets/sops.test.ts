@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { sopsSecrets } from '../../../src/adapters/secrets/sops.ts';
+import { createSopsSecretProvider } from '../../../src/adapters/secrets/sops.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
 import { type Clear, type SealOptions, sealSops, sealValue } from './seal-sops.ts';
 
@@ -44,7 +44,7 @@ function repository(
   const bytes = Buffer.from(text as string);
   const oid = createHash('sha1').update(bytes).digest('hex');
   const at: Listing = { commit: 'c', entries: [{ path: 'secrets/shop.enc.yaml', mode, oid }], trees: new Map() };
-  const provider = sopsSecrets({
+  const provider = createSopsSecretProvider({
     blob: async () => {
       reads++;
       return bytes;

@@ -2,24 +2,29 @@
 import { describe, expect, test } from 'vitest';
 import { SimulatedClock } from '../../../src/adapters/clock/simulated-clock.ts';
 import { behaviours } from '../../../src/adapters/sim/behaviour.ts';
-import { openSimRuntime } from '../../../src/adapters/sim/runtime.ts';
+import { openSimContainerEngine } from '../../../src/adapters/sim/runtime.ts';
 import { CrashError, SimWorld } from '../../../src/adapters/sim/world.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import { hashesOf } from '../../../src/core/render/config-hash.ts';
+import { hashProject } from '../../../src/core/render/config-hash.ts';
 import type { EngineEvent } from '../../../src/core/state/observed.ts';
-import type { Runtime } from '../../../src/ports/runtime.ts';
+import type { ContainerEngine } from '../../../src/ports/runtime.ts';
 
 const { signal } = new AbortController();
 
 function setUp(files: Readonly<Record<string, string>> = {}) {
   const clock = new SimulatedClock();
   const world = new SimWorld({ clock, readFile: (path) => files[path] ?? null });
-  return { clock, world, runtime: openSimRuntime(world) };
+  return { clock, world, runtime: openSimContainerEngine(world) };
 }
 
 const web = (extra: object = {}) => ({ image: 'windlass-test/web:1', ...extra });
 
-async function resolve(runtime: Runtime, services: object, extra: object = {}, project = 'shop'): Promise<string> {
+async function resolve(
+  runtime: ContainerEngine,
+  services: object,
+  extra: object = {},
+  project = 'shop',
+): Promise<string> {
   return runtime.resolve({
     project,
     directory: `/srv/${project}`,
@@ -30,7 +35,7 @@ async function resolve(runtime: Runtime, services: object, extra: object = {}, p
   });
 }
 
-async function up(runtime: Runtime, services: object, extra: object = {}, project = 'shop'): Promise<void> {
+async function up(runtime: ContainerEngine, services: object, extra: object = {}, project = 'shop'): Promise<void> {
   const text = await resolve(runtime, services, extra, project);
   await runtime.up({
     project,
@@ -42,7 +47,7 @@ async function up(runtime: Runtime, services: object, extra: object = {}, projec
   });
 }
 
-const states = async (runtime: Runtime) =>
+const states = async (runtime: ContainerEngine) =>
   Object.fromEntries(
     (await runtime.observe({ inspect: 'known' })).containers.map(({ service, state, health, exitCode }) => [
       service,
@@ -53,10 +58,10 @@ const states = async (runtime: Runtime) =>
 describe('time', () => {
   test('advances only with the clock, which schedules health changes, exits and restarts', async () => {
     const { clock, world, runtime } = setUp();
-    world.behave('shop/slow', behaviours.slowStart(5_000));
-    world.behave('shop/sick', behaviours.unhealthy);
-    world.behave('shop/loop', behaviours.crashLoop);
-    world.behave('shop/once', behaviours.exit0);
+    world.setBehaviour('shop/slow', behaviours.slowStart(5_000));
+    world.setBehaviour('shop/sick', behaviours.unhealthy);
+    world.setBehaviour('shop/loop', behaviours.crashLoop);
+    world.setBehaviour('shop/once', behaviours.exit0);
     const healthcheck = { test: 'true' };
     await up(runtime, {
       slow: web({ healthcheck }),
@@ -87,7 +92,7 @@ describe('time', () => {
 
   test('emits events without being polled', async () => {
     const { clock, world, runtime } = setUp();
-    world.behave('shop/web', { kind: 'exit', code: 3, afterMs: 700 });
+    world.setBehaviour('shop/web', { kind: 'exit', code: 3, afterMs: 700 });
     await up(runtime, { web: web() });
     const seen: EngineEvent[] = [];
     const controller = new AbortController();
@@ -145,7 +150,7 @@ describe('calls', () => {
     await expect(runtime.observe({ inspect: 'known' })).rejects.toBeInstanceOf(CrashError);
     expect(world.containersOf('shop')).toHaveLength(made);
     expect(world.containersOf('shop').filter((container) => container.state === 'running')).toHaveLength(running);
-    const next = openSimRuntime(world);
+    const next = openSimContainerEngine(world);
     await up(next, { a: web(), b: web() });
     expect(world.containersOf('shop').map((container) => container.state)).toEqual(['running', 'running']);
   });
@@ -195,7 +200,7 @@ describe('up', () => {
 
   test('waits for health by the clock', async () => {
     const { clock, world, runtime } = setUp();
-    world.behave('shop/db', behaviours.slowStart(3_000));
+    world.setBehaviour('shop/db', behaviours.slowStart(3_000));
     const work = up(runtime, {
       db: web({ healthcheck: { test: 'true' } }),
       web: web({ depends_on: { db: { condition: 'service_healthy' } } }),
@@ -287,7 +292,7 @@ describe('resolve', () => {
       volumes: { data: { name: 'shop_data' } },
     });
     expect(text).toContain('\\u003c');
-    expect(hashesOf(text).services.get('db')?.parents).toEqual(['web']);
+    expect(hashProject(text).services.get('db')?.parents).toEqual(['web']);
   });
 
   test('merges override files and reads env files', async () => {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { gitDirOf, watchPushes } from '../../../src/controller/watch/push.ts';
+import { findGitDirectory, watchPushes } from '../../../src/controller/watch/push.ts';
 
 const cleanUp: (() => unknown)[] = [];
 afterEach(async () => {
@@ -37,7 +37,7 @@ it.each([
     git(clone, 'tag', 'old');
     git(clone, 'push', '-q', 'origin', 'HEAD:main', 'refs/tags/old');
     const noticed = Promise.withResolvers<'noticed'>();
-    cleanUp.push(await watchPushes(gitDirOf(bare)!, () => noticed.resolve('noticed')));
+    cleanUp.push(await watchPushes(findGitDirectory(bare)!, () => noticed.resolve('noticed')));
     git(clone, ...make);
     git(clone, ...push);
     const late = new Promise<'late'>((resolve) => void setTimeout(resolve, 5_000, 'late').unref());

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonicalText, depthOf } from '../../../src/core/archive/canonical.ts';
+import { canonicalText, measureJsonDepth } from '../../../src/core/archive/canonical.ts';
 
 describe('canonical JSON', () => {
   it.each<[unknown, string]>([
@@ -49,8 +49,8 @@ describe('canonical JSON', () => {
     let value: unknown = 1;
     for (let index = 0; index < 70; index++) value = [value];
     expect(() => canonicalText(value)).toThrow(/deeper/);
-    expect(depthOf(JSON.stringify(value))).toBe(70);
-    expect(depthOf('"[[[\\"[[["')).toBe(0);
-    expect(depthOf('"[[[')).toBe(0);
+    expect(measureJsonDepth(JSON.stringify(value))).toBe(70);
+    expect(measureJsonDepth('"[[[\\"[[["')).toBe(0);
+    expect(measureJsonDepth('"[[[')).toBe(0);
   });
 });

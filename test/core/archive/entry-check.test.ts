@@ -4,8 +4,8 @@ import {
   checkEntries,
   ENTRY_CODES,
   ENTRY_LIMITS,
-  EntryCheck,
   type EntryLimits,
+  EntryValidator,
 } from '../../../src/core/archive/entry-check.ts';
 
 const entry = (path: string, type = 'file', linkTarget: string | null = null, size = 0): ArchiveEntry => ({
@@ -106,7 +106,7 @@ describe('rejected entries', () => {
   });
 
   it('escapes and truncates paths in errors', () => {
-    const error = new EntryCheck().add(entry(`/\u001b[2J${'x'.repeat(400)}`))!;
+    const error = new EntryValidator().add(entry(`/\u001b[2J${'x'.repeat(400)}`))!;
     expect(error.summary).not.toContain('\u001b');
     expect(error.path).toHaveLength(200);
     expect(error.summary).toContain(ENTRY_CODES.ENTRY_ABSOLUTE);

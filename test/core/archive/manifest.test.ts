@@ -2,10 +2,10 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { canonicalBytes } from '../../../src/core/archive/canonical.ts';
 import {
-  archiveIdOf,
-  blobsOf,
+  computeArchiveId,
   encodeGroup,
   encodeManifest,
+  listManifestBlobs,
   MAX_MANIFEST_BYTES,
   type Manifest,
   readManifest,
@@ -52,7 +52,7 @@ describe('a manifest', () => {
       payloads: [payloadOf('data', 'zstd of a tar'), payloadOf('copy', 'zstd of a tar')],
     });
     const read = readManifest(encodeManifest(twice).bytes);
-    expect(blobsOf(read)).toEqual(SAMPLE_TEXTS.map(blobOf).sort((a, b) => (a.digest < b.digest ? -1 : 1)));
+    expect(listManifestBlobs(read)).toEqual(SAMPLE_TEXTS.map(blobOf).sort((a, b) => (a.digest < b.digest ? -1 : 1)));
   });
 
   it('accepts bind payload paths, including the project folder itself', () => {
@@ -80,7 +80,7 @@ describe('an older manifest', () => {
       derived: ['project', 'vars', 'ports', 'vault', 'boot'],
       manifest: { project: 'sso', vars: {}, boot: { kind: 'double' } },
     });
-    expect(read.id).toBe(archiveIdOf(bytes));
+    expect(read.id).toBe(computeArchiveId(bytes));
   });
 
   it('derives missing volumes from the volume payloads', () => {
@@ -114,7 +114,7 @@ describe('a payload in a restic repository', () => {
     const { id, bytes } = encodeManifest(sample({}));
     const read = readManifest(bytes);
     expect(read).toMatchObject({ id, manifest: { payloads: [payload] } });
-    expect(blobsOf(read)).toContainEqual(payload.blob);
+    expect(listManifestBlobs(read)).toContainEqual(payload.blob);
   });
 
   it.each<[string, object, string]>([

@@ -1,6 +1,6 @@
 // Tests the ordering and renaming of stacks in a group recovery.
 import { describe, expect, it } from 'vitest';
-import { type RecoverInput, recoverOrder } from '../../../src/core/archive/recover-order.ts';
+import { orderRecovery, type RecoverInput } from '../../../src/core/archive/recover-order.ts';
 
 const GROUP: RecoverInput = {
   members: [
@@ -17,7 +17,7 @@ const GROUP: RecoverInput = {
   ],
   stacks: ['site', 'pg', 'api', 'mail'],
 };
-const listTargets = (input: RecoverInput) => recoverOrder(input).map((layer) => layer.map((node) => node.target));
+const listTargets = (input: RecoverInput) => orderRecovery(input).map((layer) => layer.map((node) => node.target));
 
 describe('recovery order', () => {
   for (const [title, change, expected] of [
@@ -30,7 +30,7 @@ describe('recovery order', () => {
     it(title, () => expect(listTargets({ ...GROUP, ...change })).toEqual(expected));
 
   it('points consumers at a renamed provider and leaves other plugs unchanged', () => {
-    const nodes = recoverOrder({ ...GROUP, rename: { pg: 'pg2' } }).flat();
+    const nodes = orderRecovery({ ...GROUP, rename: { pg: 'pg2' } }).flat();
     expect(nodes.find((node) => node.stack === 'api')).toEqual({
       stack: 'api',
       target: 'api',
@@ -45,7 +45,7 @@ describe('recovery order', () => {
   });
 
   it('swaps two names without confusing them', () => {
-    const nodes = recoverOrder({ ...GROUP, rename: { pg: 'mail', mail: 'pg' } }).flat();
+    const nodes = orderRecovery({ ...GROUP, rename: { pg: 'mail', mail: 'pg' } }).flat();
     expect(nodes.find((node) => node.stack === 'api')?.needs).toEqual(['mail']);
     expect(nodes.find((node) => node.target === 'mail')?.archive).toBe('a');
   });
@@ -60,7 +60,7 @@ describe('recovery order', () => {
     it(`refuses ${title}`, () => {
       let thrown: unknown;
       try {
-        recoverOrder({ ...GROUP, ...change });
+        orderRecovery({ ...GROUP, ...change });
       } catch (error) {
         thrown = error;
       }

@@ -1,21 +1,25 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Keep, type Retained, retain } from '../../../src/core/archive/retention.ts';
+import { decideRetention, type RetentionCandidate, type RetentionPolicy } from '../../../src/core/archive/retention.ts';
 
 const DAY = 86_400_000;
 const NOW = Date.parse('2026-12-01T12:00:00Z');
-const createArchive = (time: string, change: Partial<Retained> = {}): Retained => ({
+const createArchive = (time: string, change: Partial<RetentionCandidate> = {}): RetentionCandidate => ({
   id: time,
   madeAtMs: Date.parse(`${time.length > 10 ? time : `${time}T03:00`}:00Z`),
   purpose: 'backup',
   verifiedAtMs: null,
   ...change,
 });
-const kept = (archives: readonly Retained[], keep: Keep | null, pins: Record<string, string> = {}) =>
-  retain({ archives, keep, pins: new Map(Object.entries(pins)), nowMs: NOW })
+const kept = (
+  archives: readonly RetentionCandidate[],
+  keep: RetentionPolicy | null,
+  pins: Record<string, string> = {},
+) =>
+  decideRetention({ archives, keep, pins: new Map(Object.entries(pins)), nowMs: NOW })
     .filter((decision) => decision.isKept)
     .map((decision) => decision.id);
-const days = (count: number): Retained[] =>
+const days = (count: number): RetentionCandidate[] =>
   Array.from({ length: count }, (_, index) => createArchive(new Date(NOW - index * DAY).toISOString().slice(0, 10)));
 
 describe('retention', () => {
@@ -31,7 +35,7 @@ describe('retention', () => {
     const [newest, ...rest] = days(4);
     const archives = [{ ...newest!, isDamaged: true }, ...rest];
     expect(kept(archives, { last: 1 })).toEqual(['2026-12-01', '2026-11-30']);
-    const why = retain({ archives, keep: { daily: 1 }, pins: new Map(), nowMs: NOW })[0]?.why;
+    const why = decideRetention({ archives, keep: { daily: 1 }, pins: new Map(), nowMs: NOW })[0]?.why;
     expect(why).toEqual([expect.stringMatching(/^DAMAGED/)]);
   });
 
@@ -79,7 +83,7 @@ describe('retention', () => {
       ...candidate,
       verifiedAtMs: index === 9 || index === 15 ? NOW : null,
     }));
-    const decisions = retain({
+    const decisions = decideRetention({
       archives,
       keep: { last: 1 },
       pins: new Map([['2026-11-20', 'request 7']]),
@@ -122,7 +126,8 @@ describe('retention', () => {
         fc.uniqueArray(archive, { selector: (candidate) => candidate.id, maxLength: 30 }),
         keeps,
         (archives, keep) => {
-          const decide = (list: readonly Retained[]) => retain({ archives: list, keep, pins: new Map(), nowMs: NOW });
+          const decide = (list: readonly RetentionCandidate[]) =>
+            decideRetention({ archives: list, keep, pins: new Map(), nowMs: NOW });
           expect(decide(archives)).toEqual(decide([...archives].reverse()));
           expect(decide(archives)).toHaveLength(archives.length);
           const counted = archives.filter((candidate) => candidate.purpose === 'backup');

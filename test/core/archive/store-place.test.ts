@@ -1,11 +1,11 @@
 // Tests the validation of archive store settings.
 import { describe, expect, it } from 'vitest';
-import { type SaidStore, storePlaceOf } from '../../../src/core/archive/store-place.ts';
+import { type ArchiveStoreConfig, parseStoreLocation } from '../../../src/core/archive/store-place.ts';
 
-const SFTP: SaidStore = { kind: 'sftp', url: 'sftp://u@h/p', sshKeyFile: '/k', hostKey: 'SHA256:x' };
+const SFTP: ArchiveStoreConfig = { kind: 'sftp', url: 'sftp://u@h/p', sshKeyFile: '/k', hostKey: 'SHA256:x' };
 
 describe('archive store settings', () => {
-  it.each<[string, SaidStore, object]>([
+  it.each<[string, ArchiveStoreConfig, object]>([
     ['the defaults', {}, { kind: 'dir', directory: null }],
     ['a folder', { directory: '/a' }, { kind: 'dir', directory: '/a' }],
     [
@@ -38,10 +38,10 @@ describe('archive store settings', () => {
       { hostKey: { kind: 'file', path: '/n' } },
     ],
   ])('accepts %s', (_, config, expected) => {
-    expect(storePlaceOf(config, 'archives')).toMatchObject(expected);
+    expect(parseStoreLocation(config, 'archives')).toMatchObject(expected);
   });
 
-  it.each<[string, SaidStore, RegExp]>([
+  it.each<[string, ArchiveStoreConfig, RegExp]>([
     ['a bucket on a directory store', { bucket: 'b' }, /archives\.bucket .*kind dir/],
     ['no bucket', { kind: 's3', region: 'r' }, /archives\.bucket .*required/],
     ['neither server nor region', { kind: 's3', bucket: 'b' }, /url .* region/],
@@ -66,7 +66,7 @@ describe('archive store settings', () => {
     ['no credentials', { kind: 'sftp', url: 'sftp://u@h/p', hostKey: 'SHA256:x' }, /sshKeyFile .*password/],
     ['a bucket on an SFTP store', { ...SFTP, bucket: 'b' }, /archives\.bucket .*kind sftp/],
   ])('rejects %s', (_, config, pattern) => {
-    const place = storePlaceOf(config, 'archives');
+    const place = parseStoreLocation(config, 'archives');
     expect('error' in place ? place.error : '').toMatch(pattern);
     expect(JSON.stringify(place)).not.toContain('hush');
   });

@@ -1,16 +1,21 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { plainName, type TarEntry, TarListing, type TarSummary } from '../../../src/core/archive/tar-listing.ts';
+import {
+  normalizeEntryName,
+  type TarEntry,
+  TarListing,
+  type TarSummary,
+} from '../../../src/core/archive/tar-listing.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import {
-  blocksOf,
+  buildTar,
+  buildTarBlocks,
+  buildTarHeader,
   END,
   file,
   folder,
-  headerOf,
-  type MadeEntry,
   padding,
-  tarOf,
+  type TarEntrySpec,
 } from '../../adapters/payload/made-tar.ts';
 
 function list(tar: Buffer, pieces: readonly number[] = [tar.length]): { entries: TarEntry[]; summary: TarSummary } {
@@ -36,7 +41,7 @@ const refusal = (tar: Buffer): string => {
 };
 
 const longPath = `./${'deep/'.repeat(60)}end`;
-const TREE: readonly MadeEntry[] = [
+const TREE: readonly TarEntrySpec[] = [
   folder('./', { mode: 0o700, uid: 26, gid: 26 }),
   file('./a', 'content', { mode: 0o4755, uid: 999, gid: 65534, pax: { mtime: '1700000000.120000000' } }),
   { path: './b', type: '1', link: './a', mode: 0o4755, uid: 999, gid: 65534 },
@@ -53,7 +58,7 @@ const TREE: readonly MadeEntry[] = [
   }),
 ];
 
-const sparse = (path: string, size: number, pieces: readonly (readonly [number, Buffer])[]): MadeEntry =>
+const sparse = (path: string, size: number, pieces: readonly (readonly [number, Buffer])[]): TarEntrySpec =>
   file(path, Buffer.concat(pieces.map(([, bytes]) => bytes)), {
     pax: [
       ['GNU.sparse.size', String(size)],
@@ -67,8 +72,8 @@ const sparse = (path: string, size: number, pieces: readonly (readonly [number, 
 
 describe('a tar listing', () => {
   it('reports the owner, mode, size, link, time and attributes of every entry', () => {
-    const { entries, summary } = list(tarOf(TREE));
-    expect(entries.map((entry) => [plainName(entry.path), entry.type, entry.size])).toEqual([
+    const { entries, summary } = list(buildTar(TREE));
+    expect(entries.map((entry) => [normalizeEntryName(entry.path), entry.type, entry.size])).toEqual([
       ['.', 'directory', 0],
       ['a', 'file', 7],
       ['b', 'hardlink', 0],
@@ -94,7 +99,7 @@ describe('a tar listing', () => {
   });
 
   it('does not depend on chunk boundaries', () => {
-    const tar = tarOf(TREE);
+    const tar = buildTar(TREE);
     const whole = list(tar);
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 1500 }), { minLength: 1, maxLength: 20 }), (pieces) => {
@@ -109,25 +114,25 @@ describe('a tar listing', () => {
     const named = (type: string, text: string) => {
       const body = Buffer.from(`${text}\0`);
       return [
-        headerOf({ path: '', type }, Buffer.from('././@LongLink'), Buffer.alloc(0), body.length),
+        buildTarHeader({ path: '', type }, Buffer.from('././@LongLink'), Buffer.alloc(0), body.length),
         body,
         padding(body.length),
       ];
     };
-    const entry = headerOf({ path: '', type: '2' }, Buffer.from(long.slice(0, 100)), Buffer.alloc(0), 0);
+    const entry = buildTarHeader({ path: '', type: '2' }, Buffer.from(long.slice(0, 100)), Buffer.alloc(0), 0);
     const { entries } = list(Buffer.concat([...named('L', long), ...named('K', `${long}/target`), entry, END]));
     expect(entries).toMatchObject([{ path: long, linkTarget: `${long}/target` }]);
   });
 
   it('keeps different non-UTF-8 names distinct', () => {
     const { entries } = list(
-      tarOf([file('x'), { path: Buffer.from([0x61, 0xe4]) }, { path: Buffer.from([0x61, 0xe5]) }]),
+      buildTar([file('x'), { path: Buffer.from([0x61, 0xe4]) }, { path: Buffer.from([0x61, 0xe5]) }]),
     );
     expect(new Set(entries.map((entry) => entry.path)).size).toBe(3);
     expect(entries[1]?.path).toBe('a\udce4');
   });
 
-  const changes: readonly (readonly [string, MadeEntry])[] = [
+  const changes: readonly (readonly [string, TarEntrySpec])[] = [
     ['mode', file('./f', 'x', { mode: 0o600 })],
     ['uid', file('./f', 'x', { uid: 1 })],
     ['gid', file('./f', 'x', { gid: 1 })],
@@ -139,19 +144,19 @@ describe('a tar listing', () => {
     ['type', folder('./f')],
   ];
   it.each(changes)('has a different entry digest if the %s differs', (_, changed) => {
-    const digest = (entry: MadeEntry) => list(tarOf([entry])).summary.entries.digest;
+    const digest = (entry: TarEntrySpec) => list(buildTar([entry])).summary.entries.digest;
     expect(digest(changed)).not.toBe(digest(file('./f', 'x')));
   });
 
   it('reflects a content change in the fingerprint but not in the entry digest', () => {
-    const [first, second] = ['x', 'y'].map((content) => list(tarOf([file('./f', content)])).summary);
+    const [first, second] = ['x', 'y'].map((content) => list(buildTar([file('./f', content)])).summary);
     expect(second?.entries).toEqual(first?.entries);
     expect(second?.fingerprint?.exact).not.toBe(first?.fingerprint?.exact);
     expect(second?.fingerprint?.portable).not.toBe(first?.fingerprint?.portable);
   });
 
   it('gives sparse and non-sparse copies the same fingerprint', () => {
-    const fingerprint = (entry: MadeEntry) => list(tarOf([entry])).summary.fingerprint;
+    const fingerprint = (entry: TarEntrySpec) => list(buildTar([entry])).summary.fingerprint;
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(20_000), fc.integer({ min: 1, max: 9_000 })), { maxLength: 5 }),
@@ -180,7 +185,7 @@ describe('a tar listing', () => {
   });
 
   it('omits only the metadata that Docker loses from the portable fingerprint', () => {
-    const portable = (entry: MadeEntry) => list(tarOf([entry])).summary.fingerprint?.portable;
+    const portable = (entry: TarEntrySpec) => list(buildTar([entry])).summary.fingerprint?.portable;
     const plain = portable(file('./f', 'x', { mode: 0o755 }));
     expect(portable(file('./f', 'x', { mode: 0o6755 }))).toBe(plain);
     expect(
@@ -191,36 +196,36 @@ describe('a tar listing', () => {
     expect(portable(file('./f', 'x', { mode: 0o755, mtime: 4 }))).not.toBe(plain);
   });
 
-  const head = blocksOf(file('./f', 'content'));
-  const wrongSum = Buffer.from(tarOf([file('./f', 'content')]));
+  const head = buildTarBlocks(file('./f', 'content'));
+  const wrongSum = Buffer.from(buildTar([file('./f', 'content')]));
   wrongSum[0] = 0x21;
   const refusals: readonly (readonly [string, string, Buffer])[] = [
     ['that is empty', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.alloc(0)],
-    ['that ends in a header', 'PAYLOAD_CORRUPT TAR_TRUNCATED', tarOf(TREE).subarray(0, 700)],
+    ['that ends in a header', 'PAYLOAD_CORRUPT TAR_TRUNCATED', buildTar(TREE).subarray(0, 700)],
     ['that ends in a file', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.concat(head).subarray(0, 515)],
     ['without an end mark', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.concat(head)],
     ['with half an end mark', 'PAYLOAD_CORRUPT TAR_TRUNCATED', Buffer.concat([...head, Buffer.alloc(512)])],
     ['with data after its end marker', 'PAYLOAD_CORRUPT TAR_TRAILING', Buffer.concat([...head, END, ...head, END])],
     ['with a changed header', 'PAYLOAD_CORRUPT TAR_CHECKSUM', wrongSum],
     ['that is not in tar format', 'PAYLOAD_CORRUPT TAR_VALUE', Buffer.alloc(2048, 'x')],
-    ['with an unknown entry type', 'PAYLOAD_HOSTILE TAR_TYPE', tarOf([{ path: 'f', type: 'S' }])],
-    ['with a global header', 'PAYLOAD_HOSTILE TAR_TYPE', tarOf([{ path: 'f', type: 'g' }])],
+    ['with an unknown entry type', 'PAYLOAD_HOSTILE TAR_TYPE', buildTar([{ path: 'f', type: 'S' }])],
+    ['with a global header', 'PAYLOAD_HOSTILE TAR_TYPE', buildTar([{ path: 'f', type: 'g' }])],
     [
       'with content in a symlink',
       'PAYLOAD_HOSTILE TAR_TYPE',
-      tarOf([{ path: 'f', type: '2', link: 'x', content: 'y' }]),
+      buildTar([{ path: 'f', type: '2', link: 'x', content: 'y' }]),
     ],
-    ['with a wrong extended header', 'PAYLOAD_CORRUPT TAR_VALUE', tarOf([file('f', '', { pax: { size: '-4' } })])],
+    ['with a wrong extended header', 'PAYLOAD_CORRUPT TAR_VALUE', buildTar([file('f', '', { pax: { size: '-4' } })])],
     [
       'with an oversized extended header',
       'PAYLOAD_HOSTILE TAR_HEADER_SIZE',
-      tarOf([{ path: 'f', type: 'x', size: 2 ** 30 }]),
+      buildTar([{ path: 'f', type: 'x', size: 2 ** 30 }]),
     ],
-    ['with holes beyond a file', 'PAYLOAD_HOSTILE TAR_SPARSE', tarOf([sparse('f', 4, [[4, Buffer.from('x')]])])],
+    ['with holes beyond a file', 'PAYLOAD_HOSTILE TAR_SPARSE', buildTar([sparse('f', 4, [[4, Buffer.from('x')]])])],
     [
       'with holes that overlap',
       'PAYLOAD_HOSTILE TAR_SPARSE',
-      tarOf([
+      buildTar([
         sparse('f', 9, [
           [4, Buffer.from('x')],
           [2, Buffer.from('y')],
@@ -238,6 +243,6 @@ describe('a tar listing', () => {
         if (path === 'bad') throw new Error('refused');
       },
     });
-    expect(() => listing.write(tarOf([file('good', 'x'), file('bad', 'y')]))).toThrow('refused');
+    expect(() => listing.write(buildTar([file('good', 'x'), file('bad', 'y')]))).toThrow('refused');
   });
 });

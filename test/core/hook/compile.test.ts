@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { ACTION_KINDS } from '../../../src/core/hook/action.ts';
 import type { Statechart } from '../../../src/core/hook/chart.ts';
-import { CHART_ACTIONS, CHART_GUARDS, checkChart, compile } from '../../../src/core/hook/compile.ts';
-import { mermaidOf } from '../../../src/core/hook/mermaid.ts';
+import { CHART_ACTIONS, CHART_GUARDS, checkChart, compileHookChart } from '../../../src/core/hook/compile.ts';
+import { renderMermaid } from '../../../src/core/hook/mermaid.ts';
 import { planActions } from '../../../src/core/hook/plan-actions.ts';
 import type { Action } from '../../../src/core/spec/hooks.ts';
 
 const compileActions = (list: Action[], actors: readonly string[] = ACTION_KINDS): Statechart =>
-  compile({
+  compileHookChart({
     stack: 'sso',
     phase: 'post_install',
     actions: planActions({ phase: 'post_install', lists: [list], jobs: new Map() }),
@@ -87,7 +87,9 @@ describe('a compiled sequence', () => {
   });
 
   it('is drawn as a Mermaid diagram', () => {
-    expect(mermaidOf(compileActions([{ sleep: '1s', name: 'a: b; c', on_failure: 'continue' }, { halt: true }]))).toBe(
+    expect(
+      renderMermaid(compileActions([{ sleep: '1s', name: 'a: b; c', on_failure: 'continue' }, { halt: true }])),
+    ).toBe(
       `stateDiagram-v2
   [*] --> a1
   a1: 1 a#58; b#59; c

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { flattened } from '../../../src/core/hook/action.ts';
-import { jobOf } from '../../../src/core/hook/job.ts';
-import { declaredPath, planActions } from '../../../src/core/hook/plan-actions.ts';
+import { flattenActions } from '../../../src/core/hook/action.ts';
+import { toJobSpec } from '../../../src/core/hook/job.ts';
+import { findDeclaredPath, planActions } from '../../../src/core/hook/plan-actions.ts';
 import type { Action } from '../../../src/core/spec/hooks.ts';
 import type { Job } from '../../../src/core/spec/job.ts';
 
 const job = (name: string, more: Partial<Job> = {}) =>
-  [name, jobOf(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', ...more } as Job)] as const;
+  [name, toJobSpec(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', ...more } as Job)] as const;
 const plan = (...lists: Action[][]) =>
   planActions({ phase: 'post_update', lists, jobs: new Map([job('a'), job('b', { timeout: '1m', retries: 3 })]) });
 
@@ -35,7 +35,7 @@ describe('the sequence of a phase', () => {
       // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
       { if: { value: 'x', empty: false }, then: [{ halt: true }], else: [{ job: 'a' }, { job: 'b' }] },
     ]);
-    expect(flattened(list).map((action) => action.id)).toEqual(['1', '1/then/1', '1/else/1', '1/else/2']);
+    expect(flattenActions(list).map((action) => action.id)).toEqual(['1', '1/then/1', '1/else/1', '1/else/2']);
   });
 
   it.each<[Action, object]>([
@@ -87,13 +87,13 @@ it('maps an action ID to its declared position regardless of weights', () => {
   // biome-ignore lint/suspicious/noThenProperty: `then` is a hook keyword
   const branch: Action = { if: { value: 'x', empty: false }, then: [{ halt: 'b', weight: 2 }, { halt: 'a' }] };
   const declared: Action[] = [{ sleep: '1s', weight: 9 }, branch, { halt: true, weight: -1 }];
-  const ids = flattened(plan(declared)).map((action) => action.id);
-  expect(ids.map((id) => [id, ...declaredPath(declared, id)])).toEqual([
+  const ids = flattenActions(plan(declared)).map((action) => action.id);
+  expect(ids.map((id) => [id, ...findDeclaredPath(declared, id)])).toEqual([
     ['1', 2],
     ['2', 1],
     ['2/then/1', 1, 'then', 1],
     ['2/then/2', 1, 'then', 0],
     ['3', 0],
   ]);
-  expect(() => declaredPath(declared, '2/else/1')).toThrow('action 1 not found');
+  expect(() => findDeclaredPath(declared, '2/else/1')).toThrow('action 1 not found');
 });

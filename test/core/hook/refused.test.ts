@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { checkText } from '../../../src/core/spec/check.ts';
-import { hookMistakes } from '../../../src/core/spec/check-hooks.ts';
+import { checkHookActions } from '../../../src/core/spec/check-hooks.ts';
 
 const head = 'apiVersion: windlass/v1\nkind: Stack\nname: sso\nhooks:\n';
 
@@ -72,7 +72,9 @@ describe('an invalid hook is rejected at load with its position', () => {
     const checked = checkText('Stack', 'stacks/sso.yaml', `${head}${text}\n`);
     const errors = checked.diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
     const [first, ...more] =
-      errors.length > 0 || !checked.value ? errors : hookMistakes(checked.value.hooks, new Set(), new Map(), checked);
+      errors.length > 0 || !checked.value
+        ? errors
+        : checkHookActions(checked.value.hooks, new Set(), new Map(), checked);
     expect(more).toEqual([]);
     expect(first?.code).toBe(code);
     expect(`${first?.summary} ${first?.detail}`).toMatch(pattern);

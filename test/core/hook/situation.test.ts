@@ -3,12 +3,12 @@ import type { Situation } from '../../../src/core/diff/change.ts';
 import type { HookPhase } from '../../../src/core/hook/phase.ts';
 import {
   type DeployFacts,
-  deployPhases,
-  type OtherOperation,
-  operationPhases,
+  type NonDeployOperation,
+  selectDeployPhases,
+  selectOperationPhases,
 } from '../../../src/core/hook/situation.ts';
 
-type Begun = DeployFacts['begun'];
+type Begun = DeployFacts['startedAs'];
 
 describe('which hooks a deploy runs', () => {
   it.each<[string, Situation, Begun, HookPhase[], string]>([
@@ -41,13 +41,13 @@ describe('which hooks a deploy runs', () => {
     ['drift in the middle of a retry', 'drift', 'update', ['pre_update'], ' | post_update post_deployed'],
     ['retry of a rollback that looks like drift', 'drift', 'rollback', ['pre_rollback'], ' | post_rollback'],
   ])('%s', (_what, situation, begun, completedPhases, expected) => {
-    const { before, after } = deployPhases({ situation, isRollback: false, begun, completedPhases });
+    const { before, after } = selectDeployPhases({ situation, isRollback: false, startedAs: begun, completedPhases });
     expect(`${before.join(' ')} | ${after.join(' ')}`).toBe(expected);
   });
 
   it('a rollback runs the rollback hooks regardless of the diff', () => {
     for (const situation of ['update', 'scale', 'drift', 'same'] as const)
-      expect(deployPhases({ situation, isRollback: true, begun: null, completedPhases: [] })).toEqual({
+      expect(selectDeployPhases({ situation, isRollback: true, startedAs: null, completedPhases: [] })).toEqual({
         before: ['pre_rollback'],
         after: ['post_rollback'],
       });
@@ -55,7 +55,7 @@ describe('which hooks a deploy runs', () => {
 });
 
 describe('which hooks other operations run', () => {
-  it.each<[OtherOperation, string]>([
+  it.each<[NonDeployOperation, string]>([
     ['uninstall', 'pre_uninstall | post_uninstall'],
     ['scale', 'pre_scale | post_scale'],
     ['backup', 'pre_backup | post_backup'],
@@ -66,7 +66,7 @@ describe('which hooks other operations run', () => {
     ['rollback', 'pre_rollback | post_rollback'],
     ['test', ' | test'],
   ])('%s', (operation, expected) => {
-    const { before, after } = operationPhases(operation);
+    const { before, after } = selectOperationPhases(operation);
     expect(`${before.join(' ')} | ${after.join(' ')}`).toBe(expected);
   });
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { wordsOf } from '../../../src/core/hook/words.ts';
+import { splitCommand } from '../../../src/core/hook/words.ts';
 
 it.each([
   ['a b  c', ['a', 'b', 'c']],
@@ -8,6 +8,6 @@ it.each([
   ['a\\ b "c\\"d"', ['a b', 'c"d']],
   [`pre'fix'ed`, ['prefixed']],
   ['', []],
-])('splits %j into arguments', (text, words) => expect(wordsOf(text)).toEqual(words));
+])('splits %j into arguments', (text, words) => expect(splitCommand(text)).toEqual(words));
 
-it('rejects an unclosed quote', () => expect(() => wordsOf('a "b')).toThrow('not closed'));
+it('rejects an unclosed quote', () => expect(() => splitCommand('a "b')).toThrow('not closed'));

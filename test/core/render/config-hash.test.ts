@@ -1,8 +1,8 @@
 // Golden values are labels that Compose 2.40.3 wrote on a real engine, or what its `config --hash` printed.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { hashesOf, hashWithIds } from '../../../src/core/render/config-hash.ts';
-import { readRaw, toJs, writeRaw } from '../../../src/core/render/raw-json.ts';
+import { hashProject, hashWithIds } from '../../../src/core/render/config-hash.ts';
+import { parseRawJson, stringifyRawJson, toJs } from '../../../src/core/render/raw-json.ts';
 
 const service = (extra: string): string =>
   `{"command": null, "entrypoint": null, "image": "windlass-test/web:1", "init": true, ${extra}"stop_grace_period": "0s"}`;
@@ -34,7 +34,7 @@ const containerIds = {
 };
 
 describe('hashes', () => {
-  const hashes = hashesOf(project);
+  const hashes = hashProject(project);
 
   test.each([
     [
@@ -84,13 +84,13 @@ describe('hashes', () => {
     ['depends_on', '"depends_on": {"x": {}}, '],
     ['profiles', '"profiles": ["p"], '],
   ])('%s is not hashed', (_field, extra) => {
-    const hashService = (text: string) => hashesOf(`{"services": {"s": ${text}}}`).services.get('s')?.hash;
+    const hashService = (text: string) => hashProject(`{"services": {"s": ${text}}}`).services.get('s')?.hash;
     expect(hashService(service(extra))).toBe(hashService(service('')));
   });
 
   test('`deploy` is hashed without `replicas`', () => {
     const hashService = (deploy: string) =>
-      hashesOf(`{"services": {"s": ${service(`"deploy": ${deploy}, `)}}}`).services.get('s');
+      hashProject(`{"services": {"s": ${service(`"deploy": ${deploy}, `)}}}`).services.get('s');
     expect(hashService('{"replicas": 2, "resources": {}, "placement": {}}')?.hash).toBe(
       hashService('{"replicas": 3, "resources": {}, "placement": {}}')?.hash,
     );
@@ -99,9 +99,9 @@ describe('hashes', () => {
   });
 
   test('a foreign container as a source of volumes loses its access mode', () => {
-    const { services } = hashesOf(`{"services": {"s": ${service('"volumes_from": ["container:other:ro"], ')}}}`);
+    const { services } = hashProject(`{"services": {"s": ${service('"volumes_from": ["container:other:ro"], ')}}}`);
     expect(services.get('s')).toMatchObject({ needsIds: false, parents: [] });
-    const plain = hashesOf(`{"services": {"s": ${service('"volumes_from": ["other"], ')}}}`).services.get('s')!;
+    const plain = hashProject(`{"services": {"s": ${service('"volumes_from": ["other"], ')}}}`).services.get('s')!;
     expect(services.get('s')?.hash).toBe(plain.hash);
   });
 
@@ -118,7 +118,7 @@ describe('hashes', () => {
     '[]',
     '['.repeat(5000),
   ])('input that is not project JSON is rejected: %#', (text) => {
-    expect(() => hashesOf(text)).toThrow(expect.objectContaining({ code: 'COMPOSE_FAILED' }));
+    expect(() => hashProject(text)).toThrow(expect.objectContaining({ code: 'COMPOSE_FAILED' }));
   });
 });
 
@@ -126,20 +126,20 @@ describe('raw JSON', () => {
   test('parses like JSON.parse and writes back the original text', () => {
     fc.assert(
       fc.property(fc.json({ maxDepth: 6 }), (text) => {
-        const raw = readRaw(text);
+        const raw = parseRawJson(text);
         expect(toJs(raw)).toEqual(JSON.parse(text));
-        expect(writeRaw(raw)).toBe(text);
+        expect(stringifyRawJson(raw)).toBe(text);
       }),
     );
   });
 
   test('keeps the order of keys and the spelling of scalars', () => {
     const text = '{"10":1.50,"2":"\\u003c","b":[1e3,null,true],"a":{},"__proto__":"x"}';
-    expect(writeRaw(readRaw(` ${text.replaceAll(',', ' ,\n')} `))).toBe(text);
-    expect(Object.keys(toJs(readRaw(text)) as object)).toContain('__proto__');
+    expect(stringifyRawJson(parseRawJson(` ${text.replaceAll(',', ' ,\n')} `))).toBe(text);
+    expect(Object.keys(toJs(parseRawJson(text)) as object)).toContain('__proto__');
   });
 
   test('keeps duplicate keys', () => {
-    expect(writeRaw(readRaw('{"a":1,"a":2}'))).toBe('{"a":1,"a":2}');
+    expect(stringifyRawJson(parseRawJson('{"a":1,"a":2}'))).toBe('{"a":1,"a":2}');
   });
 });

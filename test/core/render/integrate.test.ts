@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { cycleThrough, formatCycle, layersOf } from '../../../src/core/render/integrate.ts';
+import { findCycleThrough, formatCycle, sortIntoLayers } from '../../../src/core/render/integrate.ts';
 
 const toEdges = (edges: Record<string, string[]>) => new Map(Object.entries(edges));
 
 describe('layers', () => {
   it('put providers before their consumers', () => {
-    expect(layersOf(toEdges({ web: ['db', 'cache'], db: [], cache: ['db'], alone: [] })).layers).toEqual([
+    expect(sortIntoLayers(toEdges({ web: ['db', 'cache'], db: [], cache: ['db'], alone: [] })).layers).toEqual([
       ['alone', 'db'],
       ['cache'],
       ['web'],
@@ -14,11 +14,11 @@ describe('layers', () => {
   });
 
   it('ignore unknown and duplicate providers', () => {
-    expect(layersOf(toEdges({ a: ['gone', 'b', 'b'], b: [] })).layers).toEqual([['b'], ['a']]);
+    expect(sortIntoLayers(toEdges({ a: ['gone', 'b', 'b'], b: [] })).layers).toEqual([['b'], ['a']]);
   });
 
   it('omit only the members of cycles', () => {
-    const { layers, cycles } = layersOf(toEdges({ a: ['b'], b: ['a'], onTop: ['a'], below: [], self: ['self'] }));
+    const { layers, cycles } = sortIntoLayers(toEdges({ a: ['b'], b: ['a'], onTop: ['a'], below: [], self: ['self'] }));
     expect(layers).toEqual([['below', 'onTop']]);
     expect([...cycles]).toEqual([
       ['a', ['a', 'b']],
@@ -32,7 +32,7 @@ describe('layers', () => {
     fc.assert(
       fc.property(fc.array(fc.subarray(names), { minLength: names.length, maxLength: names.length }), (providers) => {
         const edges = new Map(names.map((name, index) => [name, providers[index] ?? []]));
-        const { layers, cycles } = layersOf(edges);
+        const { layers, cycles } = sortIntoLayers(edges);
         expect([...layers.flat(), ...cycles.keys()].sort()).toEqual(names);
         const level = new Map(layers.flatMap((layer, index) => layer.map((name) => [name, index] as const)));
         for (const [name, depth] of level)
@@ -51,12 +51,12 @@ describe('layers', () => {
     const chain = new Map(
       Array.from({ length: 2_000 }, (_, index) => [`s${index}`, index === 0 ? [] : [`s${index - 1}`]]),
     );
-    expect(layersOf(chain).layers).toHaveLength(2_000);
+    expect(sortIntoLayers(chain).layers).toHaveLength(2_000);
   });
 });
 
 it('finds the shortest cycle and prints its start at both ends', () => {
-  const cycle = cycleThrough('a', toEdges({ a: ['b', 'c'], b: ['c'], c: ['a'] }));
+  const cycle = findCycleThrough('a', toEdges({ a: ['b', 'c'], b: ['c'], c: ['a'] }));
   expect(formatCycle(cycle ?? [])).toBe('a → c → a');
-  expect(cycleThrough('a', toEdges({ a: ['b'], b: [] }))).toBeNull();
+  expect(findCycleThrough('a', toEdges({ a: ['b'], b: [] }))).toBeNull();
 });

@@ -5,13 +5,13 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import type { HookPhase } from '../../../src/core/hook/phase.ts';
 import { renderHooks } from '../../../src/core/render/hooks.ts';
-import { render } from '../../../src/core/render/render.ts';
+import { renderApp } from '../../../src/core/render/render.ts';
 import { replaceTokens } from '../../../src/core/render/token.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
-import { filesOf, loadFiles } from '../spec/commit.ts';
+import { loadFiles, readFolderFiles } from '../spec/commit.ts';
 
 const APPS = resolve(import.meta.dirname, '../../../apps');
-const bundled = filesOf(APPS);
+const bundled = readFolderFiles(APPS);
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;
 
 function load(vars = '{}') {
@@ -24,7 +24,7 @@ function load(vars = '{}') {
   );
   expect([...fleet.broken.values()].flat().map((diagnostic) => diagnostic.summary)).toEqual([]);
   const sso = fleet.stacks.get('sso') as LoadedStack;
-  const shown = replaceTokens(render({ stack: sso, fleet: fleet.stacks }).text, (ref) => `<${ref}>`);
+  const shown = replaceTokens(renderApp({ stack: sso, fleet: fleet.stacks }).text, (ref) => `<${ref}>`);
   const sequence = (phase: HookPhase) => renderHooks(sso, fleet.stacks, phase);
   return { model: parse(shown), sequence };
 }

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { mountMistakes } from '../../../src/core/render/mount-targets.ts';
+import { checkMountTargets } from '../../../src/core/render/mount-targets.ts';
 import { encodeToken } from '../../../src/core/render/token.ts';
 
 const checkMounts = (...volumes: readonly object[]) =>
-  mountMistakes(JSON.stringify({ services: { a: { volumes }, b: {} } }));
+  checkMountTargets(JSON.stringify({ services: { a: { volumes }, b: {} } }));
 
 it.each([
   // The first two rows are what Compose outputs for `d:/d` and `d:/d:ro`.

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { disown, mergeOwners } from '../../../src/core/render/owner.ts';
+import { extractVolumeOwners, mergeOwners } from '../../../src/core/render/owner.ts';
 
 describe('the ownership suffix', () => {
   it.each([
     ['data:/data:rw:0700:26:27', 'data:/data:rw', { volume: 'data', mode: '0700', uid: 26, gid: 27 }],
     ['data:/data:ro,z:750:0:0', 'data:/data:ro,z', { volume: 'data', mode: '0750', uid: 0, gid: 0 }],
   ])('is extracted from %j', (volume, kept, owner) =>
-    expect(disown('s', [volume])).toEqual({ volumes: [kept], owners: [owner], errors: [] }),
+    expect(extractVolumeOwners('s', [volume])).toEqual({ volumes: [kept], owners: [owner], errors: [] }),
   );
 
   it('is extracted from the long syntax', () => {
@@ -16,7 +16,7 @@ describe('the ownership suffix', () => {
       target: '/data',
       'x-windlass-owner': { mode: '0700', uid: 26, gid: 26 },
     };
-    expect(disown('s', [mount])).toEqual({
+    expect(extractVolumeOwners('s', [mount])).toEqual({
       volumes: [{ type: 'volume', source: 'data', target: '/data' }],
       owners: [{ volume: 'data', mode: '0700', uid: 26, gid: 26 }],
       errors: [],
@@ -25,7 +25,7 @@ describe('the ownership suffix', () => {
 
   it.each(['data:/data', 'data:/data:ro', './conf:/conf:ro', '/data', { type: 'bind', source: '.', target: '/x' }])(
     'is absent from %j',
-    (volume) => expect(disown('s', [volume])).toEqual({ volumes: [volume], owners: [], errors: [] }),
+    (volume) => expect(extractVolumeOwners('s', [volume])).toEqual({ volumes: [volume], owners: [], errors: [] }),
   );
 
   it.each([
@@ -42,7 +42,9 @@ describe('the ownership suffix', () => {
     ],
     [{ type: 'volume', source: 'd', target: '/x', 'x-windlass-owner': { mode: 700, uid: 1, gid: 1 } }, /invalid owner/],
     [{ type: 'volume', source: 'd', target: '/x', 'x-windlass-owner': 'me' }, /invalid owner/],
-  ])('is refused in %j', (volume, expected) => expect(disown('s', [volume]).errors[0]?.summary).toMatch(expected));
+  ])('is refused in %j', (volume, expected) =>
+    expect(extractVolumeOwners('s', [volume]).errors[0]?.summary).toMatch(expected),
+  );
 
   it('may be repeated but must not conflict', () => {
     const owner = { volume: 'data', mode: '0700', uid: 1, gid: 1 };

@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { overlayOf, variablesOf } from '../../../src/core/render/plain-stack.ts';
-import { render } from '../../../src/core/render/render.ts';
+import { buildStackOverride, buildStackVariables } from '../../../src/core/render/plain-stack.ts';
+import { renderApp } from '../../../src/core/render/render.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../../src/core/render/token.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
-import { type Files, filesOf, loadFiles } from '../spec/commit.ts';
+import { type Files, loadFiles, readFolderFiles } from '../spec/commit.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const app = (body: string): string => `apiVersion: windlass/v1\nkind: App\nversion: "1"\n${body}`;
@@ -22,7 +22,7 @@ function renderOne(
     ...options.more,
   });
   expect([...fleet.broken.values()].flat().map((diagnostic) => diagnostic.summary)).toEqual([]);
-  const rendered = render({ stack: fleet.stacks.get('s') as LoadedStack, fleet: fleet.stacks });
+  const rendered = renderApp({ stack: fleet.stacks.get('s') as LoadedStack, fleet: fleet.stacks });
   return {
     ...rendered,
     model: rendered.text === '' ? null : parse(rendered.text),
@@ -201,7 +201,7 @@ describe('integrated stacks', () => {
     });
     const loaded = fleet.stacks.get('s') as LoadedStack;
     expect(
-      render({ stack: loaded, fleet: new Map([['s', loaded]]) }).diagnostics.map((diagnostic) => diagnostic.code),
+      renderApp({ stack: loaded, fleet: new Map([['s', loaded]]) }).diagnostics.map((diagnostic) => diagnostic.code),
     ).toEqual(['PROVIDER_INVALID']);
   });
 });
@@ -213,14 +213,14 @@ describe('a plain project with a Stack document', () => {
     ) as LoadedStack;
 
   it('gets ports and replicas by an override', () => {
-    expect(JSON.parse(overlayOf(loadStack('ports: {web: ["1:1"]}\nreplicas: {web: 3}\n')) ?? '')).toEqual({
+    expect(JSON.parse(buildStackOverride(loadStack('ports: {web: ["1:1"]}\nreplicas: {web: 3}\n')) ?? '')).toEqual({
       services: { web: { ports: ['1:1'], scale: 3, deploy: { replicas: 3 } } },
     });
-    expect(overlayOf(loadStack('drift: warn\n'))).toBeNull();
+    expect(buildStackOverride(loadStack('drift: warn\n'))).toBeNull();
   });
 
   it('gets its variables with tokens in place of secrets', () => {
-    const { variables, secrets } = variablesOf(loadStack('vars: {A: x$y, B: 1, P: "@secret!"}\n'));
+    const { variables, secrets } = buildStackVariables(loadStack('vars: {A: x$y, B: 1, P: "@secret!"}\n'));
     expect(variables).toEqual({ A: 'x$y', B: '1', P: encodeToken('ref+vault://stack/a/P') });
     expect(secrets.map((secret) => secret.key)).toEqual(['P']);
   });
@@ -228,14 +228,16 @@ describe('a plain project with a Stack document', () => {
 
 describe('the bundled apps', () => {
   it('render in the sample fleet', () => {
-    const { fleet } = loadFiles(filesOf(join(root, 'fixtures', 'app-fleet')), { bundled: filesOf(join(root, 'apps')) });
+    const { fleet } = loadFiles(readFolderFiles(join(root, 'fixtures', 'app-fleet')), {
+      bundled: readFolderFiles(join(root, 'apps')),
+    });
     expect([...fleet.broken.values()].flat()).toEqual([]);
     expect(fleet.layers).toEqual([
       ['cache', 'pg'],
       ['front', 'greeter'],
     ]);
     const rendered = new Map(
-      [...fleet.stacks].map(([name, loaded]) => [name, render({ stack: loaded, fleet: fleet.stacks })]),
+      [...fleet.stacks].map(([name, loaded]) => [name, renderApp({ stack: loaded, fleet: fleet.stacks })]),
     );
     expect([...rendered.values()].flatMap((result) => result.diagnostics)).toEqual([]);
     expect(parse(rendered.get('front')?.text ?? '').services.web.environment.CACHE_URL).toMatch(
@@ -251,9 +253,9 @@ describe('the bundled apps', () => {
   it.each(['files', 'whoami', 'postgres', 'redis'])('%s renders with its defaults', (name) => {
     const { fleet } = loadFiles(
       { 'stacks/one.yaml': stack(`app: ${name}\n`) },
-      { bundled: filesOf(join(root, 'apps')) },
+      { bundled: readFolderFiles(join(root, 'apps')) },
     );
     const loaded = fleet.stacks.get('one') as LoadedStack;
-    expect(render({ stack: loaded, fleet: fleet.stacks }).diagnostics).toEqual([]);
+    expect(renderApp({ stack: loaded, fleet: fleet.stacks }).diagnostics).toEqual([]);
   });
 });

@@ -1,8 +1,8 @@
 // A variant changes only the requested parts of a resolved project, and keeps the rest of the text intact.
 import { describe, expect, it } from 'vitest';
-import { hashesOf } from '../../../src/core/render/config-hash.ts';
-import { enclose } from '../../../src/core/render/sandbox.ts';
-import { portsOverride, withGeneration, withoutPorts } from '../../../src/core/render/variant.ts';
+import { hashProject } from '../../../src/core/render/config-hash.ts';
+import { sandboxProject } from '../../../src/core/render/sandbox.ts';
+import { buildPortsOverride, withGeneration, withoutPorts } from '../../../src/core/render/variant.ts';
 
 const TEXT = JSON.stringify({
   name: 'shop',
@@ -41,7 +41,7 @@ describe('a generation', () => {
   });
 
   it('changes only the hashes of the affected resources', () => {
-    const [before, after] = [hashesOf(TEXT), hashesOf(moved)];
+    const [before, after] = [hashProject(TEXT), hashProject(moved)];
     expect(after.services.get('side')).toEqual(before.services.get('side'));
     expect(after.volumes.get('cache')).toBe(before.volumes.get('cache'));
     expect(after.volumes.get('data')).not.toBe(before.volumes.get('data'));
@@ -59,24 +59,24 @@ describe('ports of a variant', () => {
     expect(bare.services.web.ports).toBeUndefined();
     expect(bare.services.web.container_name).toBe('web');
     expect(bare.services.side.ports).toHaveLength(1);
-    expect(portsOverride(TEXT, variant)).toBe('{"services":{"web":{"ports":["8080:80"]}}}');
+    expect(buildPortsOverride(TEXT, variant)).toBe('{"services":{"web":{"ports":["8080:80"]}}}');
   });
 
   it('are dropped with the container names if the variant is isolated', () => {
     const bare = JSON.parse(withoutPorts(TEXT, { isolated: true })!);
     expect(bare.services.web.ports ?? bare.services.side.ports ?? bare.services.web.container_name).toBeUndefined();
-    expect(portsOverride(TEXT, { isolated: true })).toBeNull();
+    expect(buildPortsOverride(TEXT, { isolated: true })).toBeNull();
   });
 
   it('are unchanged if the variant lists none', () => {
     expect(withoutPorts(TEXT, {})).toBeNull();
-    expect(portsOverride(TEXT, {})).toBeNull();
+    expect(buildPortsOverride(TEXT, {})).toBeNull();
   });
 
   it('change only the host port if they are a single number and the service has one mapping', () => {
     const overridePorts = (ports: readonly object[], given: readonly string[]) =>
-      JSON.parse(portsOverride(JSON.stringify({ services: { web: { ports } } }), { ports: { web: given } })!).services
-        .web.ports;
+      JSON.parse(buildPortsOverride(JSON.stringify({ services: { web: { ports } } }), { ports: { web: given } })!)
+        .services.web.ports;
     const port = { mode: 'ingress', host_ip: '::1', target: 5432, published: '25432', protocol: 'tcp' };
     expect(overridePorts([port], ['25433'])).toEqual([{ ...port, published: '25433' }]);
     expect(overridePorts([port], ['25433:1'])).toEqual(['25433:1']);
@@ -121,7 +121,7 @@ describe('a sandboxed project', () => {
       nas: { name: 'nas', driver_opts: { type: 'nfs', device: ':/export' } },
     },
   });
-  const sandboxed = JSON.parse(enclose(ORIGINAL, ['pg-drill'], '/scratch'));
+  const sandboxed = JSON.parse(sandboxProject(ORIGINAL, ['pg-drill'], '/scratch'));
 
   it('gets private internal networks, and keeps those of its sandboxed providers', () => {
     expect(sandboxed.networks).toEqual({

@@ -4,13 +4,19 @@ import { describe, expect, it } from 'vitest';
 import {
   isReachable,
   isTerminal,
-  LIFE_CHART,
-  LIFE_EVENTS,
-  LIFE_STATES,
-  type LifeEvent,
-  type LifeState,
+  REQUEST_CHART,
+  REQUEST_EVENTS,
+  REQUEST_STATES,
+  type RequestEvent,
+  type RequestState,
 } from '../../../src/core/request/life.ts';
-import { advance, eventsOf, observe, settle, step } from '../../../src/core/request/transitions.ts';
+import {
+  advanceRequest,
+  applyEvaluation,
+  createRequestSnapshot,
+  evaluationToEvents,
+  nextRequestState,
+} from '../../../src/core/request/transitions.ts';
 import type { RequestEvaluation } from '../../../src/core/state/trust/request-evaluation.ts';
 
 const evaluation = (more: Partial<RequestEvaluation>): RequestEvaluation => ({
@@ -33,9 +39,9 @@ const evaluation = (more: Partial<RequestEvaluation>): RequestEvaluation => ({
   ...more,
 });
 
-const next = (state: LifeState, event: LifeEvent): LifeState | null => {
+const next = (state: RequestState, event: RequestEvent): RequestState | null => {
   try {
-    return step(state, event);
+    return nextRequestState(state, event);
   } catch {
     return null;
   }
@@ -43,41 +49,43 @@ const next = (state: LifeState, event: LifeEvent): LifeState | null => {
 
 describe('the chart', () => {
   it('is plain JSON and defines every state', () => {
-    expect(JSON.parse(JSON.stringify(LIFE_CHART))).toEqual(LIFE_CHART);
-    expect(Object.keys(LIFE_CHART.states).sort()).toEqual([...LIFE_STATES].sort());
+    expect(JSON.parse(JSON.stringify(REQUEST_CHART))).toEqual(REQUEST_CHART);
+    expect(Object.keys(REQUEST_CHART.states).sort()).toEqual([...REQUEST_STATES].sort());
   });
 
   it('reaches every state and uses every event', () => {
-    expect(LIFE_STATES.filter((state) => !isReachable('observed', state))).toEqual([]);
-    expect(LIFE_EVENTS.filter((event) => LIFE_STATES.every((state) => next(state, event) === null))).toEqual([]);
+    expect(REQUEST_STATES.filter((state) => !isReachable('observed', state))).toEqual([]);
+    expect(REQUEST_EVENTS.filter((event) => REQUEST_STATES.every((state) => next(state, event) === null))).toEqual([]);
   });
 
   it('allows exactly the declared transitions', () => {
-    for (const state of LIFE_STATES) {
-      const { on = {} }: { on?: Partial<Record<LifeEvent, { target: LifeState }>> } = LIFE_CHART.states[state];
-      for (const event of LIFE_EVENTS) expect(next(state, event), `${state} ${event}`).toBe(on[event]?.target ?? null);
+    for (const state of REQUEST_STATES) {
+      const { on = {} }: { on?: Partial<Record<RequestEvent, { target: RequestState }>> } = REQUEST_CHART.states[state];
+      for (const event of REQUEST_EVENTS)
+        expect(next(state, event), `${state} ${event}`).toBe(on[event]?.target ?? null);
     }
   });
 
   it('takes an approved request to success', () => {
-    const events: LifeEvent[] = ['VERIFY', 'AWAIT', 'VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'SUCCEED'];
-    const states: LifeState[] = ['observed'];
-    for (const event of events) states.push(step(states.at(-1)!, event));
+    const events: RequestEvent[] = ['VERIFY', 'AWAIT', 'VERIFY', 'SCHEDULE', 'CLAIM', 'EXECUTE', 'SUCCEED'];
+    const states: RequestState[] = ['observed'];
+    for (const event of events) states.push(nextRequestState(states.at(-1)!, event));
     expect(states.join(' ')).toBe(
       'observed verifying awaitingApprovals verifying scheduled claimed executing succeeded',
     );
   });
 
   it('never leaves a terminal state', () => {
-    const terminal = LIFE_STATES.filter(isTerminal);
+    const terminal = REQUEST_STATES.filter(isTerminal);
     expect(terminal).toEqual(['succeeded', 'failed', 'rejected', 'expired', 'withdrawn', 'refused', 'indeterminate']);
     for (const state of terminal)
-      for (const event of LIFE_EVENTS) expect(() => step(state, event)).toThrow(new RegExp(`${event} .* ${state}`));
+      for (const event of REQUEST_EVENTS)
+        expect(() => nextRequestState(state, event)).toThrow(new RegExp(`${event} .* ${state}`));
   });
 
   it('executes nothing that was not claimed, and claims nothing that is not scheduled', () => {
-    const into = (target: LifeState) =>
-      LIFE_STATES.filter((state) => LIFE_EVENTS.some((event) => next(state, event) === target));
+    const into = (target: RequestState) =>
+      REQUEST_STATES.filter((state) => REQUEST_EVENTS.some((event) => next(state, event) === target));
     expect(into('executing')).toEqual(['claimed']);
     expect(into('claimed')).toEqual(['scheduled']);
     expect(into('succeeded')).toEqual(['executing']);
@@ -99,15 +107,15 @@ describe('the chart', () => {
   });
 
   it('throws for an impossible event or an unknown state', () => {
-    for (const event of ['CLAIM', 'toString', '__proto__', '', '*', 'xstate.stop'] as LifeEvent[])
-      expect(() => step('observed', event)).toThrow(/not allowed .* observed/);
-    expect(() => step('constructor' as LifeState, 'VERIFY')).toThrow(/unknown .* constructor/);
+    for (const event of ['CLAIM', 'toString', '__proto__', '', '*', 'xstate.stop'] as RequestEvent[])
+      expect(() => nextRequestState('observed', event)).toThrow(/not allowed .* observed/);
+    expect(() => nextRequestState('constructor' as RequestState, 'VERIFY')).toThrow(/unknown .* constructor/);
   });
 
   it('is claimed at most once for any event sequence', () => {
     fc.assert(
-      fc.property(fc.array(fc.constantFrom(...LIFE_EVENTS), { maxLength: 40 }), (events) => {
-        let state: LifeState = 'observed';
+      fc.property(fc.array(fc.constantFrom(...REQUEST_EVENTS), { maxLength: 40 }), (events) => {
+        let state: RequestState = 'observed';
         let claims = 0;
         let runs = 0;
         for (const event of events) {
@@ -125,19 +133,19 @@ describe('the chart', () => {
 });
 
 describe('a snapshot', () => {
-  const fresh = observe('orders', 'a'.repeat(64), 1);
+  const fresh = createRequestSnapshot('orders', 'a'.repeat(64), 1);
 
   it('drops the fields of the previous reason', () => {
     const change = { atMs: 2, reason: 'authorised' };
     const annotated = { ...fresh, removedAtCommit: 'c'.repeat(40), waitCode: 'PAYLOAD_NO_SPACE' };
     for (const event of ['AMEND', 'VERIFY'] as const)
-      expect(advance(annotated, [event], change)).toEqual(advance(fresh, [event], change));
+      expect(advanceRequest(annotated, [event], change)).toEqual(advanceRequest(fresh, [event], change));
   });
 
   it('records its state history', () => {
-    const waiting = settle(fresh, evaluation({ state: 'awaitingApprovals', reason: 'approvals-missing' }), 2);
-    const scheduled = settle(waiting, evaluation({ state: 'ready', reason: 'authorised' }), 3);
-    const claimed = advance(scheduled, ['CLAIM'], { atMs: 4, reason: 'authorised' });
+    const waiting = applyEvaluation(fresh, evaluation({ state: 'awaitingApprovals', reason: 'approvals-missing' }), 2);
+    const scheduled = applyEvaluation(waiting, evaluation({ state: 'ready', reason: 'authorised' }), 3);
+    const claimed = advanceRequest(scheduled, ['CLAIM'], { atMs: 4, reason: 'authorised' });
     expect(claimed).toMatchObject({ chart: 1, id: 'orders', state: 'claimed', sinceMs: 4 });
     expect(claimed.history.map(({ state, atMs }) => `${atMs} ${state}`)).toEqual([
       '1 observed',
@@ -148,25 +156,25 @@ describe('a snapshot', () => {
   });
 
   it('does not grow while nothing changes', () => {
-    const once = settle(fresh, evaluation({}), 2);
-    const again = settle(once, evaluation({ reason: 'rule-absent', detail: 'shop' }), 3);
+    const once = applyEvaluation(fresh, evaluation({}), 2);
+    const again = applyEvaluation(once, evaluation({ reason: 'rule-absent', detail: 'shop' }), 3);
     expect(again).toEqual({ ...once, reason: 'rule-absent', detail: 'shop' });
     let many = fresh;
     for (let at = 2; at < 500; at += 1)
-      many = settle(many, evaluation({ state: at % 2 ? 'scheduled' : 'awaitingApprovals' }), at);
+      many = applyEvaluation(many, evaluation({ state: at % 2 ? 'scheduled' : 'awaitingApprovals' }), at);
     expect(many.history).toHaveLength(100);
   });
 
   it('stays open after a fixable refusal and ends after a final one', () => {
-    expect(settle(fresh, evaluation({}), 2).state).toBe('verifying');
-    expect(settle(fresh, evaluation({ reason: 'request-replayed', isFinal: true }), 2).state).toBe('refused');
+    expect(applyEvaluation(fresh, evaluation({}), 2).state).toBe('verifying');
+    expect(applyEvaluation(fresh, evaluation({ reason: 'request-replayed', isFinal: true }), 2).state).toBe('refused');
     for (const state of ['rejected', 'expired', 'withdrawn'] as const)
-      expect(settle(fresh, evaluation({ state, isFinal: true }), 2).state).toBe(state);
+      expect(applyEvaluation(fresh, evaluation({ state, isFinal: true }), 2).state).toBe(state);
   });
 
   it('starts over when the file changes', () => {
-    const scheduled = settle(fresh, evaluation({ state: 'scheduled' }), 2);
-    const amended = settle(scheduled, evaluation({ state: 'awaitingApprovals', subject: 'b'.repeat(64) }), 3);
+    const scheduled = applyEvaluation(fresh, evaluation({ state: 'scheduled' }), 2);
+    const amended = applyEvaluation(scheduled, evaluation({ state: 'awaitingApprovals', subject: 'b'.repeat(64) }), 3);
     expect(amended).toMatchObject({ state: 'awaitingApprovals', subject: 'b'.repeat(64) });
     expect(amended.history.map(({ state }) => state)).toEqual([
       'observed',
@@ -177,10 +185,12 @@ describe('a snapshot', () => {
   });
 
   it('ignores evaluations once it is claimed or terminal', () => {
-    for (const state of LIFE_STATES.filter((from) => !isReachable(from, 'scheduled')))
+    for (const state of REQUEST_STATES.filter((from) => !isReachable(from, 'scheduled')))
       for (const result of ['ready', 'refused', 'expired', 'withdrawn', 'rejected'] as const) {
         const kept = { ...fresh, state };
-        expect(settle(kept, evaluation({ state: result, isFinal: true, subject: 'b'.repeat(64) }), 9)).toBe(kept);
+        expect(applyEvaluation(kept, evaluation({ state: result, isFinal: true, subject: 'b'.repeat(64) }), 9)).toBe(
+          kept,
+        );
       }
   });
 
@@ -195,7 +205,9 @@ describe('a snapshot', () => {
       'refused',
     ] as const)
       for (const isFinal of [true, false])
-        for (const state of LIFE_STATES.filter((from) => isReachable(from, 'scheduled')))
-          expect(() => eventsOf({ state: result, isFinal }).reduce<LifeState>(step, state)).not.toThrow();
+        for (const state of REQUEST_STATES.filter((from) => isReachable(from, 'scheduled')))
+          expect(() =>
+            evaluationToEvents({ state: result, isFinal }).reduce<RequestState>(nextRequestState, state),
+          ).not.toThrow();
   });
 });

@@ -1,10 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Backup, backupMistakes, effectiveSettings } from '../../../src/core/spec/backup.ts';
-import { captures, type Holder, idleGlobs, isForRestic, leftOut } from '../../../src/core/spec/backup-selection.ts';
+import { type Backup, checkBackupReferences, mergeBackupSettings } from '../../../src/core/spec/backup.ts';
+import {
+  type BackupDataSource,
+  findUnmatchedGlobs,
+  isForRestic,
+  isIncludedInBackup,
+  listExcludedPaths,
+} from '../../../src/core/spec/backup-selection.ts';
 import { checkText } from '../../../src/core/spec/check.ts';
-import { bootOf } from '../../../src/core/spec/restore-boot.ts';
+import { chooseBootMode } from '../../../src/core/spec/restore-boot.ts';
 
 const HEAD = 'apiVersion: windlass/v1\nkind: Backup\n';
 const read = (body: string) => checkText('Backup', 'backup.yaml', HEAD + body);
@@ -14,14 +20,14 @@ const backup = (body: string): Backup => {
   return value!;
 };
 
-const volume = (name: string): Holder => ({ kind: 'volume', name });
+const volume = (name: string): BackupDataSource => ({ kind: 'volume', name });
 /** Builds a bind mount of the app `shop`. */
-const folder = (written: string): Holder => ({
+const folder = (written: string): BackupDataSource => ({
   kind: 'bind',
   name: written.startsWith('../') ? `apps/${written.slice(3)}` : `apps/shop/${written}`,
   written,
 });
-const parseSource = (text: string): Holder =>
+const parseSource = (text: string): BackupDataSource =>
   /^\.\.?\//.test(text) ? folder(text.replace(/^\.\//, '')) : volume(text);
 
 const FULL_CONFIG = `
@@ -71,17 +77,17 @@ describe('backup.yaml', () => {
 
   it('excludes paths by volume and folder', () => {
     const read = backup('exclude: { data: ["cache/*", dev], "./up*": [tmp] }\n');
-    expect(['data', './uploads', 'other'].map((name) => leftOut(read, parseSource(name)))).toEqual([
+    expect(['data', './uploads', 'other'].map((name) => listExcludedPaths(read, parseSource(name)))).toEqual([
       ['cache/*', 'dev'],
       ['tmp'],
       [],
     ]);
-    expect(leftOut(null, volume('data'))).toEqual([]);
+    expect(listExcludedPaths(null, volume('data'))).toEqual([]);
   });
 
   it('rejects unknown jobs and services, with suggestions', () => {
     const checked = read(FULL_CONFIG);
-    const found = backupMistakes(
+    const found = checkBackupReferences(
       checked.value!,
       { jobs: ['dump-db', 'replay-dbs'], services: ['db', 'web'] },
       checked.place,
@@ -99,7 +105,7 @@ describe('backup.yaml', () => {
     ['drill: { schedule: "0 25 * * *" }', '`drill.schedule`', /0 25/],
   ])('rejects an impossible schedule: %s', (body, key, detail) => {
     const checked = read(body);
-    const found = backupMistakes(checked.value!, { jobs: [], services: null }, checked.place);
+    const found = checkBackupReferences(checked.value!, { jobs: [], services: null }, checked.place);
     expect(found).toMatchObject([
       {
         code: 'SPEC_INVALID',
@@ -112,7 +118,7 @@ describe('backup.yaml', () => {
 
   it('is not checked for services until they are known', () => {
     const checked = read('quiesce: { db: stop }');
-    expect(backupMistakes(checked.value!, { jobs: [], services: null }, checked.place)).toEqual([]);
+    expect(checkBackupReferences(checked.value!, { jobs: [], services: null }, checked.place)).toEqual([]);
   });
 });
 
@@ -138,7 +144,7 @@ describe('volume selection', () => {
     ['volumes: { include: ["./uploads"] }', 'uploads', false],
     ['volumes: { include: [uploads] }', './uploads', false],
   ])('%s captures %s: %s', (body, name, expected) => {
-    expect(captures(body === null ? null : backup(body), parseSource(name))).toBe(expected);
+    expect(isIncludedInBackup(body === null ? null : backup(body), parseSource(name))).toBe(expected);
   });
 
   it('reports globs that match nothing', () => {
@@ -146,7 +152,7 @@ describe('volume selection', () => {
 exclude: { data: [a], "./gone": [b] }
 restic: ["./**", media]
 `;
-    const unmatched = idleGlobs(backup(body), [volume('data'), folder('up')]);
+    const unmatched = findUnmatchedGlobs(backup(body), [volume('data'), folder('up')]);
     expect(unmatched).toEqual([
       { glob: 'dat', path: ['volumes', 'include', 1] },
       { glob: './upp', path: ['volumes', 'include', 3] },
@@ -154,7 +160,7 @@ restic: ["./**", media]
       { glob: './gone', path: ['exclude', './gone'] },
       { glob: 'media', path: ['restic', 1] },
     ]);
-    expect(idleGlobs({ restic: ['**'] }, [])).toEqual([]);
+    expect(findUnmatchedGlobs({ restic: ['**'] }, [])).toEqual([]);
   });
 });
 
@@ -168,7 +174,7 @@ describe('boots after a restore', () => {
     ['restore: [replay]\nx-windlass-restore: { singleBoot: true }', true, 'single', 'singleBoot: true'],
     ['x-windlass-restore: { singleBoot: false }', false, 'double', 'singleBoot: false'],
   ])('%s with a pre_restore hook %s: %s', (body, hasRestoreHook, kind, why) => {
-    const boot = bootOf({ backup: body === null ? null : backup(body), hasRestoreHook });
+    const boot = chooseBootMode({ backup: body === null ? null : backup(body), hasRestoreHook });
     expect(boot.kind).toBe(kind);
     expect(boot.why).toContain(why);
   });
@@ -185,23 +191,23 @@ describe('restic selection', () => {
     ['restic: [media, ./uploads]', './uploads', true],
     ['restic: [media, ./uploads]', 'uploads', false],
   ])('%s: %s %s', (body, name, expected) => {
-    expect(isForRestic(effectiveSettings(backup(body), null), parseSource(name))).toBe(expected);
+    expect(isForRestic(mergeBackupSettings(backup(body), null), parseSource(name))).toBe(expected);
   });
 
   it('of the stack overrides that of its app', () => {
-    expect(effectiveSettings(backup('restic: ["**"]'), { restic: [] })).toEqual({ restic: [] });
+    expect(mergeBackupSettings(backup('restic: ["**"]'), { restic: [] })).toEqual({ restic: [] });
   });
 });
 
 describe('settings', () => {
   it('of the stack win over those of its app, key by key', () => {
-    expect(effectiveSettings(backup(FULL_CONFIG), { keep: { last: 1 } })).toEqual({
+    expect(mergeBackupSettings(backup(FULL_CONFIG), { keep: { last: 1 } })).toEqual({
       keep: { last: 1 },
       quiesce: { db: 'stop', web: 'pause', cache: 'none' },
       volumes: { include: ['*data', './uploads'], exclude: ['cachedata'] },
       schedule: '0 3 * * *',
       drill: { schedule: '0 5 * * 0' },
     });
-    expect(effectiveSettings(null, null)).toEqual({});
+    expect(mergeBackupSettings(null, null)).toEqual({});
   });
 });

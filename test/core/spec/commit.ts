@@ -17,7 +17,7 @@ export type Files = Readonly<Record<string, Content>>;
 const sha = (text: string): string => createHash('sha1').update(text).digest('hex');
 const compareBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
-export function listingOf(files: Files): Listing {
+export function buildTestListing(files: Files): Listing {
   const entries: TreeEntry[] = Object.entries(files)
     .map(([path, content]): TreeEntry => {
       if (typeof content === 'string') return { path, mode: '100644', oid: sha(content) };
@@ -50,12 +50,12 @@ export function listingOf(files: Files): Listing {
 export interface LoadResult {
   readonly fleet: LoadedFleet;
   /** The paths that the loader requested, in order. */
-  readonly asked: readonly string[];
+  readonly requested: readonly string[];
   readonly batches: number;
 }
 
 export function loadFiles(files: Files, options: Partial<LoadInput> & { readonly cache?: LoadCache } = {}): LoadResult {
-  const loading = load({ listing: listingOf(files), bundled: {}, ...options }, options.cache);
+  const loading = load({ listing: buildTestListing(files), bundled: {}, ...options }, options.cache);
   const asked: string[] = [];
   let batches = 0;
   let step = loading.next();
@@ -74,11 +74,11 @@ export function loadFiles(files: Files, options: Partial<LoadInput> & { readonly
     }
     step = loading.next(texts);
   }
-  return { fleet: step.value, asked, batches };
+  return { fleet: step.value, requested: asked, batches };
 }
 
 /** Reads a folder on disk recursively, in the form that `loadFiles` takes. */
-export function filesOf(root: string): Record<string, string> {
+export function readFolderFiles(root: string): Record<string, string> {
   const files: Record<string, string> = {};
   for (const entry of readdirSync(root, { recursive: true, withFileTypes: true }))
     if (entry.isFile()) {
@@ -89,7 +89,7 @@ export function filesOf(root: string): Record<string, string> {
 }
 
 /** `file:line:column CODE summary`, for comparison. */
-export const words = (fleet: LoadedFleet, stack?: string): string[] =>
+export const listDiagnosticLines = (fleet: LoadedFleet, stack?: string): string[] =>
   (stack === undefined ? fleet.diagnostics : (fleet.broken.get(stack) ?? [])).map(
     (diagnostic) =>
       `${diagnostic.place?.file}:${diagnostic.place?.line}:${diagnostic.place?.column} ${diagnostic.code} ${diagnostic.summary}`,

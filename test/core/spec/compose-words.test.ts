@@ -1,11 +1,11 @@
 // Maps real error messages of Compose 2.40 to lines of the Compose file.
 import { describe, expect, it } from 'vitest';
-import { keyMeant, pathOfWords } from '../../../src/core/spec/compose-words.ts';
+import { locateComposeError, suggestComposeKey } from '../../../src/core/spec/compose-words.ts';
 import { parseDocument } from '../../../src/core/spec/document.ts';
 
 const findLine = (text: string, message: string): number | null => {
   const { parsed } = parseDocument('compose.yaml', text);
-  const path = parsed && pathOfWords(message, parsed);
+  const path = parsed && locateComposeError(message, parsed);
   return path ? parsed.place(path, 'key').line : null;
 };
 
@@ -85,13 +85,13 @@ describe('the line of a Compose error', () => {
     ["services additional properties 'a b' not allowed", null],
     ["services.a.build additional properties 'imagee' not allowed", null],
   ])('%s suggests %s', (message, key) => {
-    expect(keyMeant(message)).toBe(key);
+    expect(suggestComposeKey(message)).toBe(key);
   });
 });
 
 describe('crafted error messages', () => {
   it('cause no catastrophic backtracking', () => {
-    expect(keyMeant(`services${'[a'.repeat(500)} additional`)).toBeNull();
-    expect(keyMeant(`services${'.[a]'.repeat(250)} additional`)).toBeNull();
+    expect(suggestComposeKey(`services${'[a'.repeat(500)} additional`)).toBeNull();
+    expect(suggestComposeKey(`services${'.[a]'.repeat(250)} additional`)).toBeNull();
   });
 });

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Place } from '../../../src/core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
-import { type Content, type Files, filesOf, loadFiles, words } from './commit.ts';
+import { type Content, type Files, listDiagnosticLines, loadFiles, readFolderFiles } from './commit.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const compose = 'services:\n  web:\n    image: web\n';
@@ -39,7 +39,7 @@ describe('an existing repository of Compose files', () => {
   });
 
   it('loads all projects of docker/awesome-compose', () => {
-    const copy = filesOf(join(root, 'fixtures', 'awesome-compose'));
+    const copy = readFolderFiles(join(root, 'fixtures', 'awesome-compose'));
     const { fleet: loaded } = loadFiles(copy);
     expect([...loaded.broken.values()].flat()).toEqual([]);
     expect(loaded.diagnostics).toEqual([]);
@@ -47,7 +47,7 @@ describe('an existing repository of Compose files', () => {
   });
 
   it('loads all projects of the compose-fleet fixture', () => {
-    const { fleet: loaded } = loadFiles(filesOf(join(root, 'fixtures', 'compose-fleet')));
+    const { fleet: loaded } = loadFiles(readFolderFiles(join(root, 'fixtures', 'compose-fleet')));
     expect([...loaded.broken.values()].flat()).toEqual([]);
     expect(loaded.diagnostics).toEqual([]);
     expect(loaded.stacks.size).toBe(10);
@@ -147,7 +147,7 @@ describe('the list of Compose files', () => {
 
   it('must stay inside the repository', () => {
     const { fleet: loaded } = loadFiles({ 'a/.env': 'COMPOSE_FILE=../../x.yaml', 'a/compose.yaml': compose });
-    expect(words(loaded, 'a')[0]).toContain('PATH_OUTSIDE');
+    expect(listDiagnosticLines(loaded, 'a')[0]).toContain('PATH_OUTSIDE');
   });
 });
 
@@ -322,7 +322,7 @@ describe('an invalid stack is marked broken and does not affect the others', () 
     const { fleet: loaded } = loadFiles({ ...good, ...files });
     expect([...loaded.stacks.keys()]).toEqual(['good']);
     expect([...loaded.broken.keys()]).toEqual([name]);
-    expect(words(loaded, name).join('\n')).toMatch(expected);
+    expect(listDiagnosticLines(loaded, name).join('\n')).toMatch(expected);
     expect(loaded.broken.get(name)?.every((diagnostic) => diagnostic.stack === name)).toBe(true);
   });
 
@@ -347,7 +347,9 @@ describe('an invalid stack is marked broken and does not affect the others', () 
     const { fleet: loaded } = loadFiles({ ...good, 'fleet.yaml': fleet('defaults: {drfit: warn}\n') });
     expect(loaded.stacks.size).toBe(0);
     expect(loaded.broken.get('good')?.[0]?.code).toBe('FLEET_INVALID');
-    expect(words(loaded)).toEqual([expect.stringMatching(/^fleet.yaml:3:12 SPEC_INVALID .*`drfit`.*`defaults`/)]);
+    expect(listDiagnosticLines(loaded)).toEqual([
+      expect.stringMatching(/^fleet.yaml:3:12 SPEC_INVALID .*`drfit`.*`defaults`/),
+    ]);
   });
 });
 
@@ -604,7 +606,7 @@ hooks: {post_install: [{job: init}]}
     ],
   ])('are refused for %s', (_, body, expected) => {
     const loaded = load(body, { 'plain/compose.yaml': compose });
-    expect(words(loaded, 'db').join('\n')).toMatch(expected);
+    expect(listDiagnosticLines(loaded, 'db').join('\n')).toMatch(expected);
   });
 
   it('warn about a plaintext secret', () => {
@@ -622,7 +624,7 @@ hooks: {post_install: [{job: init}]}
       'apps/x/app.yaml': app('plug: 1\n'),
       'apps/x/compose.yaml': compose,
     });
-    expect(words(loaded, 'db')[0]).toMatch(/^apps\/pg\/app.yaml:4:1 SPEC_INVALID/);
+    expect(listDiagnosticLines(loaded, 'db')[0]).toMatch(/^apps\/pg\/app.yaml:4:1 SPEC_INVALID/);
     expect(loaded.diagnostics.map((diagnostic) => `${diagnostic.severity} ${diagnostic.place?.file}`)).toEqual([
       'warning apps/x/app.yaml',
     ]);
@@ -636,7 +638,7 @@ hooks: {post_install: [{job: init}]}
       'apps/w/backup.yaml': `apiVersion: windlass/v1\nkind: Backup\n${body}`,
       'stacks/w.yaml': stack('app: w\n'),
     });
-    const diagnose = (body: string): readonly string[] => words(loadFiles(files(body)).fleet, 'w');
+    const diagnose = (body: string): readonly string[] => listDiagnosticLines(loadFiles(files(body)).fleet, 'w');
     expect(diagnose('dump: [dump]\nquiesce: { whatever: stop }\n')).toEqual([]);
     expect(diagnose('dump: [dumb]\n')).toEqual([
       expect.stringMatching(/^apps\/w\/backup.yaml:3:8 JOB_UNKNOWN .*`dumb`/),
@@ -781,18 +783,18 @@ describe('a thousand stacks', () => {
     expect([first.fleet.stacks.size, first.batches]).toEqual([1_000, 1]);
 
     const readme = loadFiles({ ...many, 'README.md': '2' }, { cache });
-    expect(readme.asked).toEqual([]);
+    expect(readme.requested).toEqual([]);
     expect(readme.fleet.stacks.get('s7')?.sourceDigest).toBe(first.fleet.stacks.get('s7')?.sourceDigest);
 
     const edited = loadFiles({ ...many, 'stacks/s5/init/a.sql': 'x' }, { cache });
-    expect(edited.asked).toEqual(['stacks/s5/compose.yaml']);
+    expect(edited.requested).toEqual(['stacks/s5/compose.yaml']);
     const changed = [...edited.fleet.stacks].filter(
       ([name, loaded]) => loaded.sourceDigest !== first.fleet.stacks.get(name)?.sourceDigest,
     );
     expect(changed.map(([name]) => name)).toEqual(['s5']);
 
     const outside = loadFiles({ ...many, 'common.env': 'A=2' }, { cache });
-    expect(outside.asked).toHaveLength(1_000);
+    expect(outside.requested).toHaveLength(1_000);
     expect(cache.size).toBeLessThan(3_000);
   });
 });

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect, it } from 'vitest';
 import { checkText } from '../../../src/core/spec/check.ts';
-import { KINDS, type Kind, schemaFile, schemaOf } from '../../../src/core/spec/kind.ts';
-import { filesOf } from './commit.ts';
+import { getJsonSchema, getSchemaFileName, KINDS, type Kind } from '../../../src/core/spec/kind.ts';
+import { readFolderFiles } from './commit.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const kinds = Object.keys(KINDS) as Kind[];
 
 it.each(kinds)('the published schema of %s matches the code', (kind) => {
-  expect(JSON.parse(readFileSync(join(root, 'schemas', schemaFile(kind)), 'utf8'))).toEqual(
-    JSON.parse(JSON.stringify(schemaOf(kind))),
+  expect(JSON.parse(readFileSync(join(root, 'schemas', getSchemaFileName(kind)), 'utf8'))).toEqual(
+    JSON.parse(JSON.stringify(getJsonSchema(kind))),
   );
 });
 
@@ -20,13 +20,13 @@ it('schemas/ has exactly one file for each kind', () => {
     readdirSync(join(root, 'schemas'))
       .filter((name) => name.endsWith('.json'))
       .sort(),
-  ).toEqual(kinds.map(schemaFile).sort());
+  ).toEqual(kinds.map(getSchemaFileName).sort());
 });
 
 it('the published schemas are valid and can be used together', () => {
   const ajv = new Ajv2020({ strict: true, strictRequired: false, allowUnionTypes: true });
-  for (const kind of kinds) ajv.addSchema(schemaOf(kind));
-  for (const kind of kinds) expect(ajv.getSchema(schemaFile(kind))).toBeTypeOf('function');
+  for (const kind of kinds) ajv.addSchema(getJsonSchema(kind));
+  for (const kind of kinds) expect(ajv.getSchema(getSchemaFileName(kind))).toBeTypeOf('function');
 });
 
 it('the documents of the bundled apps and the sample fleet are valid', () => {
@@ -37,7 +37,7 @@ it('the documents of the bundled apps and the sample fleet are valid', () => {
     return path === 'fleet.yaml' ? 'Fleet' : null;
   };
   for (const folder of ['apps', 'fixtures/app-fleet'])
-    for (const [path, text] of Object.entries(filesOf(join(root, folder)))) {
+    for (const [path, text] of Object.entries(readFolderFiles(join(root, folder)))) {
       const kind = kindOf(path);
       if (kind) expect([path, checkText(kind, path, text).diagnostics]).toEqual([path, []]);
     }

@@ -4,7 +4,7 @@ import { parseDuration } from '../../../src/core/spec/duration.ts';
 import { matchGlob, matchGlobs } from '../../../src/core/spec/glob.ts';
 import { parseMint, parseRef } from '../../../src/core/spec/ref.ts';
 import { resolvePath } from '../../../src/core/spec/repository-path.ts';
-import { nearest } from '../../../src/core/spec/suggest.ts';
+import { findClosestMatch } from '../../../src/core/spec/suggest.ts';
 
 describe('a glob', () => {
   it.each([
@@ -77,7 +77,7 @@ it.each([
   ['timout', 'timeout'],
   ['zzz', null],
 ])('for %j the nearest is %j', (word, expected) =>
-  expect(nearest(word, ['replicas', 'post_install', 'timeout'])).toBe(expected),
+  expect(findClosestMatch(word, ['replicas', 'post_install', 'timeout'])).toBe(expected),
 );
 
 it('reads the literal values of a .env', () => {

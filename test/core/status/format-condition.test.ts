@@ -7,7 +7,7 @@ import {
   formatState,
 } from '../../../src/core/status/format-condition.ts';
 import type { Outcome } from '../../../src/core/status/outcome.ts';
-import { settle } from '../../../src/core/status/settle.ts';
+import { computeStatus } from '../../../src/core/status/settle.ts';
 
 const commit = '4be1c2d'.padEnd(40, '0');
 const buildConditions = (
@@ -15,7 +15,7 @@ const buildConditions = (
   health: 'healthy' | 'failed' | null = 'healthy',
   previous: readonly Condition[] = [],
 ) =>
-  settle({
+  computeStatus({
     nowMs: 0,
     previous,
     revision: commit,

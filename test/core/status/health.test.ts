@@ -1,13 +1,13 @@
 // Which containers affect the health of a service.
 import { describe, expect, it } from 'vitest';
-import { healthOf } from '../../../src/core/status/health.ts';
+import { assessHealth } from '../../../src/core/status/health.ts';
 import { container, desired, service } from '../diff/world.ts';
 
 const replica = (number: number, overrides: Parameters<typeof container>[0] = {}) =>
   container({ id: `c${number}`, name: `shop-web-${number}`, number, ...overrides });
 const exited = { state: 'exited', exitCode: 143 } as const;
 const assessState = (containers: readonly ReturnType<typeof container>[], replicas = 1) =>
-  healthOf(desired([service({ replicas })]), containers, null).state;
+  assessHealth(desired([service({ replicas })]), containers, null).state;
 
 describe('the health of a service', () => {
   it('ignores exited surplus replicas', () => {
@@ -26,7 +26,7 @@ describe('the health of a service', () => {
 
   it('waits for a one-shot service to complete', () => {
     const migration = desired([service({ oneShot: true })]);
-    expect(healthOf(migration, [replica(1)], null).state).toBe('waiting');
+    expect(assessHealth(migration, [replica(1)], null).state).toBe('waiting');
   });
 
   it('fails for a restarting container, even a surplus one', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { backoffMs, DISTURBING } from '../../../src/core/status/backoff.ts';
-import { isDue, nextRunMs, problemOfSchedule } from '../../../src/core/status/schedule.ts';
+import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../src/core/status/backoff.ts';
+import { isDue, nextRunMs, validateSchedule } from '../../../src/core/status/schedule.ts';
 
 const inJune = (text: string): number => Date.parse(`2026-06-${text}Z`);
 
@@ -29,14 +29,14 @@ describe('a schedule', () => {
     ['61 3 * * *', /minute|range|61/i],
     ['0 0 3 * * *', /part|6|second/i],
   ])('validates %s', (schedule, expected) => {
-    if (expected === null) expect(problemOfSchedule(schedule)).toBeNull();
-    else expect(problemOfSchedule(schedule)).toMatch(expected);
+    if (expected === null) expect(validateSchedule(schedule)).toBeNull();
+    else expect(validateSchedule(schedule)).toMatch(expected);
   });
 });
 
 describe('the backoff after a failed backup', () => {
   it('doubles from a minute to an hour', () => {
-    expect([1, 2, 3, 6, 7, 50].map((failures) => backoffMs(failures, 0.5, DISTURBING) / 60_000)).toEqual([
+    expect([1, 2, 3, 6, 7, 50].map((failures) => backoffMs(failures, 0.5, DISRUPTIVE_BACKOFF) / 60_000)).toEqual([
       1, 2, 4, 32, 60, 60,
     ]);
   });

@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { FAULTS, type FaultCode } from '../../../src/core/fault.ts';
 import { CONDITION_TYPES, type Condition, type ConditionType, REASONS } from '../../../src/core/status/condition.ts';
 import { FAULT_REASONS } from '../../../src/core/status/fault-reason.ts';
-import type { Outcome, SettleInput } from '../../../src/core/status/outcome.ts';
-import { type Settled, settle } from '../../../src/core/status/settle.ts';
-import { SETTLE_RULES } from '../../../src/core/status/status-rules.ts';
+import type { Outcome, StatusInput } from '../../../src/core/status/outcome.ts';
+import { type ComputedStatus, computeStatus } from '../../../src/core/status/settle.ts';
+import { STATUS_RULES } from '../../../src/core/status/status-rules.ts';
 
 const A = 'a'.repeat(40);
 const B = 'b'.repeat(40);
@@ -13,7 +13,7 @@ const healthy = { state: 'healthy', detail: '' } as const;
 const failing = { state: 'failed', detail: 'service web ended with exit code 1' } as const;
 const starting = { state: 'waiting', detail: 'service web is still starting' } as const;
 
-const base: SettleInput = {
+const base: StatusInput = {
   nowMs: 1_000,
   previous: [],
   revision: A,
@@ -36,24 +36,24 @@ const refusal = {
 
 const findCondition = (result: { conditions: readonly Condition[] }, type: ConditionType) =>
   result.conditions.find((condition) => condition.type === type)!;
-const summarize = (result: Settled, type: ConditionType) =>
+const summarize = (result: ComputedStatus, type: ConditionType) =>
   `${findCondition(result, type).status} ${findCondition(result, type).reason}`;
 
 /** Computes the status for each step, one minute apart. Each step starts from the previous step's conditions. */
-function runSequence(...steps: readonly Partial<SettleInput>[]): readonly Settled[] {
+function runSequence(...steps: readonly Partial<StatusInput>[]): readonly ComputedStatus[] {
   let previous: readonly Condition[] = [];
   return steps.map((step, index) => {
-    const result = settle({ ...base, nowMs: index * 60_000, previous, ...step });
+    const result = computeStatus({ ...base, nowMs: index * 60_000, previous, ...step });
     previous = result.conditions;
     return result;
   });
 }
-const listEvents = (result: readonly Settled[]) =>
+const listEvents = (result: readonly ComputedStatus[]) =>
   result.map(({ event }) => (event === null ? '-' : `${event.level} ${event.reason}`));
 
 describe('one outcome', () => {
   // Columns: title, input, Ready, Reconciling, Stalled, requeue.
-  it.each<[string, Partial<SettleInput>, string, string, string, unknown]>([
+  it.each<[string, Partial<StatusInput>, string, string, string, unknown]>([
     ['in sync', {}, 'True Succeeded', 'False Idle', 'False Idle', 'interval'],
     ['deployed', { outcome: { kind: 'deployed' } }, 'True Succeeded', 'False Idle', 'False Idle', 'interval'],
     [
@@ -247,17 +247,17 @@ describe('one outcome', () => {
       'never',
     ],
   ])('%s', (_, input, ready, reconciling, stalled, requeue) => {
-    const result = settle({ ...base, ...input });
+    const result = computeStatus({ ...base, ...input });
     expect([summarize(result, 'Ready'), summarize(result, 'Reconciling'), summarize(result, 'Stalled')]).toEqual([
       ready,
       reconciling,
       stalled,
     ]);
-    expect(result.comeBack).toEqual(requeue);
+    expect(result.requeue).toEqual(requeue);
   });
 
   it('each condition describes its own revision', () => {
-    const result = settle({
+    const result = computeStatus({
       ...base,
       revision: B,
       appliedRevision: A,
@@ -276,7 +276,7 @@ describe('one outcome', () => {
 
   it('an invalid stack reports its first error with the position', () => {
     const place = { file: 'stacks/shop.yaml', line: 4, column: 7 };
-    const result = settle({
+    const result = computeStatus({
       ...base,
       outcome: {
         kind: 'invalid',
@@ -297,10 +297,12 @@ describe('one outcome', () => {
     ['KEY_UNKNOWN', 'InvalidSpec'],
   ])('a diagnostic %s stalls as %s', (code, reason) => {
     const diagnostics = [{ severity: 'error', code, summary: '' }] as const;
-    expect(summarize(settle({ ...base, outcome: { kind: 'invalid', diagnostics } }), 'Stalled')).toBe(`True ${reason}`);
+    expect(summarize(computeStatus({ ...base, outcome: { kind: 'invalid', diagnostics } }), 'Stalled')).toBe(
+      `True ${reason}`,
+    );
   });
 
-  it.each<[string, Partial<SettleInput>, string]>([
+  it.each<[string, Partial<StatusInput>, string]>([
     ['healthy', {}, 'True Settled'],
     ['failing', { health: failing }, 'False Unhealthy'],
     [
@@ -316,16 +318,16 @@ describe('one outcome', () => {
     ['engine unreachable', { outcome: outage }, 'Unknown EngineUnreachable'],
     ['not checked', { outcome: failed('COMPOSE_INVALID'), health: null }, 'Unknown Unknown'],
   ])('health: %s', (_, input, expected) => {
-    expect(summarize(settle({ ...base, ...input }), 'Healthy')).toBe(expected);
+    expect(summarize(computeStatus({ ...base, ...input }), 'Healthy')).toBe(expected);
   });
 
-  it.each<[string, SettleInput['verified'], string]>([
+  it.each<[string, StatusInput['verified'], string]>([
     ['disabled', { kind: 'disabled' }, 'Unknown VerifyDisabled'],
     ['ok', { kind: 'ok', signer: 'ada' }, 'True Verified'],
     ['refused', refusal, 'False NotVerified'],
     ['history rewritten', { ...refusal, reason: 'HistoryRewritten' }, 'False HistoryRewritten'],
   ])('trust: %s', (_, verified, expected) => {
-    expect(summarize(settle({ ...base, verified }), 'Verified')).toBe(expected);
+    expect(summarize(computeStatus({ ...base, verified }), 'Verified')).toBe(expected);
   });
 });
 
@@ -337,14 +339,14 @@ describe('the tables', () => {
 
   it('every error code is requeued according to its retry class', () => {
     for (const code of Object.keys(FAULTS) as FaultCode[]) {
-      const { comeBack: requeue } = settle({ ...base, outcome: failed(code) });
+      const { requeue } = computeStatus({ ...base, outcome: failed(code) });
       const expected = { retry: ['backoff'], wait: ['interval'], person: ['interval', 'never', 'backoff'] };
       expect(expected[FAULTS[code].retry], code).toContain(requeue);
     }
   });
 
   it('each rule has a distinct description', () => {
-    const sentences = SETTLE_RULES.map((rule) => rule.description);
+    const sentences = STATUS_RULES.map((rule) => rule.description);
     expect(new Set(sentences).size).toBe(sentences.length);
   });
 });
@@ -577,7 +579,7 @@ describe('any sequence of outcomes', () => {
     revision: fc.constantFrom(A, B),
     health: fc.constantFrom(healthy, failing, starting, null),
     rolledBack: fc.constantFrom(null, null, 'it crashed'),
-    verified: fc.constantFrom<SettleInput['verified']>({ kind: 'disabled' }, { kind: 'ok' }, refusal),
+    verified: fc.constantFrom<StatusInput['verified']>({ kind: 'disabled' }, { kind: 'ok' }, refusal),
   });
 
   it('gives six conditions, is Ready only when converged and healthy, and is idempotent', () => {
@@ -587,7 +589,7 @@ describe('any sequence of outcomes', () => {
         let previous: readonly Condition[] = [];
         steps.forEach((step, index) => {
           const input = { ...base, ...step, previous, nowMs: index * 1_000 };
-          const result = settle(input);
+          const result = computeStatus(input);
           expect(result.conditions.map((condition) => condition.type)).toEqual(CONDITION_TYPES);
           const kind = step.outcome.kind;
           if (findCondition(result, 'Ready').status === 'True') {
@@ -598,7 +600,7 @@ describe('any sequence of outcomes', () => {
             expect(findCondition(result, 'Stalled').status).toBe('False');
             expect(findCondition(result, 'Reconciling').status).toBe('False');
           }
-          const again = settle({ ...input, previous: result.conditions, nowMs: index * 1_000 + 1 });
+          const again = computeStatus({ ...input, previous: result.conditions, nowMs: index * 1_000 + 1 });
           expect(again.conditions).toEqual(result.conditions);
           if (kind !== 'deployed' && kind !== 'healed') expect(again.event).toBeNull();
           reached.add(kind);

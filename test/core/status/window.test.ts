@@ -1,17 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { inWindow, problemOfWindow, type Window } from '../../../src/core/status/window.ts';
+import { checkDeployWindows, type DeployWindow, validateWindow } from '../../../src/core/status/window.ts';
 
 const HOUR = 3_600_000;
-const window = (allow: string, hours: number, timezone = 'Europe/Berlin'): Window => ({
+const window = (allow: string, hours: number, timezone = 'Europe/Berlin'): DeployWindow => ({
   allow,
   durationMs: hours * HOUR,
   timezone,
 });
 const nightly = window('0 22 * * *', 4);
 
-function describeState(windows: readonly Window[], time: string): string {
-  const { open, nextOpenMs } = inWindow(windows, Date.parse(time));
+function describeState(windows: readonly DeployWindow[], time: string): string {
+  const { open, nextOpenMs } = checkDeployWindows(windows, Date.parse(time));
   if (open) return 'open';
   return nextOpenMs === null ? 'never' : new Date(nextOpenMs).toISOString().replace('.000Z', 'Z');
 }
@@ -67,11 +67,11 @@ describe('a window', () => {
     const anyInstant = fc.integer({ min: Date.UTC(2026, 0), max: Date.UTC(2027, 0) });
     fc.assert(
       fc.property(anyWindow, anyInstant, (candidate, atMs) => {
-        const { open, nextOpenMs } = inWindow([candidate], atMs);
+        const { open, nextOpenMs } = checkDeployWindows([candidate], atMs);
         if (open || nextOpenMs === null) return;
         expect(nextOpenMs).toBeGreaterThan(atMs);
-        expect(inWindow([candidate], nextOpenMs).open).toBe(true);
-        expect(inWindow([candidate], nextOpenMs - 1).open).toBe(false);
+        expect(checkDeployWindows([candidate], nextOpenMs).open).toBe(true);
+        expect(checkDeployWindows([candidate], nextOpenMs - 1).open).toBe(false);
       }),
       { numRuns: 200 },
     );
@@ -88,7 +88,7 @@ describe('window validation', () => {
     ['no duration', window('0 22 * * *', 0), /duration/],
     ['a duration that is not a number', window('0 22 * * *', Number.NaN), /duration/],
   ])('%s', (_, candidate, expected) => {
-    if (expected === null) expect(problemOfWindow(candidate)).toBeNull();
-    else expect(problemOfWindow(candidate)).toMatch(expected);
+    if (expected === null) expect(validateWindow(candidate)).toBeNull();
+    else expect(validateWindow(candidate)).toMatch(expected);
   });
 });

@@ -6,8 +6,13 @@ import { formatInstant } from '../../../src/core/spec/request.ts';
 import { evaluateRequest } from '../../../src/core/state/trust/evaluate-request.ts';
 import { parseCommit } from '../../../src/core/state/trust/git-object.ts';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
-import { type PolicyVersion, policyPath, readPolicy, sha256Of } from '../../../src/core/state/trust/policy-file.ts';
-import { type PolicySigners, signersOf } from '../../../src/core/state/trust/policy-signers.ts';
+import {
+  hashFileBytes,
+  type PolicyVersion,
+  policyPath,
+  readPolicy,
+} from '../../../src/core/state/trust/policy-file.ts';
+import { loadPolicySigners, type PolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
 import type {
   EvaluateRequestInput,
   RequestEvaluation,
@@ -90,19 +95,19 @@ export function policyBytes(text: PolicyText = {}): Buffer {
   );
 }
 
-export function policyOf(text: PolicyText = {}): PolicyVersion {
+export function buildPolicy(text: PolicyText = {}): PolicyVersion {
   const { version, diagnostics } = readPolicy({ path: policyPath(text.version ?? 1), bytes: policyBytes(text) });
   if (version === null) throw new Error(JSON.stringify(diagnostics, null, 2));
   return version;
 }
 
-export function anchorOf(overrides: Partial<TrustAnchor> = {}): TrustAnchor {
+export function buildAnchor(overrides: Partial<TrustAnchor> = {}): TrustAnchor {
   return {
     fleetId: FLEET,
     ref: REF,
     genesis: '0'.repeat(40),
     environment: ENVIRONMENT,
-    policySha256: sha256Of(policyBytes()),
+    policySha256: hashFileBytes(policyBytes()),
     clockSkewMs: SKEW,
     maxLifetimeMs: 7 * DAY,
     revoked: new Uint8Array(),
@@ -132,7 +137,7 @@ let count = 0;
 /** Returns a unique nonce. */
 export const nonce = (): string => createHash('md5').update(`${count++}`).digest('hex');
 
-export interface SaidMore extends Partial<StatementClaims> {
+export interface StatementOverrides extends Partial<StatementClaims> {
   readonly datedMs?: number;
   readonly key?: HandKey;
   readonly parents?: readonly string[];
@@ -155,12 +160,12 @@ export const tagBytes = (message: string, datedMs: number, key: HandKey | null):
 };
 
 /** Signs a statement about `subject`. */
-export function say(
+export function signStatement(
   principal: Name,
   type: StatementClaims['type'],
   subject: string,
   policy: string,
-  overrides: SaidMore = {},
+  overrides: StatementOverrides = {},
 ): RawGitObject {
   const { datedMs = NOW - 2 * HOUR, key = keys[principal], title, body } = overrides;
   const claims: StatementClaims = {
@@ -185,12 +190,12 @@ export function say(
       title: title ?? `${principal} says ${type}`,
       ...(body === undefined ? {} : { body }),
     });
-  return objectOf(message, { ...overrides, datedMs, key });
+  return buildGitObject(message, { ...overrides, datedMs, key });
 }
 
-export function objectOf(
+export function buildGitObject(
   message: string,
-  overrides: SaidMore & { readonly datedMs: number; readonly key: HandKey },
+  overrides: StatementOverrides & { readonly datedMs: number; readonly key: HandKey },
 ): RawGitObject {
   const { datedMs, key } = overrides;
   const signer = overrides.isUnsigned === true ? null : key;
@@ -231,10 +236,10 @@ export interface Case {
   readonly signers?: PolicySigners;
 }
 
-export async function readingsOf(testCase: Case): Promise<readonly SeenStatement[]> {
+export async function verifyCaseStatements(testCase: Case): Promise<readonly SeenStatement[]> {
   const { objects = [], seenMs = [NOW - HOUR], nowMs = NOW } = testCase;
-  const anchor = testCase.anchor ?? anchorOf();
-  const signers = testCase.signers ?? (await signersOf(testCase.policy ?? policyOf(), anchor.revoked));
+  const anchor = testCase.anchor ?? buildAnchor();
+  const signers = testCase.signers ?? (await loadPolicySigners(testCase.policy ?? buildPolicy(), anchor.revoked));
   return Promise.all(
     objects.map(async (object, index) => ({
       reading: await verifyStatement(object, signers, new Date(nowMs), anchor.clockSkewMs),
@@ -256,12 +261,12 @@ export async function evaluate(testCase: Case): Promise<RequestEvaluation> {
       isRegularBlob: true,
       ...testCase.tip,
     },
-    statements: await readingsOf(testCase),
-    policy: testCase.policy === undefined ? policyOf() : testCase.policy,
-    anchor: testCase.anchor ?? anchorOf(),
+    statements: await verifyCaseStatements(testCase),
+    policy: testCase.policy === undefined ? buildPolicy() : testCase.policy,
+    anchor: testCase.anchor ?? buildAnchor(),
     spent: { ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: 0, ...testCase.spent },
     nowMs: testCase.nowMs ?? NOW,
   });
 }
 
-export { sha256Of };
+export { hashFileBytes };

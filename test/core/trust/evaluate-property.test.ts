@@ -7,30 +7,30 @@ import type { PolicyVersion } from '../../../src/core/state/trust/policy-file.ts
 import type { EvaluateRequestInput, SeenStatement } from '../../../src/core/state/trust/request-evaluation.ts';
 import { STATEMENT_TYPES } from '../../../src/core/state/trust/statement.ts';
 import {
-  anchorOf,
+  buildAnchor,
+  buildPolicy,
   DAY,
   ENVIRONMENT,
   FLEET,
   HOUR,
+  hashFileBytes,
   type Name,
   NOW,
   nonce,
-  policyOf,
   REF,
-  readingsOf,
   requestBytes,
   restoreRule,
-  type SaidMore,
-  say,
+  type StatementOverrides,
   secondKeys,
-  sha256Of,
+  signStatement,
+  verifyCaseStatements,
 } from './court.ts';
 
 const bytes = requestBytes();
-const subject = sha256Of(bytes);
+const subject = hashFileBytes(bytes);
 let policy: PolicyVersion;
 beforeAll(() => {
-  policy = policyOf({
+  policy = buildPolicy({
     rules: [{ ...restoreRule, requesters: ['anna', 'dora'], approvers: ['bert', 'cleo'], threshold: 2 }],
   });
 });
@@ -42,7 +42,7 @@ const evaluate = (statements: readonly SeenStatement[], more: Partial<EvaluateRe
     tip: { tip: '2'.repeat(40), descendsFromGenesis: true, descendsFromAccepted: true, isRegularBlob: true },
     statements,
     policy,
-    anchor: anchorOf(),
+    anchor: buildAnchor(),
     spent: { ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: 0 },
     nowMs: NOW,
     ...more,
@@ -71,7 +71,7 @@ const FLAWS = {
   expired: { expiresMs: NOW - HOUR },
   future: { datedMs: NOW + DAY },
   nonce: { nonce: 'e'.repeat(32) },
-} as const satisfies Record<string, SaidMore>;
+} as const satisfies Record<string, StatementOverrides>;
 
 const draw = (
   who: readonly Name[],
@@ -91,11 +91,11 @@ const draw = (
 
 function buildStatement({ who, type, flaw, isSecondKey, datedMs }: Draw): RawGitObject {
   const key = isSecondKey && (who === 'anna' || who === 'bert') ? { key: secondKeys[who] } : {};
-  return say(who, type, subject, policy.sha256, { datedMs, ...key, ...FLAWS[flaw] });
+  return signStatement(who, type, subject, policy.sha256, { datedMs, ...key, ...FLAWS[flaw] });
 }
 
 const verifyDraws = (draws: readonly Draw[]) =>
-  readingsOf({
+  verifyCaseStatements({
     policy,
     objects: draws.map(buildStatement),
     seenMs: draws.length === 0 ? [null] : draws.map(({ seenMs }) => seenMs),

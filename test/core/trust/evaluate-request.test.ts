@@ -4,43 +4,44 @@ import { formatInstant } from '../../../src/core/spec/request.ts';
 import { evaluateRequest } from '../../../src/core/state/trust/evaluate-request.ts';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
 import type { PolicyVersion } from '../../../src/core/state/trust/policy-file.ts';
-import { signersOf } from '../../../src/core/state/trust/policy-signers.ts';
+import { loadPolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
 import {
-  anchorOf,
+  buildAnchor,
+  buildPolicy,
   type Case,
   DAY,
   evaluate,
   HOUR,
+  hashFileBytes,
   keys,
   type Name,
   NOW,
   nonce,
-  policyOf,
   principals,
-  readingsOf,
   requestBytes,
   resigned,
   restoreRule,
-  type SaidMore,
-  say,
+  type StatementOverrides,
   secondKeys,
-  sha256Of,
+  signStatement,
+  verifyCaseStatements,
 } from './court.ts';
 import { commitPayload, handEd25519, handSign, insertSignature, objectId } from './material.ts';
 
 const bytes = requestBytes();
-const subject = sha256Of(bytes);
+const subject = hashFileBytes(bytes);
 let policy: PolicyVersion;
 beforeAll(() => {
-  policy = policyOf();
+  policy = buildPolicy();
 });
 
-const signRequest = (who: Name = 'anna', more: SaidMore = {}) => say(who, 'request', subject, policy.sha256, more);
-const approve = (who: Name, more: SaidMore = {}) =>
-  say(who, 'approve', subject, policy.sha256, { datedMs: NOW - 90 * 60_000, ...more });
-const reject = (who: Name, more: SaidMore = {}) => say(who, 'reject', subject, policy.sha256, more);
-const withdraw = (who: Name, more: SaidMore = {}) =>
-  say(who, 'withdraw', subject, policy.sha256, { datedMs: NOW - HOUR, ...more });
+const signRequest = (who: Name = 'anna', more: StatementOverrides = {}) =>
+  signStatement(who, 'request', subject, policy.sha256, more);
+const approve = (who: Name, more: StatementOverrides = {}) =>
+  signStatement(who, 'approve', subject, policy.sha256, { datedMs: NOW - 90 * 60_000, ...more });
+const reject = (who: Name, more: StatementOverrides = {}) => signStatement(who, 'reject', subject, policy.sha256, more);
+const withdraw = (who: Name, more: StatementOverrides = {}) =>
+  signStatement(who, 'withdraw', subject, policy.sha256, { datedMs: NOW - HOUR, ...more });
 const fullyApproved = () => [signRequest(), approve('bert'), approve('cleo')];
 
 const messageOf = ({ bytes: raw }: RawGitObject): string =>
@@ -74,10 +75,10 @@ describe('a signed and approved request', () => {
 
   it('accepts a security key approval only with user presence', async () => {
     const token = handEd25519('ssh:');
-    const by = policyOf({ principals: { ...principals, bert: { ssh: [`${token.line} bert@token`] } } });
-    const asked = say('anna', 'request', subject, by.sha256);
-    const cleo = say('cleo', 'approve', subject, by.sha256, { datedMs: NOW - HOUR });
-    const touched = say('bert', 'approve', subject, by.sha256, { datedMs: NOW - HOUR, key: token });
+    const by = buildPolicy({ principals: { ...principals, bert: { ssh: [`${token.line} bert@token`] } } });
+    const asked = signStatement('anna', 'request', subject, by.sha256);
+    const cleo = signStatement('cleo', 'approve', subject, by.sha256, { datedMs: NOW - HOUR });
+    const touched = signStatement('bert', 'approve', subject, by.sha256, { datedMs: NOW - HOUR, key: token });
     expect(await summarize({ policy: by, objects: [asked, touched, cleo] })).toBe('ready authorised');
     const payload = Buffer.from(commitPayload({ message: messageOf(touched), dated: (NOW - HOUR) / 1000 }));
     const signed = insertSignature(payload, handSign(token, payload, { flags: 0 }));
@@ -107,14 +108,14 @@ describe('a signed and approved request', () => {
   it('ignores ordinary commits', async () => {
     expect(
       await summarize({
-        objects: [...fullyApproved(), say('bert', 'approve', subject, '', { message: 'Fix a typo\n' })],
+        objects: [...fullyApproved(), signStatement('bert', 'approve', subject, '', { message: 'Fix a typo\n' })],
       }),
     ).toBe('ready authorised');
   });
 
   it('counts a self-approval if the rule allows it', async () => {
-    const open = policyOf({ rules: [{ ...restoreRule, requesterMayApprove: true }] });
-    const by = (who: Name, type: 'request' | 'approve') => say(who, type, subject, open.sha256);
+    const open = buildPolicy({ rules: [{ ...restoreRule, requesterMayApprove: true }] });
+    const by = (who: Name, type: 'request' | 'approve') => signStatement(who, type, subject, open.sha256);
     expect(
       await summarize({ policy: open, objects: [by('anna', 'request'), by('anna', 'approve'), by('bert', 'approve')] }),
     ).toBe('ready authorised');
@@ -122,7 +123,8 @@ describe('a signed and approved request', () => {
 
   it('can be signed again under the same ID after the file changed', async () => {
     const changed = requestBytes({ reason: 'another one' });
-    const again = (who: Name, type: 'request' | 'approve') => say(who, type, sha256Of(changed), policy.sha256);
+    const again = (who: Name, type: 'request' | 'approve') =>
+      signStatement(who, type, hashFileBytes(changed), policy.sha256);
     expect(
       await summarize({
         bytes: changed,
@@ -176,13 +178,13 @@ describe('a ledger created after the statements', () => {
   it('reports request-predates-ledger before other problems', async () => {
     const getReason = async (objects: readonly RawGitObject[], more: Partial<Case> = {}) =>
       (await evaluate({ objects, spent: { sinceMs: ledgerStartMs }, ...more })).reason;
-    const malformed = say('mallory', 'request', subject, policy.sha256, {
+    const malformed = signStatement('mallory', 'request', subject, policy.sha256, {
       message: `Ask\n\nWindlass-Type: request\nWindlass-Subject: sha256:${subject}\n`,
     });
     const unsigned = signRequest('anna', { isUnsigned: true });
     expect(await getReason([malformed, unsigned, ...fullyApproved()])).toBe('request-predates-ledger');
     expect(await getReason([unsigned, approve('bert')])).toBe('request-predates-ledger');
-    const next = policyOf({ version: 2, previous: policy.sha256 });
+    const next = buildPolicy({ version: 2, previous: policy.sha256 });
     expect(await getReason(fullyApproved(), { policy: next })).toBe('request-predates-ledger');
     expect(await getReason([malformed, unsigned])).toBe('request-unsigned');
   });
@@ -190,7 +192,7 @@ describe('a ledger created after the statements', () => {
   it('counts a statement within the clock skew only if it descends from the initial tip', async () => {
     const since = (ms: number, isAfterBeginning: boolean) =>
       summarize({ objects: fullyApproved(), isAfterBeginning, spent: { sinceMs: NOW - 2 * HOUR - ms } });
-    const { clockSkewMs } = anchorOf();
+    const { clockSkewMs } = buildAnchor();
     expect(await since(clockSkewMs - 1000, true)).toBe('ready authorised');
     expect(await since(clockSkewMs - 1000, false)).toMatch(/^refused request-predates-ledger/);
     expect(await since(clockSkewMs, false)).toBe('ready authorised');
@@ -213,9 +215,9 @@ describe('a ledger created after the statements', () => {
 });
 
 describe('time', () => {
-  const slow = () => policyOf({ rules: [{ ...restoreRule, minDelay: '2h' }] });
-  const by = (rule: PolicyVersion, who: Name, type: 'request' | 'approve', more: SaidMore = {}) =>
-    say(who, type, subject, rule.sha256, { datedMs: NOW - 5 * HOUR, ...more });
+  const slow = () => buildPolicy({ rules: [{ ...restoreRule, minDelay: '2h' }] });
+  const by = (rule: PolicyVersion, who: Name, type: 'request' | 'approve', more: StatementOverrides = {}) =>
+    signStatement(who, type, subject, rule.sha256, { datedMs: NOW - 5 * HOUR, ...more });
 
   it('runs the delay from when the last needed approval was first seen', async () => {
     const rule = slow();
@@ -245,7 +247,8 @@ describe('time', () => {
 
   it('does not run before notBefore', async () => {
     const later = requestBytes({ notBefore: formatInstant(NOW + HOUR) });
-    const sign = (who: Name, type: 'request' | 'approve') => say(who, type, sha256Of(later), policy.sha256);
+    const sign = (who: Name, type: 'request' | 'approve') =>
+      signStatement(who, type, hashFileBytes(later), policy.sha256);
     const objects = [sign('anna', 'request'), sign('bert', 'approve'), sign('cleo', 'approve')];
     expect(await evaluate({ bytes: later, objects })).toMatchObject({
       state: 'scheduled',
@@ -264,22 +267,22 @@ describe('time', () => {
   });
 
   it.each([
-    ['7d of the anchor', anchorOf(), 'maxLifetime' as const, '30d', NOW + 8 * DAY],
-    ['2h of the rule', anchorOf(), 'maxLifetime' as const, '2h', NOW + HOUR],
+    ['7d of the anchor', buildAnchor(), 'maxLifetime' as const, '30d', NOW + 8 * DAY],
+    ['2h of the rule', buildAnchor(), 'maxLifetime' as const, '2h', NOW + HOUR],
   ])('refuses a lifetime longer than %s', async (_, anchor, word, life, expiresMs) => {
-    const rule = policyOf({ rules: [{ ...restoreRule, [word]: life }] });
+    const rule = buildPolicy({ rules: [{ ...restoreRule, [word]: life }] });
     const long = requestBytes({ expires: formatInstant(expiresMs) });
     const sign = (who: Name, type: 'request' | 'approve') =>
-      say(who, type, sha256Of(long), rule.sha256, { expiresMs: NOW + 60_000 });
+      signStatement(who, type, hashFileBytes(long), rule.sha256, { expiresMs: NOW + 60_000 });
     const objects = [sign('anna', 'request'), sign('bert', 'approve'), sign('cleo', 'approve')];
     expect(await summarize({ policy: rule, anchor, bytes: long, objects })).toBe('refused lifetime-too-long');
   });
 
   it('refuses a statement whose lifetime exceeds the rule', async () => {
-    const rule = policyOf({ rules: [{ ...restoreRule, maxLifetime: '3h' }] });
+    const rule = buildPolicy({ rules: [{ ...restoreRule, maxLifetime: '3h' }] });
     const short = requestBytes({ expires: formatInstant(NOW + HOUR) });
     const sign = (who: Name, type: 'request' | 'approve', expiresMs: number) =>
-      say(who, type, sha256Of(short), rule.sha256, { expiresMs });
+      signStatement(who, type, hashFileBytes(short), rule.sha256, { expiresMs });
     const objects = [
       sign('anna', 'request', NOW + HOUR),
       sign('bert', 'approve', NOW + HOUR),
@@ -357,27 +360,27 @@ describe('invalid input has a specific reason', () => {
       'an approval by a revoked key',
       'awaitingApprovals approvals-missing revoked',
       () => ({
-        anchor: anchorOf({ revoked: Buffer.from(`${keys.cleo.line}\n`) }),
+        anchor: buildAnchor({ revoked: Buffer.from(`${keys.cleo.line}\n`) }),
         objects: fullyApproved(),
       }),
     ],
     [
       'a request by a revoked key',
       'refused request-unsigned revoked',
-      () => ({ anchor: anchorOf({ revoked: Buffer.from(`${keys.anna.line}\n`) }), objects: [signRequest()] }),
+      () => ({ anchor: buildAnchor({ revoked: Buffer.from(`${keys.anna.line}\n`) }), objects: [signRequest()] }),
     ],
     [
       'a revocation list that cannot be read',
       'refused request-unsigned bad-revocation-list bad-revocation-list bad-revocation-list',
-      () => ({ anchor: anchorOf({ revoked: null }), objects: fullyApproved() }),
+      () => ({ anchor: buildAnchor({ revoked: null }), objects: fullyApproved() }),
     ],
     [
       'a stolen key that the policy has retired, with a back-dated statement',
       'awaitingApprovals approvals-missing unknown-key',
       () => {
-        const renewed = policyOf({ principals: { ...principals, cleo: { ssh: [secondKeys.cleo.line] } } });
-        const sign = (who: Name, type: 'request' | 'approve', more: SaidMore = {}) =>
-          say(who, type, subject, renewed.sha256, more);
+        const renewed = buildPolicy({ principals: { ...principals, cleo: { ssh: [secondKeys.cleo.line] } } });
+        const sign = (who: Name, type: 'request' | 'approve', more: StatementOverrides = {}) =>
+          signStatement(who, type, subject, renewed.sha256, more);
         return {
           policy: renewed,
           objects: [
@@ -454,7 +457,7 @@ describe('invalid input has a specific reason', () => {
         const altered = requestBytes({ archive: 'b'.repeat(64) });
         return {
           bytes: altered,
-          objects: [...fullyApproved(), say('anna', 'request', sha256Of(altered), policy.sha256)],
+          objects: [...fullyApproved(), signStatement('anna', 'request', hashFileBytes(altered), policy.sha256)],
         };
       },
     ],
@@ -473,7 +476,7 @@ describe('invalid input has a specific reason', () => {
       'refused request-unsigned judged-elsewhere',
       async () => ({
         objects: [signRequest()],
-        signers: await signersOf(policyOf({ rules: [] }), new Uint8Array()),
+        signers: await loadPolicySigners(buildPolicy({ rules: [] }), new Uint8Array()),
       }),
     ],
     [
@@ -597,7 +600,7 @@ describe('invalid input has a specific reason', () => {
     [
       'a policy of another fleet',
       'refused fleet-mismatch',
-      () => ({ objects: fullyApproved(), policy: policyOf({ fleet: 'fleet-other' }) }),
+      () => ({ objects: fullyApproved(), policy: buildPolicy({ fleet: 'fleet-other' }) }),
     ],
     ['an invalid clock', 'refused clock-unusable', () => ({ objects: [], nowMs: Number.NaN })],
     [
@@ -624,8 +627,8 @@ describe('invalid input has a specific reason', () => {
       [{ operation: 'deploy' as const, stacks: ['*'], requesters: ['anna'] }],
       [{ ...restoreRule, stacks: ['*', '!shop'] }],
     ]) {
-      const bare = policyOf({ rules });
-      expect(await summarize({ policy: bare, objects: [say('anna', 'request', subject, bare.sha256)] })).toBe(
+      const bare = buildPolicy({ rules });
+      expect(await summarize({ policy: bare, objects: [signStatement('anna', 'request', subject, bare.sha256)] })).toBe(
         'refused rule-absent',
       );
     }
@@ -649,7 +652,7 @@ describe('invalid input has a specific reason', () => {
       tip: null,
       statements: null,
       policy,
-      anchor: anchorOf(),
+      anchor: buildAnchor(),
       nowMs: NOW,
     };
     expect(evaluateRequest(broken as never)).toMatchObject({ state: 'refused', reason: 'authority-error' });
@@ -657,12 +660,12 @@ describe('invalid input has a specific reason', () => {
   });
 
   it('a policy statement does not count for a request with the same digest', async () => {
-    const objects = [...fullyApproved().slice(0, 2), say('cleo', 'policy', subject, policy.sha256)];
+    const objects = [...fullyApproved().slice(0, 2), signStatement('cleo', 'policy', subject, policy.sha256)];
     expect(await summarize({ objects })).toBe('awaitingApprovals approvals-missing not-about-requests');
   });
 
   it('a signer who is not in the policy never counts', async () => {
-    const [asked, first, second] = await readingsOf({ objects: fullyApproved() });
+    const [asked, first, second] = await verifyCaseStatements({ objects: fullyApproved() });
     for (const principal of ['zoe', 'constructor', '__proto__']) {
       if (second?.reading.kind !== 'statement') throw new Error('a statement was expected');
       const named = {
@@ -675,7 +678,7 @@ describe('invalid input has a specific reason', () => {
         tip: { tip: '', descendsFromGenesis: true, descendsFromAccepted: true, isRegularBlob: true },
         statements: [asked!, first!, named],
         policy,
-        anchor: anchorOf(),
+        anchor: buildAnchor(),
         spent: { ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: 0 },
         nowMs: NOW,
       });
@@ -690,14 +693,14 @@ describe('invalid input has a specific reason', () => {
 
   it('a stale verification result does not count', async () => {
     const objects = fullyApproved();
-    const statements = await readingsOf({ objects, nowMs: NOW - HOUR });
+    const statements = await verifyCaseStatements({ objects, nowMs: NOW - HOUR });
     const evaluation = evaluateRequest({
       path: 'requests/orders.yaml',
       bytes,
       tip: { tip: '', descendsFromGenesis: true, descendsFromAccepted: true, isRegularBlob: true },
       statements,
       policy,
-      anchor: anchorOf(),
+      anchor: buildAnchor(),
       spent: { ids: new Set(), subjects: new Set(), nonces: new Set(), sinceMs: 0 },
       nowMs: NOW,
     });
@@ -813,13 +816,13 @@ describe('the matching rule', () => {
       policy: layered,
       bytes: file,
       objects: [
-        say(asker, 'request', sha256Of(file), layered.sha256),
-        ...who.map((name) => say(name, 'approve', sha256Of(file), layered.sha256)),
+        signStatement(asker, 'request', hashFileBytes(file), layered.sha256),
+        ...who.map((name) => signStatement(name, 'approve', hashFileBytes(file), layered.sha256)),
       ],
     });
 
   it('is the first match, even if a later rule is more permissive', async () => {
-    const layered = policyOf({ rules: [strictRule, looseRule] });
+    const layered = buildPolicy({ rules: [strictRule, looseRule] });
     const file = requestBytes({ stack: 'db-main' });
     expect(await run(layered, file, ['anna'])).toBe('awaitingApprovals approvals-missing not-an-approver');
     expect(await run(layered, file, ['bert', 'cleo'])).toBe('ready authorised');
@@ -827,7 +830,7 @@ describe('the matching rule', () => {
   });
 
   it('is found separately for the source and the target', async () => {
-    const layered = policyOf({ rules: [strictRule, looseRule] });
+    const layered = buildPolicy({ rules: [strictRule, looseRule] });
     const file = requestBytes({ stack: 'shop', target: 'db-main' });
     expect(await run(layered, file, ['anna'])).toBe('awaitingApprovals approvals-missing');
     expect(await run(layered, file, ['bert', 'cleo'])).toBe('awaitingApprovals approvals-missing');
@@ -837,22 +840,22 @@ describe('the matching rule', () => {
   it('must exist for every stack and new name of a group', async () => {
     const recover = (more: Record<string, unknown>) =>
       requestBytes({ kind: 'Recover', stack: undefined, stacks: ['db-a', 'db-b'], ...more });
-    const grouped = policyOf({ rules: [{ ...strictRule, operation: 'recover' }] });
+    const grouped = buildPolicy({ rules: [{ ...strictRule, operation: 'recover' }] });
     expect(await run(grouped, recover({}), ['bert', 'cleo'])).toBe('ready authorised');
     expect(await run(grouped, recover({ stacks: ['db-a', 'shop'] }), ['bert', 'cleo'])).toBe('refused rule-absent');
     expect(await run(grouped, recover({ rename: { 'db-a': 'shop' } }), ['bert', 'cleo'])).toBe('refused rule-absent');
   });
 
   it('must allow the requester for every stack', async () => {
-    const split = policyOf({ rules: [strictRule, { ...looseRule, requesters: ['anna'], approvers: ['bert'] }] });
+    const split = buildPolicy({ rules: [strictRule, { ...looseRule, requesters: ['anna'], approvers: ['bert'] }] });
     const file = requestBytes({ stack: 'shop', target: 'db-main' });
     expect(await run(split, file, ['bert', 'cleo'], 'dora')).toBe('refused requester-not-allowed');
     expect(await run(split, file, ['bert', 'cleo'], 'anna')).toBe('refused requester-not-allowed');
   });
 
   it('forbids self-approval for a second requester too', async () => {
-    const open = policyOf({ rules: [{ ...restoreRule, threshold: 1 }] });
-    const sign = (who: Name, type: 'request' | 'approve') => say(who, type, subject, open.sha256);
+    const open = buildPolicy({ rules: [{ ...restoreRule, threshold: 1 }] });
+    const sign = (who: Name, type: 'request' | 'approve') => signStatement(who, type, subject, open.sha256);
     expect(
       await summarize({
         policy: open,

@@ -1,8 +1,8 @@
 // Tests the verdicts for crafted OpenPGP keys and signatures, and cross-checks them with gpgv where it agrees.
 
 import { afterAll, describe, expect, it } from 'vitest';
-import { judge } from '../../../src/core/state/trust/judge.ts';
-import { REASONS, type ReasonCode } from '../../../src/core/state/trust/reason.ts';
+import { verifyObjectSignature } from '../../../src/core/state/trust/judge.ts';
+import { type ReasonCode, SIGNATURE_REASONS } from '../../../src/core/state/trust/reason.ts';
 import { parseTrustRoots } from '../../../src/core/state/trust/roots.ts';
 import {
   bound,
@@ -522,9 +522,13 @@ describe.each([
     const roots = await parseTrustRoots({ keyring });
     expect(roots.refusal).toBeNull();
     const bytes = insertSignature(payload, pgpArmor(signature));
-    const verification = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT);
+    const verification = await verifyObjectSignature(
+      { oid: objectId('commit', bytes), type: 'commit', bytes },
+      roots,
+      AT,
+    );
     expect(`${verification.reason} ${verification.detail}`).toMatch(new RegExp(`^${reason} `));
-    expect(verification.verdict).toBe(REASONS[reason].verdict);
+    expect(verification.verdict).toBe(SIGNATURE_REASONS[reason].verdict);
     if (verification.verdict !== 'invalid') {
       const signer = [key, other].map(({ fingerprint }) => fingerprint.toUpperCase());
       expect(signer).toContain(verification.fingerprint);

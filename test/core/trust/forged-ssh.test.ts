@@ -2,8 +2,8 @@
 // agrees.
 
 import { afterAll, describe, expect, it } from 'vitest';
-import { type JudgeOptions, judge } from '../../../src/core/state/trust/judge.ts';
-import { REASONS, type ReasonCode } from '../../../src/core/state/trust/reason.ts';
+import { type VerifySignatureOptions, verifyObjectSignature } from '../../../src/core/state/trust/judge.ts';
+import { type ReasonCode, SIGNATURE_REASONS } from '../../../src/core/state/trust/reason.ts';
 import { parseTrustRoots } from '../../../src/core/state/trust/roots.ts';
 import {
   AT,
@@ -50,7 +50,7 @@ const signerLines = [
 type Row = readonly [
   name: string,
   reason: ReasonCode,
-  make: () => { readonly armor: string; readonly options?: JudgeOptions; readonly revoked?: Buffer },
+  make: () => { readonly armor: string; readonly options?: VerifySignatureOptions; readonly revoked?: Buffer },
   /** The verdict of ssh-keygen at the date of the commit. */
   sshKeygen?: 'good' | 'bad',
 ];
@@ -438,9 +438,14 @@ for (const [title, rows] of Object.entries(TABLE))
         const { armor, options, revoked } = make();
         const roots = await parseTrustRoots({ allowedSigners: signerLines, ...(revoked ? { revoked } : {}) });
         const bytes = insertSignature(payload, armor);
-        const verification = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT, options);
+        const verification = await verifyObjectSignature(
+          { oid: objectId('commit', bytes), type: 'commit', bytes },
+          roots,
+          AT,
+          options,
+        );
         expect(`${verification.reason} ${verification.detail}`).toMatch(new RegExp(`^${reason} `));
-        expect(verification.verdict).toBe(REASONS[reason].verdict);
+        expect(verification.verdict).toBe(SIGNATURE_REASONS[reason].verdict);
         if (sshKeygen) expect(verifyWithSshKeygen(armor), 'ssh-keygen verdict').toBe(sshKeygen);
       });
   });

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { rawObjectSource } from '../../../src/adapters/git/raw-objects.ts';
+import { createRawObjectSource } from '../../../src/adapters/git/raw-objects.ts';
 import { readGitObject } from '../../../src/core/state/trust/git-object.ts';
-import { judge } from '../../../src/core/state/trust/judge.ts';
+import { verifyObjectSignature } from '../../../src/core/state/trust/judge.ts';
 import { parseTrustRoots, type TrustRoots } from '../../../src/core/state/trust/roots.ts';
 import { verifyRevs } from '../../../src/core/state/trust/verify-revs.ts';
 import {
@@ -49,7 +49,7 @@ beforeAll(async () => {
     { type: 'tag', payload: tag, bytes: Buffer.concat([tag, Buffer.from(handSign(alice, tag))]) },
   );
   for (const { type, bytes } of samples)
-    expect((await judge({ oid: objectId(type, bytes), type, bytes }, roots, AT)).verdict).toBe('valid');
+    expect((await verifyObjectSignature({ oid: objectId(type, bytes), type, bytes }, roots, AT)).verdict).toBe('valid');
 }, 60_000);
 
 /** Deletes, duplicates, replaces or inserts a byte range. */
@@ -85,9 +85,14 @@ describe('random damage', () => {
       fc.asyncProperty(fc.nat(3), damages, fc.boolean(), async (which, hits, strict) => {
         const { type, bytes, payload } = samples[which]!;
         const corrupted = apply(bytes, hits);
-        const verification = await judge({ oid: objectId(type, corrupted), type, bytes: corrupted }, roots, AT, {
-          strict,
-        });
+        const verification = await verifyObjectSignature(
+          { oid: objectId(type, corrupted), type, bytes: corrupted },
+          roots,
+          AT,
+          {
+            strict,
+          },
+        );
         expect(verification.reason).not.toBe('internal-error');
         if (verification.verdict === 'invalid') return;
         const parsed = readGitObject(type, corrupted, { strict });
@@ -108,7 +113,7 @@ describe('random damage', () => {
           revoked: what === 'revoked' ? apply(krl, hits) : krl,
         });
         expect(corrupted.refusal?.code).not.toBe('internal-error');
-        expect((await judge(object, corrupted, AT)).reason).not.toBe('internal-error');
+        expect((await verifyObjectSignature(object, corrupted, AT)).reason).not.toBe('internal-error');
       }),
       { numRuns: 500 },
     );
@@ -119,17 +124,17 @@ describe('random damage', () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ maxLength: 300 }), types, async (bytes, type) => {
         const oid = objectId(type, Buffer.from(bytes));
-        expect((await judge({ oid, type, bytes }, roots, AT)).verdict).toBe('invalid');
+        expect((await verifyObjectSignature({ oid, type, bytes }, roots, AT)).verdict).toBe('invalid');
       }),
       { numRuns: 300 },
     );
     for (const nonsense of [null, undefined, 1, 'x', {}, { oid: 1, type: 'commit', bytes: null }])
-      expect(await judge(nonsense as never, roots, AT)).toMatchObject({ verdict: 'invalid' });
+      expect(await verifyObjectSignature(nonsense as never, roots, AT)).toMatchObject({ verdict: 'invalid' });
     const { type, bytes } = samples[0]!;
     const object = { oid: objectId(type, bytes), type, bytes };
-    expect((await judge(object, null as never, AT)).verdict).toBe('invalid');
-    expect((await judge(object, roots, null as never)).verdict).toBe('invalid');
-    expect((await judge(object, roots, new Date(Number.NaN))).reason).toBe('bad-time');
+    expect((await verifyObjectSignature(object, null as never, AT)).verdict).toBe('invalid');
+    expect((await verifyObjectSignature(object, roots, null as never)).verdict).toBe('invalid');
+    expect((await verifyObjectSignature(object, roots, new Date(Number.NaN))).reason).toBe('bad-time');
   });
 
   it('never attributes a corrupted signature to another principal', async () => {
@@ -137,7 +142,11 @@ describe('random damage', () => {
       fc.asyncProperty(damages, async (hits) => {
         const payload = commitPayload();
         const bytes = insertSignature(payload, apply(Buffer.from(handSign(alice, payload)), hits).toString('latin1'));
-        const verification = await judge({ oid: objectId('commit', bytes), type: 'commit', bytes }, roots, AT);
+        const verification = await verifyObjectSignature(
+          { oid: objectId('commit', bytes), type: 'commit', bytes },
+          roots,
+          AT,
+        );
         if (verification.verdict !== 'invalid') expect(verification.principal).toBe('alice');
       }),
       { numRuns: 500 },
@@ -156,7 +165,7 @@ describe('many commits', () => {
     const revs = commits.map((bytes) => objectId('commit', bytes));
     const verdicts = new Map<string, number>();
     const input = { gitDir: m.file('many'), allowedSigners: signers, at: AT, strict: true, revs };
-    for await (const { verdict } of verifyRevs({ ...input, readObject: rawObjectSource() }))
+    for await (const { verdict } of verifyRevs({ ...input, readObject: createRawObjectSource() }))
       verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
     expect(Object.fromEntries(verdicts)).toEqual({ valid: 2000 });
   }, 60_000);

@@ -2,52 +2,52 @@
 import { describe, expect, it } from 'vitest';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
 import {
-  effectivePolicy,
   type PolicyChainInput,
-  type PolicyMemory,
+  resolvePolicyChain,
+  type StoredPolicy,
 } from '../../../src/core/state/trust/policy-chain.ts';
 import { policyPath } from '../../../src/core/state/trust/policy-file.ts';
 import {
   admins,
-  anchorOf,
+  buildAnchor,
+  buildPolicy,
   DAY,
   evaluate,
   HOUR,
+  hashFileBytes,
   keys,
   type Name,
   NOW,
   type PolicyText,
   policyBytes,
-  policyOf,
   principals,
   requestBytes,
   resigned,
   restoreRule,
-  type SaidMore,
-  say,
+  type StatementOverrides,
   secondKeys,
-  sha256Of,
+  signStatement,
 } from './court.ts';
 import { handRsa } from './material.ts';
 
 const first = policyBytes();
 const wider = { ...restoreRule, stacks: ['*'] };
-const second = policyBytes({ version: 2, previous: sha256Of(first), rules: [wider] });
+const second = policyBytes({ version: 2, previous: hashFileBytes(first), rules: [wider] });
 const file = (version: number, bytes: Buffer) => ({ path: policyPath(version), bytes });
-const storedPolicy = (version: number, bytes: Buffer, more: Partial<PolicyMemory> = {}): PolicyMemory => ({
-  anchor: anchorOf().policySha256,
+const storedPolicy = (version: number, bytes: Buffer, more: Partial<StoredPolicy> = {}): StoredPolicy => ({
+  anchor: buildAnchor().policySha256,
   version,
-  sha256: sha256Of(bytes),
+  sha256: hashFileBytes(bytes),
   bytes,
   ...more,
 });
 /** An admin signs `next` while `before` is in effect. */
-const sign = (who: Name, next: Buffer, before: Buffer = first, more: SaidMore = {}): RawGitObject =>
-  say(who, 'policy', sha256Of(next), sha256Of(before), more);
+const sign = (who: Name, next: Buffer, before: Buffer = first, more: StatementOverrides = {}): RawGitObject =>
+  signStatement(who, 'policy', hashFileBytes(next), hashFileBytes(before), more);
 
 const chain = (more: Partial<PolicyChainInput> = {}) =>
-  effectivePolicy({
-    anchor: anchorOf(),
+  resolvePolicyChain({
+    anchor: buildAnchor(),
     files: [file(1, first)],
     last: null,
     objects: [],
@@ -70,18 +70,21 @@ describe('version 1', () => {
     expect(await summarize({ files: [file(1, policyBytes({ rules: [wider] }))] })).toBe('none 1:policy-not-anchored');
     expect(await summarize({ files: [] })).toBe('none 1:policy-file-absent');
     const broken = policyBytes({ admins: { members: ['nobody'], threshold: 1 } });
-    expect(await summarize({ files: [file(1, broken)], anchor: anchorOf({ policySha256: sha256Of(broken) }) })).toBe(
-      'none 1:policy-invalid',
-    );
+    expect(
+      await summarize({ files: [file(1, broken)], anchor: buildAnchor({ policySha256: hashFileBytes(broken) }) }),
+    ).toBe('none 1:policy-invalid');
     const foreign = policyBytes({ fleet: 'fleet-other' });
-    expect(await summarize({ files: [file(1, foreign)], anchor: anchorOf({ policySha256: sha256Of(foreign) }) })).toBe(
-      'none 1:policy-other-fleet',
-    );
+    expect(
+      await summarize({ files: [file(1, foreign)], anchor: buildAnchor({ policySha256: hashFileBytes(foreign) }) }),
+    ).toBe('none 1:policy-other-fleet');
   });
 
   it('reports the position of a validation error', async () => {
     const broken = policyBytes({ admins: { members: ['nobody'], threshold: 1 } });
-    const { drift } = await chain({ files: [file(1, broken)], anchor: anchorOf({ policySha256: sha256Of(broken) }) });
+    const { drift } = await chain({
+      files: [file(1, broken)],
+      anchor: buildAnchor({ policySha256: hashFileBytes(broken) }),
+    });
     expect(drift?.detail).toMatch(/^trust\/policy\/v0001\.yaml:\d+:\d+: .*`nobody`/);
   });
 });
@@ -91,7 +94,7 @@ describe('the next version', () => {
 
   it('takes effect when enough distinct admins signed its hash', async () => {
     const { effective, drift } = await chain({ files, objects: [sign('anna', second), sign('bert', second)] });
-    expect([effective?.version, effective?.sha256, drift]).toEqual([2, sha256Of(second), null]);
+    expect([effective?.version, effective?.sha256, drift]).toEqual([2, hashFileBytes(second), null]);
   });
 
   it('lists its signers and the remaining admins while pending', async () => {
@@ -125,7 +128,7 @@ describe('the next version', () => {
     ['two admins, one for another file', () => [sign('anna', second), sign('bert', first)]],
     [
       'admins of whom one approved it as if it were a request',
-      () => [sign('anna', second), say('bert', 'approve', sha256Of(second), sha256Of(first))],
+      () => [sign('anna', second), signStatement('bert', 'approve', hashFileBytes(second), hashFileBytes(first))],
     ],
     ['admins of whom one names another policy before it', () => [sign('anna', second), sign('bert', second, second)]],
     [
@@ -156,13 +159,13 @@ describe('the next version', () => {
   it('has no effect by an admin whose key is revoked, or when the revocations cannot be read', async () => {
     const objects = [sign('anna', second), sign('bert', second)];
     const revoked = Buffer.from(`${keys.bert.line}\n`);
-    expect(await summarize({ files, objects, anchor: anchorOf({ revoked }) })).toBe('1 2:policy-unsigned');
-    expect(await summarize({ files, objects, anchor: anchorOf({ revoked: null }) })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects, anchor: buildAnchor({ revoked }) })).toBe('1 2:policy-unsigned');
+    expect(await summarize({ files, objects, anchor: buildAnchor({ revoked: null }) })).toBe('1 2:policy-unsigned');
   });
 
   it('has no effect with a wrong previous hash, number, fleet or content', async () => {
     const withOverrides = async (text: PolicyText) => {
-      const next = policyBytes({ version: 2, previous: sha256Of(first), ...text });
+      const next = policyBytes({ version: 2, previous: hashFileBytes(first), ...text });
       return summarize({ files: [file(1, first), file(2, next)], objects: [sign('anna', next), sign('bert', next)] });
     };
     expect(await withOverrides({})).toBe('2 -');
@@ -173,14 +176,18 @@ describe('the next version', () => {
   });
 
   it('has no effect above a gap', async () => {
-    const third = policyBytes({ version: 3, previous: sha256Of(second) });
+    const third = policyBytes({ version: 3, previous: hashFileBytes(second) });
     const objects = [sign('anna', third, second), sign('bert', third, second)];
     expect(await summarize({ files: [file(1, first), file(3, third)], objects })).toBe('1 3:policy-gap');
   });
 
   it('has no effect when two files claim its number', async () => {
     const objects = [sign('anna', second), sign('bert', second)];
-    const twice = [file(1, first), file(2, second), file(2, policyBytes({ version: 2, previous: sha256Of(first) }))];
+    const twice = [
+      file(1, first),
+      file(2, second),
+      file(2, policyBytes({ version: 2, previous: hashFileBytes(first) })),
+    ];
     expect(await summarize({ files: twice, objects })).toBe('1 2:policy-altered');
   });
 
@@ -191,7 +198,7 @@ describe('the next version', () => {
   });
 
   it('advances through several versions, each signed under its predecessor', async () => {
-    const third = policyBytes({ version: 3, previous: sha256Of(second) });
+    const third = policyBytes({ version: 3, previous: hashFileBytes(second) });
     const both = (next: Buffer, before: Buffer) => [sign('anna', next, before), sign('cleo', next, before)];
     const all = { files: [file(1, first), file(2, second), file(3, third)] };
     expect(await summarize({ ...all, objects: [...both(second, first), ...both(third, second)] })).toBe('3 -');
@@ -204,7 +211,7 @@ describe('a change of the admins', () => {
   const people = { ...principals, emil: { ssh: [keys.emil.line] } };
   const handed = policyBytes({
     version: 2,
-    previous: sha256Of(first),
+    previous: hashFileBytes(first),
     principals: people,
     admins: { members: ['dora', 'emil'], threshold: 2 },
   });
@@ -221,14 +228,14 @@ describe('a change of the admins', () => {
   });
 
   it('includes a changed threshold or admin key', async () => {
-    const lower = policyBytes({ version: 2, previous: sha256Of(first), admins: { ...admins, threshold: 1 } });
+    const lower = policyBytes({ version: 2, previous: hashFileBytes(first), admins: { ...admins, threshold: 1 } });
     const one = [file(1, first), file(2, lower)];
     expect(await summarize({ files: one, objects: [sign('anna', lower)] })).toBe('1 2:policy-unsigned');
     expect(await summarize({ files: one, objects: [sign('anna', lower), sign('bert', lower)] })).toBe('2 -');
 
     const renewed = policyBytes({
       version: 2,
-      previous: sha256Of(first),
+      previous: hashFileBytes(first),
       principals: { ...principals, anna: { ssh: [secondKeys.anna.line] }, bert: { ssh: [keys.emil.line] } },
     });
     const two = [file(1, first), file(2, renewed)];
@@ -246,7 +253,7 @@ describe('a change of the admins', () => {
 describe('self-grant', () => {
   const granted = policyBytes({
     version: 2,
-    previous: sha256Of(first),
+    previous: hashFileBytes(first),
     principals: { ...principals, mallory: { ssh: [keys.mallory.line] } },
     admins: { members: ['mallory'], threshold: 1 },
     rules: [
@@ -261,7 +268,8 @@ describe('self-grant', () => {
     });
     expect([effective?.version, drift?.reason]).toEqual([1, 'policy-unsigned']);
     const bytes = requestBytes();
-    const own = (type: 'request' | 'approve') => say('mallory', type, sha256Of(bytes), sha256Of(granted));
+    const own = (type: 'request' | 'approve') =>
+      signStatement('mallory', type, hashFileBytes(bytes), hashFileBytes(granted));
     const found = await evaluate({ policy: effective, bytes, objects: [own('request'), own('approve')] });
     expect([found.state, found.reason]).toEqual(['refused', 'request-unsigned']);
     expect(found.ignored.map(({ reason }) => reason)).toEqual(['unknown-key', 'unknown-key']);
@@ -277,7 +285,7 @@ describe('rollback protection', () => {
   });
 
   it('keeps the version in effect when its file is replaced, even with signatures', async () => {
-    const other = policyBytes({ version: 2, previous: sha256Of(first) });
+    const other = policyBytes({ version: 2, previous: hashFileBytes(first) });
     const signed = [sign('anna', other), sign('bert', other)];
     expect(
       await summarize({ files: [file(1, first), file(2, other)], last: storedPolicy(2, second), objects: signed }),
@@ -285,7 +293,7 @@ describe('rollback protection', () => {
   });
 
   it('does not advance while the version in effect is missing or altered', async () => {
-    const third = policyBytes({ version: 3, previous: sha256Of(second) });
+    const third = policyBytes({ version: 3, previous: hashFileBytes(second) });
     const signed = [sign('anna', third, second), sign('bert', third, second)];
     expect(
       await summarize({ files: [file(1, first), file(3, third)], last: storedPolicy(2, second), objects: signed }),
@@ -323,7 +331,7 @@ describe('rollback protection', () => {
     expect(await summarize({ files, last: storedPolicy(2, second, { anchor: 'f'.repeat(64) }) })).toBe(
       '1 2:policy-unsigned',
     );
-    const foreign = policyBytes({ version: 2, previous: sha256Of(first), fleet: 'fleet-other' });
+    const foreign = policyBytes({ version: 2, previous: hashFileBytes(first), fleet: 'fleet-other' });
     expect(await summarize({ files, last: storedPolicy(2, foreign) })).toBe('none 2:policy-other-fleet');
   });
 });
@@ -341,11 +349,11 @@ it('supports RSA keys', async () => {
   const rsa = handRsa(2048);
   const text: PolicyText = { principals: { ...principals, anna: { ssh: [rsa.line] } } };
   const bytes = policyBytes(text);
-  const next = policyBytes({ ...text, version: 2, previous: sha256Of(bytes) });
-  expect(policyOf(text).version).toBe(1);
+  const next = policyBytes({ ...text, version: 2, previous: hashFileBytes(bytes) });
+  expect(buildPolicy(text).version).toBe(1);
   expect(
     await summarize({
-      anchor: anchorOf({ policySha256: sha256Of(bytes) }),
+      anchor: buildAnchor({ policySha256: hashFileBytes(bytes) }),
       files: [file(1, bytes), file(2, next)],
       objects: [sign('anna', next, bytes, { key: rsa, expiresMs: NOW + 400 * DAY }), sign('bert', next, bytes)],
     }),

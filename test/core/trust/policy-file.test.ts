@@ -1,21 +1,21 @@
 // Tests policy file validation and rule matching.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { readPolicy, versionOfPath } from '../../../src/core/state/trust/policy-file.ts';
-import { deploySigners, ruleFor } from '../../../src/core/state/trust/policy-rule.ts';
-import { signersOf } from '../../../src/core/state/trust/policy-signers.ts';
+import { parsePolicyPath, readPolicy } from '../../../src/core/state/trust/policy-file.ts';
+import { findPolicyRule, listDeploySigners } from '../../../src/core/state/trust/policy-rule.ts';
+import { loadPolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
 import { verifyStatement } from '../../../src/core/state/trust/statement.ts';
 import {
   admins,
-  anchorOf,
+  buildAnchor,
+  buildPolicy,
   keys,
   NOW,
   type PolicyText,
   policyBytes,
-  policyOf,
   principals,
   restoreRule,
   SKEW,
-  say,
+  signStatement,
 } from './court.ts';
 import { commitPayload, handEd25519, handRsa, insertSignature, Material, objectId } from './material.ts';
 
@@ -41,7 +41,7 @@ const problem = (source: string, phrase: string, severity = 'error') => ({
 describe('a policy file', () => {
   it('is read with its digest', () => {
     expect(readPolicy({ path, bytes: policyBytes() }).diagnostics).toEqual([]);
-    expect(policyOf().sha256).toMatch(/^[0-9a-f]{64}$/);
+    expect(buildPolicy().sha256).toMatch(/^[0-9a-f]{64}$/);
   });
 
   it.each<readonly [string, PolicyText, ReturnType<typeof problem>]>([
@@ -129,11 +129,11 @@ describe('a policy file', () => {
 
   it('must have the canonical file name for its version', () => {
     expect(readPolicy({ path: 'trust/policy/v0003.yaml', bytes: policyBytes() }).version).toBeNull();
-    expect(['v0001', 'v0012', 'v12345'].map((name) => versionOfPath(`trust/policy/${name}.yaml`))).toEqual([
+    expect(['v0001', 'v0012', 'v12345'].map((name) => parsePolicyPath(`trust/policy/${name}.yaml`))).toEqual([
       1, 12, 12345,
     ]);
     for (const name of ['v1', 'v00001', 'v0000', 'v01', 'V0001', 'v0001.old', 'x/v0001'])
-      expect(versionOfPath(`trust/policy/${name}.yaml`)).toBeNull();
+      expect(parsePolicyPath(`trust/policy/${name}.yaml`)).toBeNull();
   });
 
   it('is refused if it is binary, oversized or malformed', () => {
@@ -159,10 +159,10 @@ describe('OpenPGP keys of a policy', () => {
   });
 
   it('name their owner by the primary fingerprint', async () => {
-    const policy = policyOf(withKeys([{ fingerprint: anna.toLowerCase(), key: armored }]));
-    const signers = await signersOf(policy, anchorOf().revoked);
+    const policy = buildPolicy(withKeys([{ fingerprint: anna.toLowerCase(), key: armored }]));
+    const signers = await loadPolicySigners(policy, buildAnchor().revoked);
     expect(signers.principals.get(anna)).toBe('anna');
-    const unsigned = say('anna', 'request', 'a'.repeat(64), policy.sha256, { isUnsigned: true });
+    const unsigned = signStatement('anna', 'request', 'a'.repeat(64), policy.sha256, { isUnsigned: true });
     const message = Buffer.from(unsigned.bytes).toString().split('\n\n').slice(1).join('\n\n');
     const dated = NOW / 1000 - 3600;
     const payload = commitPayload({ message, dated });
@@ -170,7 +170,7 @@ describe('OpenPGP keys of a policy', () => {
     const object = { oid: objectId('commit', bytes), type: 'commit', bytes };
     const reading = await verifyStatement(object, signers, new Date(NOW), SKEW);
     expect(reading).toMatchObject({ kind: 'statement', statement: { principal: 'anna', fingerprint: anna } });
-    const revoked = await signersOf(policy, Buffer.from(`${anna}\n`));
+    const revoked = await loadPolicySigners(policy, Buffer.from(`${anna}\n`));
     expect(await verifyStatement(object, revoked, new Date(NOW), SKEW)).toMatchObject({
       kind: 'refused',
       reason: 'revoked',
@@ -192,7 +192,7 @@ describe('OpenPGP keys of a policy', () => {
 });
 
 describe('a rule', () => {
-  const policy = policyOf({
+  const policy = buildPolicy({
     rules: [
       { operation: 'deploy', stacks: ['db-*'], requesters: ['cleo'] },
       { operation: 'deploy', stacks: ['*', '!vault'], requesters: ['anna', 'bert'] },
@@ -201,14 +201,14 @@ describe('a rule', () => {
   }).policy;
 
   it('is the first that matches the operation and stack', () => {
-    expect(ruleFor(policy, 'restore', 'shop')?.index).toBe(2);
-    expect(ruleFor(policy, 'restore', 'other')).toBeNull();
-    expect(ruleFor(policy, 'purge', 'shop')).toBeNull();
+    expect(findPolicyRule(policy, 'restore', 'shop')?.index).toBe(2);
+    expect(findPolicyRule(policy, 'restore', 'other')).toBeNull();
+    expect(findPolicyRule(policy, 'purge', 'shop')).toBeNull();
   });
 
   it('lists the deploy signers, and none without a match', () => {
-    expect(deploySigners(policy, 'db-main')).toEqual(['cleo']);
-    expect(deploySigners(policy, 'shop')).toEqual(['anna', 'bert']);
-    expect(deploySigners(policy, 'vault')).toEqual([]);
+    expect(listDeploySigners(policy, 'db-main')).toEqual(['cleo']);
+    expect(listDeploySigners(policy, 'shop')).toEqual(['anna', 'bert']);
+    expect(listDeploySigners(policy, 'vault')).toEqual([]);
   });
 });

@@ -1,25 +1,25 @@
 // Tests how rules and policy changes are displayed, and the generated policy and anchor files.
 import { describe, expect, it } from 'vitest';
 import { formatAnchorBlock, formatAnchorHint, readAnchorHint } from '../../../src/core/state/trust/anchor-hint.ts';
-import { nextPolicy } from '../../../src/core/state/trust/next-policy.ts';
+import { draftNextPolicy } from '../../../src/core/state/trust/next-policy.ts';
 import { policyPath, readPolicy } from '../../../src/core/state/trust/policy-file.ts';
-import { policyChanges, ruleInWords } from '../../../src/core/state/trust/policy-words.ts';
-import { rulesFor } from '../../../src/core/state/trust/request-rules.ts';
-import { publicKeyOf, starterPolicy } from '../../../src/core/state/trust/starter-policy.ts';
-import { DAY, keys, type PolicyText, policyOf, principals, restoreRule, secondKeys } from './court.ts';
+import { describePolicyRule, diffPolicies } from '../../../src/core/state/trust/policy-words.ts';
+import { findRequestRules } from '../../../src/core/state/trust/request-rules.ts';
+import { generateStarterPolicy, parsePublicKeyFile } from '../../../src/core/state/trust/starter-policy.ts';
+import { buildPolicy, DAY, keys, type PolicyText, principals, restoreRule, secondKeys } from './court.ts';
 
 const describeChanges = (before: PolicyText, after: PolicyText) =>
-  policyChanges(policyOf(before).policy, policyOf(after).policy).map(({ sign, text }) => `${sign} ${text}`);
+  diffPolicies(buildPolicy(before).policy, buildPolicy(after).policy).map(({ sign, text }) => `${sign} ${text}`);
 const admins = { members: ['anna', 'bert', 'cleo'], threshold: 2 };
 const deploy = { operation: 'deploy', stacks: ['*'], requesters: ['anna'] } as const;
 
 describe('a rule description', () => {
   it('shows requesters, approvers, lifetime and delay', () => {
     expect(
-      ruleInWords({ ...restoreRule, stacks: ['shop'], requesters: ['anna'], approvers: ['bert'], threshold: 1 }),
+      describePolicyRule({ ...restoreRule, stacks: ['shop'], requesters: ['anna'], approvers: ['bert'], threshold: 1 }),
     ).toBe('restore of shop: requested by anna; approved by 1 of bert');
     expect(
-      ruleInWords({
+      describePolicyRule({
         ...{
           operation: 'purge',
           stacks: ['*', '!db'],
@@ -28,11 +28,11 @@ describe('a rule description', () => {
           threshold: 2,
         },
         ...{ requesterMayApprove: true, maxLifetime: '7d', minDelay: '1h' },
-      } as Parameters<typeof ruleInWords>[0]),
+      } as Parameters<typeof describePolicyRule>[0]),
     ).toBe(
       'purge of *, !db: requested by anna; approved by 2 of anna, bert, self-approval allowed; valid for at most 7d; runs 1h after the last approval',
     );
-    expect(ruleInWords({ ...deploy, stacks: ['*'], requesters: ['anna', 'bert'] })).toBe(
+    expect(describePolicyRule({ ...deploy, stacks: ['*'], requesters: ['anna', 'bert'] })).toBe(
       'deploy of *: signed by one of anna, bert',
     );
   });
@@ -89,7 +89,7 @@ describe('the first policy', () => {
     [['true', '007', 'a@b.c+d', 'null'], 3],
   ] as const)('of %j with threshold %i is valid without a warning', (names, threshold) => {
     const lines = Object.values(keys).map((key) => key.line);
-    const text = starterPolicy({
+    const text = generateStarterPolicy({
       fleet: 'fleet-1234',
       admins: names.map((name, index) => admin(name, lines[index]!)),
       threshold,
@@ -97,7 +97,7 @@ describe('the first policy', () => {
     const { version, diagnostics } = readPolicy({ path: policyPath(1), bytes: Buffer.from(text) });
     expect(diagnostics).toEqual([]);
     expect(version?.policy.admins).toEqual({ members: names, threshold });
-    const next = readPolicy({ path: policyPath(2), bytes: Buffer.from(nextPolicy(version!)) });
+    const next = readPolicy({ path: policyPath(2), bytes: Buffer.from(draftNextPolicy(version!)) });
     expect(next.diagnostics).toEqual([]);
     expect(next.version?.policy).toEqual({ ...version!.policy, version: 2, previous: version!.sha256 });
   });
@@ -111,13 +111,13 @@ describe('a key file', () => {
     [`${keys.anna.line}\n${keys.bert.line}\n`, /2 lines/],
     ['-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nAAAA\n-----END PGP PUBLIC KEY BLOCK-----\n', /\S/],
   ])('%j is refused', (text, expected) => {
-    const read = publicKeyOf(text);
+    const read = parsePublicKeyFile(text);
     expect('error' in read ? read.error : 'taken').toMatch(expected);
     expect('error' in read).toBe(true);
   });
 
   it('may have comments and Windows line ends', () => {
-    expect(publicKeyOf(`# mine\r\n${keys.anna.line} anna@laptop\r\n`)).toEqual({
+    expect(parsePublicKeyFile(`# mine\r\n${keys.anna.line} anna@laptop\r\n`)).toEqual({
       key: { kind: 'ssh', line: `${keys.anna.line} anna@laptop` },
     });
   });
@@ -152,16 +152,18 @@ describe('the rules for a request', () => {
   const common = { reason: 'x', expires: '2026-12-01T00:00:00Z', apiVersion: 'windlass/v1' } as const;
 
   it('cover every affected stack, and allow only requesters common to all', () => {
-    const policy = policyOf({
+    const policy = buildPolicy({
       rules: [
         { ...restoreRule, stacks: ['shop'], requesters: ['anna', 'dora'], maxLifetime: '2h' },
         { ...restoreRule, stacks: ['db-*'], requesters: ['dora'], approvers: ['bert', 'cleo'], threshold: 1 },
       ],
     });
     const archive = 'c'.repeat(64);
-    const rules = rulesFor({ ...common, kind: 'Restore', stack: 'shop', target: 'db-1', archive }, policy, DAY);
+    const rules = findRequestRules({ ...common, kind: 'Restore', stack: 'shop', target: 'db-1', archive }, policy, DAY);
     expect(rules).toMatchObject({ requesters: ['dora'], approvers: ['anna', 'bert', 'cleo'], threshold: 2 });
-    expect([rules.mostMs, rules.without]).toEqual([7_200_000, []]);
-    expect(rulesFor({ ...common, kind: 'Restore', stack: 'other', archive }, policy, DAY).without).toEqual(['other']);
+    expect([rules.maxLifetimeMs, rules.unmatchedStacks]).toEqual([7_200_000, []]);
+    expect(
+      findRequestRules({ ...common, kind: 'Restore', stack: 'other', archive }, policy, DAY).unmatchedStacks,
+    ).toEqual(['other']);
   });
 });

@@ -1,7 +1,7 @@
 // Tests request file validation and the stacks that a request affects.
 import { describe, expect, it } from 'vitest';
-import { parseInstant, touchedStacks } from '../../../src/core/spec/request.ts';
-import { idOfPath, isMisnamed, readRequest } from '../../../src/core/state/trust/request-file.ts';
+import { listAffectedStacks, parseInstant } from '../../../src/core/spec/request.ts';
+import { isMisnamedRequest, parseRequestPath, readRequest } from '../../../src/core/state/trust/request-file.ts';
 
 const path = 'requests/orders.yaml';
 const archive = 'a'.repeat(64);
@@ -19,10 +19,10 @@ describe('a misnamed request file', () => {
     'requests/One.yaml',
     'requests/one.json',
   ])('is detected by its path: %j', (odd) => {
-    expect([idOfPath(odd), isMisnamed(odd)]).toEqual([null, true]);
+    expect([parseRequestPath(odd), isMisnamedRequest(odd)]).toEqual([null, true]);
   });
   it.each(['requests/one.yaml', 'requests/README.md', 'stacks/requests/One.yaml'])('is not %j', (other) => {
-    expect(isMisnamed(other)).toBe(false);
+    expect(isMisnamedRequest(other)).toBe(false);
   });
 });
 
@@ -48,7 +48,7 @@ describe('a request file', () => {
     const { file, diagnostics } = read(kind, rest);
     expect(diagnostics).toEqual([]);
     expect(file).toMatchObject({ id: 'orders', request: { kind }, expiresMs: Date.parse('2026-12-01T00:00:00Z') });
-    expect(touchedStacks(file!.request)).toEqual(stacks);
+    expect(listAffectedStacks(file!.request)).toEqual(stacks);
   });
 
   it.each<readonly [name: string, kind: string, fields: string, code: string, line: number, phrase: string]>([
@@ -148,7 +148,7 @@ describe('a request file', () => {
   });
 
   it('takes its ID from its path', () => {
-    expect(idOfPath('requests/a-1_b.yaml')).toBe('a-1_b');
+    expect(parseRequestPath('requests/a-1_b.yaml')).toBe('a-1_b');
     for (const other of [
       'requests/a.yml',
       'requests/a/b.yaml',
@@ -160,7 +160,7 @@ describe('a request file', () => {
       'x/requests/a.yaml',
       'requests/a.yaml\n',
     ])
-      expect([other, idOfPath(other)]).toEqual([other, null]);
+      expect([other, parseRequestPath(other)]).toEqual([other, null]);
   });
 
   const plain =

@@ -3,9 +3,20 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
-import { type PolicySigners, signersOf } from '../../../src/core/state/trust/policy-signers.ts';
+import { loadPolicySigners, type PolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
 import { formatStatement, type StatementClaims, verifyStatement } from '../../../src/core/state/trust/statement.ts';
-import { DAY, ENVIRONMENT, FLEET, nonce, policyOf, principals, REF, requestBytes, SKEW, sha256Of } from './court.ts';
+import {
+  buildPolicy,
+  DAY,
+  ENVIRONMENT,
+  FLEET,
+  hashFileBytes,
+  nonce,
+  principals,
+  REF,
+  requestBytes,
+  SKEW,
+} from './court.ts';
 import { Material } from './material.ts';
 
 const m = new Material();
@@ -24,16 +35,16 @@ const signing = (key: string) => ['-c', 'gpg.format=ssh', '-c', `user.signingkey
 beforeAll(async () => {
   repository = m.file('fleet');
   m.git('init', '-q', '-b', 'main', repository);
-  const policy = policyOf({
+  const policy = buildPolicy({
     principals: { ...principals, anna: { ssh: [m.sshKey('anna')] }, bert: { ssh: [m.sshKey('bert', '-t', 'ecdsa')] } },
   });
-  signers = await signersOf(policy, new Uint8Array());
+  signers = await loadPolicySigners(policy, new Uint8Array());
   claims = {
     type: 'request',
     fleet: FLEET,
     ref: REF,
     environment: ENVIRONMENT,
-    subject: sha256Of(bytes),
+    subject: hashFileBytes(bytes),
     policy: policy.sha256,
     expiresMs: Math.floor(now.getTime() / 1000) * 1000 + DAY,
     nonce: nonce(),

@@ -1,20 +1,31 @@
 // Tests the format and position of statement trailers, and signer verification.
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { AUTHORITY, helpOf } from '../../../src/core/state/trust/authority.ts';
+import { AUTHORISATION_CODES, getTrustHelp } from '../../../src/core/state/trust/authority.ts';
 import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
 import type { PolicyVersion } from '../../../src/core/state/trust/policy-file.ts';
-import { type PolicySigners, signersOf } from '../../../src/core/state/trust/policy-signers.ts';
-import { REASONS } from '../../../src/core/state/trust/reason.ts';
+import { loadPolicySigners, type PolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
+import { SIGNATURE_REASONS } from '../../../src/core/state/trust/reason.ts';
 import {
   formatStatement,
   parseStatement,
   parseTrailers,
-  reasonOf,
+  readStatementReason,
   type StatementClaims,
   verifyStatement,
 } from '../../../src/core/state/trust/statement.ts';
-import { DAY, ENVIRONMENT, FLEET, keys, NOW, policyOf, REF, type SaidMore, SKEW, say } from './court.ts';
+import {
+  buildPolicy,
+  DAY,
+  ENVIRONMENT,
+  FLEET,
+  keys,
+  NOW,
+  REF,
+  SKEW,
+  type StatementOverrides,
+  signStatement,
+} from './court.ts';
 import { AT, commitPayload, handSign, insertHeader, insertSignature, objectId, signatureHeader } from './material.ts';
 
 const claims: StatementClaims = {
@@ -167,15 +178,16 @@ describe('an object', () => {
   let policy: PolicyVersion;
   let signers: PolicySigners;
   beforeAll(async () => {
-    policy = policyOf();
-    signers = await signersOf(policy, new Uint8Array());
+    policy = buildPolicy();
+    signers = await loadPolicySigners(policy, new Uint8Array());
   });
   const verify = async (object: RawGitObject) => {
     const reading = await verifyStatement(object, signers, new Date(NOW), SKEW);
     if (reading.kind === 'statement') return `${reading.statement.principal} ${reading.statement.type}`;
     return reading.kind === 'refused' ? reading.reason : reading.kind;
   };
-  const anna = (more: SaidMore = {}) => say('anna', 'approve', 'a'.repeat(64), 'b'.repeat(64), more);
+  const anna = (more: StatementOverrides = {}) =>
+    signStatement('anna', 'approve', 'a'.repeat(64), 'b'.repeat(64), more);
 
   it('is attributed to the key owner, regardless of its author', async () => {
     expect(await verify(anna())).toBe('anna approve');
@@ -297,7 +309,7 @@ describe('an object', () => {
       policy: { ...policy.policy, principals: { anna: { ssh: ['no key'] } } },
       sha256: policy.sha256,
     };
-    const none = await signersOf(malformed, new Uint8Array());
+    const none = await loadPolicySigners(malformed, new Uint8Array());
     expect(await verifyStatement(anna(), none, new Date(NOW), SKEW)).toMatchObject({
       kind: 'refused',
       reason: 'bad-allowed-signers',
@@ -309,7 +321,7 @@ describe('the reason that a signer gives', () => {
   const extractReason = (reason: string): string | null => {
     const body = `Reason: ${reason}`;
     const bytes = commitPayload({ message: formatStatement({ ...claims, title: 'Approve', body }) });
-    return reasonOf({ type: 'commit', bytes });
+    return readStatementReason({ type: 'commit', bytes });
   };
 
   it('is returned as one line', () => {
@@ -326,11 +338,11 @@ describe('the reason that a signer gives', () => {
 
 describe('the authorisation code table', () => {
   it('has one sentence of help for each code, and shares none with the table of signatures', () => {
-    for (const [code, { help }] of Object.entries(AUTHORITY)) {
+    for (const [code, { help }] of Object.entries(AUTHORISATION_CODES)) {
       expect([code, help.endsWith('.') && help.length > 20]).toEqual([code, true]);
-      expect(Object.keys(REASONS)).not.toContain(code);
+      expect(Object.keys(SIGNATURE_REASONS)).not.toContain(code);
     }
-    expect(helpOf('revoked')).toBe(REASONS.revoked.help);
-    expect(helpOf('other-ref')).toBe(AUTHORITY['other-ref'].help);
+    expect(getTrustHelp('revoked')).toBe(SIGNATURE_REASONS.revoked.help);
+    expect(getTrustHelp('other-ref')).toBe(AUTHORISATION_CODES['other-ref'].help);
   });
 });

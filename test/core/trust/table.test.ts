@@ -4,8 +4,12 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Judgement, type JudgeOptions, judge } from '../../../src/core/state/trust/judge.ts';
-import { REASONS, type ReasonCode } from '../../../src/core/state/trust/reason.ts';
+import {
+  type SignatureVerification,
+  type VerifySignatureOptions,
+  verifyObjectSignature,
+} from '../../../src/core/state/trust/judge.ts';
+import { type ReasonCode, SIGNATURE_REASONS } from '../../../src/core/state/trust/reason.ts';
 import { parseTrustRoots, type TrustRootsInput } from '../../../src/core/state/trust/roots.ts';
 import { PROGRAM, warmStart } from '../../program.ts';
 import {
@@ -46,7 +50,7 @@ interface Sample {
   readonly oid?: string;
   readonly roots?: TrustRootsInput;
   readonly at?: Date;
-  readonly options?: JudgeOptions;
+  readonly options?: VerifySignatureOptions;
 }
 
 type Row = readonly [
@@ -266,7 +270,7 @@ const OBJECTS: readonly Row[] = [
   ['a SHA-256 id', 'sha256-repository', () => ({ bytes: genuine, oid: 'a'.repeat(64) })],
   ['bytes of another id', 'oid-mismatch', () => ({ bytes: genuine, oid: 'a'.repeat(40) })],
   ['a blob', 'not-commit-or-tag', () => ({ bytes: genuine, type: 'blob' })],
-  ['an object beyond the limit', 'object-too-large', () => ({ bytes: genuine, options: { largestBytes: 100 } })],
+  ['an object beyond the limit', 'object-too-large', () => ({ bytes: genuine, options: { maxBytes: 100 } })],
   ['a wrapped payload', 'bad-signature', wrapped],
   [
     'an annotated tag',
@@ -703,11 +707,11 @@ const STRICT: readonly Row[] = [
   ['the blank line of a forge', 'trailing-armor', () => strictly(insertSignature(commitPayload(), `${pgpArmor}\n`))],
 ];
 
-async function verifySample(sample: Sample): Promise<Judgement> {
+async function verifySample(sample: Sample): Promise<SignatureVerification> {
   const type = sample.type ?? 'commit';
   const oid = sample.oid ?? objectId(type, sample.bytes);
   const roots = await parseTrustRoots(sample.roots ?? defaultRoots());
-  return judge({ oid, type, bytes: sample.bytes }, roots, sample.at ?? AT, sample.options);
+  return verifyObjectSignature({ oid, type, bytes: sample.bytes }, roots, sample.at ?? AT, sample.options);
 }
 
 /** Returns git's verdict on the same object with the same trust roots. */
@@ -741,7 +745,7 @@ for (const [title, rows] of Object.entries(TABLE))
         const sample = make();
         const verification = await verifySample(sample);
         expect(`${verification.reason} ${verification.detail}`).toMatch(new RegExp(`^${reason} `));
-        expect(verification.verdict).toBe(REASONS[reason].verdict);
+        expect(verification.verdict).toBe(SIGNATURE_REASONS[reason].verdict);
         if (more.principal !== undefined) expect(verification.principal).toBe(more.principal);
         if (verification.verdict === 'invalid') expect(verification.principal).toBeNull();
         if (more.git) expect(verifyWithGit(sample), 'git verdict').toBe(more.git);
@@ -929,11 +933,15 @@ describe('signature verification', () => {
   it('returns a verdict for any input', async () => {
     const roots = await parseTrustRoots(defaultRoots());
     for (const nonsense of [null, undefined, {}, { oid: 1, type: 'commit', bytes: null }, { oid: '', type: 'tag' }]) {
-      const verification = await judge(nonsense as never, roots, AT);
+      const verification = await verifyObjectSignature(nonsense as never, roots, AT);
       expect(verification.verdict).toBe('invalid');
     }
     expect(
-      await judge({ oid: objectId('commit', genuine), type: 'commit', bytes: genuine }, null as never, AT),
+      await verifyObjectSignature(
+        { oid: objectId('commit', genuine), type: 'commit', bytes: genuine },
+        null as never,
+        AT,
+      ),
     ).toMatchObject({ verdict: 'invalid', reason: 'internal-error' });
   });
 
@@ -943,7 +951,7 @@ describe('signature verification', () => {
       for (let offset = 0; offset < bytes.length; offset++) {
         const corrupted = Buffer.from(bytes);
         corrupted[offset]! ^= 1 << (offset % 8);
-        const verification = await judge(
+        const verification = await verifyObjectSignature(
           { oid: objectId('commit', corrupted), type: 'commit', bytes: corrupted },
           roots,
           AT,

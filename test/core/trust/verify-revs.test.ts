@@ -4,9 +4,9 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openRawObjects, rawObjectSource } from '../../../src/adapters/git/raw-objects.ts';
+import { createRawObjectSource, openRawObjects } from '../../../src/adapters/git/raw-objects.ts';
 import { readGitObject } from '../../../src/core/state/trust/git-object.ts';
-import { formatRevJudgement, type VerifyRevsInput, verifyRevs } from '../../../src/core/state/trust/verify-revs.ts';
+import { formatRevVerification, type VerifyRevsInput, verifyRevs } from '../../../src/core/state/trust/verify-revs.ts';
 import { AT, commitPayload, DATED, insertSignature, Material, objectId, tagPayload } from './material.ts';
 
 const m = new Material();
@@ -32,7 +32,13 @@ function plant(repository: string, id: string, content: Buffer): void {
 
 async function verify(revs: readonly string[], more: Partial<VerifyRevsInput> = {}) {
   const lines = [];
-  const input = { gitDir: m.file('repo/.git'), allowedSigners: signers, at: AT, revs, readObject: rawObjectSource() };
+  const input = {
+    gitDir: m.file('repo/.git'),
+    allowedSigners: signers,
+    at: AT,
+    revs,
+    readObject: createRawObjectSource(),
+  };
   for await (const verification of verifyRevs({ ...input, ...more })) lines.push(verification);
   return lines;
 }
@@ -239,7 +245,7 @@ describe('verifyRevs', () => {
   it('writes the seven fields of the contract, in order', async () => {
     const [verification] = await verify([oid]);
     const fields = ['rev', 'oid', 'verdict', 'format', 'principal', 'fingerprint', 'reason'];
-    expect(Object.keys(JSON.parse(formatRevJudgement(verification!)))).toEqual(fields);
+    expect(Object.keys(JSON.parse(formatRevVerification(verification!)))).toEqual(fields);
     expect(verification!.fingerprint).toBe(
       m
         .run('ssh-keygen', ['-lf', m.file('alice.pub')])

@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { lineObserver } from '../../../src/engine/observers/line.ts';
-import { gate, HandClock, planOf, step } from '../fixture.ts';
+import { createSinglePhasePlan, gate, ManualClock, step } from '../fixture.ts';
 
 describe('the line log', () => {
   test('writes one plain line per ended cell', async () => {
     const lines: string[] = [];
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('look', [], { applicable: () => false }),
       step('same', [], { check: () => ({ satisfied: true, note: 'up to date' }) }),
       step('up', [], { execute: (ctx) => ctx.note('pulling\n1/2') }),
       step('down', [], { execute: () => Promise.reject(new Error('no\nway')) }),
     ]).build();
-    const clock = new HandClock();
+    const clock = new ManualClock();
     await plan.run({ clock, progress: lineObserver({ write: (line) => lines.push(line), clock }) });
     expect(lines).toEqual([
       '[only] a look: not applicable (0.0 s)',
@@ -27,8 +27,8 @@ describe('the line log', () => {
   test('reports a stopped run as cancelled, not failed', async () => {
     const lines: string[] = [];
     const stop = new AbortController();
-    const clock = new HandClock();
-    const plan = planOf([step('up', [], { execute: () => stop.abort() }), step('later', [])]).build();
+    const clock = new ManualClock();
+    const plan = createSinglePhasePlan([step('up', [], { execute: () => stop.abort() }), step('later', [])]).build();
     const progress = lineObserver({ write: (line) => lines.push(line), clock });
     await expect(plan.run({ clock, stop: stop.signal, progress })).resolves.toHaveProperty('error');
     expect(lines.at(-1)).toBe('cancelled: 1 cells finished, 0 failed, 1 not done');
@@ -36,9 +36,12 @@ describe('the line log', () => {
 
   test('names every 10 s what is running and for how long, and is silent after the run', async () => {
     const lines: string[] = [];
-    const clock = new HandClock();
+    const clock = new ManualClock();
     const work = { a: gate(), b: gate() };
-    const running = planOf([step('up', [], { execute: (_ctx, { id }) => work[id as 'a' | 'b'].promise })], ['a', 'b'])
+    const running = createSinglePhasePlan(
+      [step('up', [], { execute: (_ctx, { id }) => work[id as 'a' | 'b'].promise })],
+      ['a', 'b'],
+    )
       .build()
       .execute({ clock, progress: lineObserver({ write: (line) => lines.push(line), clock }) });
     await clock.advance(10_000);

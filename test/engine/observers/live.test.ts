@@ -2,7 +2,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { columnsOf } from '../../../src/engine/display.ts';
 import { liveObserver } from '../../../src/engine/observers/live.ts';
-import { gate, HandClock, planOf, settle, step } from '../fixture.ts';
+import { createSinglePhasePlan, gate, ManualClock, settle, step } from '../fixture.ts';
 
 /** A terminal that understands just what the observer writes: cursor up, clear to the end, cursor on and off. */
 class Screen {
@@ -33,11 +33,11 @@ class Screen {
 }
 
 const setUp = (ids: string[], concurrency: number) => {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const screen = new Screen();
   const observer = liveObserver({ stream: screen, clock });
   const work = new Map(ids.map((id) => [id, gate()]));
-  const plan = planOf(
+  const plan = createSinglePhasePlan(
     [
       step('up', [], {
         execute(ctx, target) {

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { ndjsonObserver } from '../../../src/engine/observers/ndjson.ts';
-import { HandClock, planOf, step } from '../fixture.ts';
+import { createSinglePhasePlan, ManualClock, step } from '../fixture.ts';
 
 describe('NDJSON events', () => {
   test('begin with the version line, once, and are one JSON object a line', async () => {
     const lines: string[] = [];
-    const clock = new HandClock();
+    const clock = new ManualClock();
     const events = ndjsonObserver({ write: (line) => lines.push(line), clock });
-    const plan = planOf([
+    const plan = createSinglePhasePlan([
       step('up', [], {
         check: () => ({ satisfied: false, note: 'a\nb' }),
         execute: (ctx) => ctx.note('half\nway'),

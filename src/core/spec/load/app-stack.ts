@@ -1,15 +1,15 @@
 // Validates a stack that is an instance of an app.
 import type { App } from '../app.ts';
-import { effectiveVar, isIndirect, valueMistake } from '../app-vars.ts';
-import { hookMistakes } from '../check-hooks.ts';
+import { checkVarValue, isIndirect, resolveVarValue } from '../app-vars.ts';
+import { checkHookActions } from '../check-hooks.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { PHASES } from '../hooks.ts';
 import type { Layout, LoadedStack } from '../loaded.ts';
-import { didYouMean, listed } from '../suggest.ts';
+import { didYouMean, formatNameList } from '../suggest.ts';
 import type { Apps } from './apps.ts';
 import type { Document, LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
-import { warningsOf } from './diagnostics.ts';
+import { filterWarnings } from './diagnostics.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
 
 const reporter =
@@ -65,7 +65,7 @@ export function buildAppStack(
       'APP_UNKNOWN',
       document.place(['app']),
       `unknown app \`${doc.app}\``,
-      `expected one of ${listed(apps.names)}`,
+      `expected one of ${formatNameList(apps.names)}`,
       didYouMean(doc.app, apps.names),
     );
     return broken;
@@ -76,7 +76,7 @@ export function buildAppStack(
   const vars = resolveVars(app.name, spec, document, ctx.fleet, diagnostics);
   diagnostics.push(
     ...checkPlugs(app.name, spec, document),
-    ...hookMistakes(doc.hooks, new Set(entry.jobs.keys()), entry.jobs, document),
+    ...checkHookActions(doc.hooks, new Set(entry.jobs.keys()), entry.jobs, document),
     ...checkSettings(doc, document),
   );
   const hooks: Record<string, readonly unknown[]> = {};
@@ -109,7 +109,7 @@ export function buildAppStack(
     hooks,
     jobs: Object.fromEntries(entry.jobs),
     extensions: {},
-    warnings: warningsOf(diagnostics),
+    warnings: filterWarnings(diagnostics),
   };
   return { ...declaration, stack, diagnostics };
 }
@@ -130,7 +130,7 @@ function resolveVars(
         'VAR_UNKNOWN',
         document.place(['vars', key], 'key'),
         `the app \`${appName}\` has no variable \`${key}\``,
-        `expected one of ${listed(known)}`,
+        `expected one of ${formatNameList(known)}`,
         didYouMean(key, known),
       );
   const vars: Record<string, unknown> = {};
@@ -139,7 +139,7 @@ function resolveVars(
     const written = source?.writtenVars[key];
     const isText = (declaration.type ?? 'string') === 'string';
     const value = !isText ? source?.value?.vars?.[key] : source && source === fleet ? String(written) : written;
-    vars[key] = effectiveVar(declaration, value);
+    vars[key] = resolveVarValue(declaration, value);
     if (declaration.required && vars[key] === null)
       error(
         'VAR_MISSING',
@@ -151,7 +151,7 @@ function resolveVars(
         },
       );
     if (!source || value === null) continue;
-    const problem = valueMistake(key, declaration, value);
+    const problem = checkVarValue(key, declaration, value);
     if (problem)
       error(
         'VAR_INVALID',
@@ -185,7 +185,7 @@ function checkPlugs(appName: string, spec: App, document: Document<'Stack'>): Di
         'PLUG_UNKNOWN',
         document.place(['integrate', plug], 'key'),
         `the app \`${appName}\` has no plug \`${plug}\``,
-        `expected one of ${listed(known)}`,
+        `expected one of ${formatNameList(known)}`,
         didYouMean(plug, known),
       );
     }

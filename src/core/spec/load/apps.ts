@@ -1,8 +1,8 @@
 // The apps that stacks can use: the repository's own, then the bundled ones.
-import { bundledAppsOf, type CatalogApp, fleetAppsOf, readBundledApp, readFleetApp } from '../catalog.ts';
+import { type CatalogApp, listBundledApps, listFleetApps, readBundledApp, readFleetApp } from '../catalog.ts';
 import { checkText } from '../check.ts';
 import type { Diagnostic } from '../diagnostic.ts';
-import { type Reading, together } from '../together.ts';
+import { batchReads, type Reading } from '../together.ts';
 import type { LoadContext } from './context.ts';
 
 export class Apps {
@@ -13,11 +13,11 @@ export class Apps {
 
   constructor(ctx: LoadContext) {
     this.#ctx = ctx;
-    this.names = [...new Set([...fleetAppsOf(ctx.tree), ...bundledAppsOf(ctx.input.bundled)])].sort();
+    this.names = [...new Set([...listFleetApps(ctx.tree), ...listBundledApps(ctx.input.bundled)])].sort();
   }
 
   *readFleetApps(): Reading<void> {
-    yield* together(fleetAppsOf(this.#ctx.tree).map((name) => this.#readFleetApp(name)));
+    yield* batchReads(listFleetApps(this.#ctx.tree).map((name) => this.#readFleetApp(name)));
   }
 
   /** Bundled apps are read on first use. */

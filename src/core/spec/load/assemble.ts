@@ -1,10 +1,10 @@
 // Checks the stacks against each other (unique names, known dependencies, no cycles) and orders them.
-import { formatCycle, layersOf } from '../../render/integrate.ts';
+import { formatCycle, sortIntoLayers } from '../../render/integrate.ts';
 import type { App } from '../app.ts';
-import { type Diagnostic, hasErrors, type Place, sorted } from '../diagnostic.ts';
+import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../diagnostic.ts';
 import type { Path } from '../document.ts';
 import type { LoadedFleet, LoadedStack } from '../loaded.ts';
-import { didYouMean, listed } from '../suggest.ts';
+import { didYouMean, formatNameList } from '../suggest.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate } from './declaration.ts';
 import type { Aliases } from './names.ts';
@@ -17,7 +17,7 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
   const broken = new Map<string, readonly Diagnostic[]>();
   const markBroken = (name: string, diagnostics: readonly Diagnostic[]): void => {
     stacks.delete(name);
-    broken.set(name, sorted(diagnostics.map((diagnostic) => ({ ...diagnostic, stack: name }))));
+    broken.set(name, sortDiagnostics(diagnostics.map((diagnostic) => ({ ...diagnostic, stack: name }))));
   };
   const byName = new Map<string, [Candidate, ...Candidate[]]>();
   for (const candidate of candidates) {
@@ -67,7 +67,7 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
     commit: ctx.input.listing.commit,
     stacks,
     broken,
-    diagnostics: sorted(ctx.diagnostics),
+    diagnostics: sortDiagnostics(ctx.diagnostics),
     layers: orderStacks(stacks).layers,
   };
 }
@@ -77,8 +77,8 @@ const listEdges = (stack: LoadedStack): { provider: string; path: Path; plug?: s
   ...stack.dependsOn.map((provider, index) => ({ provider, path: ['dependsOn', index] })),
 ];
 
-const orderStacks = (stacks: Stacks): ReturnType<typeof layersOf> =>
-  layersOf(
+const orderStacks = (stacks: Stacks): ReturnType<typeof sortIntoLayers> =>
+  sortIntoLayers(
     new Map([...stacks].map(([name, stack]) => [name, [...new Set(listEdges(stack).map(({ provider }) => provider))]])),
   );
 
@@ -121,7 +121,7 @@ function checkDependencies(
       error(
         'PROVIDER_UNKNOWN',
         `unknown stack \`${provider}\``,
-        `expected one of ${listed(known)}`,
+        `expected one of ${formatNameList(known)}`,
         didYouMean(provider, known),
       );
       continue;
@@ -135,7 +135,7 @@ function checkDependencies(
       error(
         'INTERFACE_NOT_PROVIDED',
         `the stack \`${provider}\` does not provide \`${wanted}\``,
-        provided.length === 0 ? 'it provides nothing' : `it provides ${listed(provided)}`,
+        provided.length === 0 ? 'it provides nothing' : `it provides ${formatNameList(provided)}`,
       );
     if (other.node !== stack.node)
       error(
@@ -155,7 +155,7 @@ function checkGroups(ctx: LoadContext, names: ReadonlySet<string>, aliases: Alia
           severity: 'warning',
           code: 'GROUP_WITHOUT_STACK',
           summary: `the group \`${group}\` lists the unknown stack \`${glob}\``,
-          detail: `expected one of ${listed([...names])}`,
+          detail: `expected one of ${formatNameList([...names])}`,
           ...didYouMean(glob, names),
           place: { file: 'fleet.yaml', line: 0, column: 0 },
         });

@@ -4,7 +4,7 @@ import type { Place } from '../diagnostic.ts';
 import { type Parsed, parseDocuments } from '../document.ts';
 import { dirname, isBelow, join, resolvePath } from '../repository-path.ts';
 import type { Reading } from '../together.ts';
-import { checkNotEncrypted, unreadable, wholeFile } from './diagnostics.ts';
+import { checkNotEncrypted, unreadableFileDiagnostic, wholeFile } from './diagnostics.ts';
 import { guessYamlPaths } from './file-names.ts';
 import type { ProjectEnvironment } from './project-environment.ts';
 import type { ProjectFiles } from './project-files.ts';
@@ -95,7 +95,7 @@ export class ComposeGraph {
     if (!Array.isArray(values)) {
       // Compose rejects the same variables when the stack is resolved, and knows more of them then.
       if (values.refused !== 'failed' || values.code !== 'COMPOSE_INVALID')
-        this.#files.diagnostics.push(unreadable(needed[0].place.file, values));
+        this.#files.diagnostics.push(unreadableFileDiagnostic(needed[0].place.file, values));
       for (const { kind, text } of needed) {
         const folder = resolvePath(base, literalPrefix(text));
         if (kind === 'include' && folder !== null) this.variableIncludes.add(folder);
@@ -134,7 +134,8 @@ export class ComposeGraph {
     const { text } = yield* this.#files.read(path, place);
     if (typeof text !== 'string') {
       this.#markUnread(file);
-      if (from === null || text.refused === 'failed') this.#files.diagnostics.push(unreadable(path, text));
+      if (from === null || text.refused === 'failed')
+        this.#files.diagnostics.push(unreadableFileDiagnostic(path, text));
       else if (!this.#isPastVariable)
         this.#error(
           'REFERENCE_MISSING',

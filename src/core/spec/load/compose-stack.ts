@@ -1,14 +1,14 @@
 // Validates a stack that is a plain Compose project, with or without a Stack document.
-import { hookMistakes, jobNameMistakes, unknownService } from '../check-hooks.ts';
+import { checkHookActions, checkJobName, unknownServiceDiagnostic } from '../check-hooks.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import type { Job } from '../job.ts';
 import type { LoadedStack } from '../loaded.ts';
 import { basename, join } from '../repository-path.ts';
 import type { Stack } from '../stack.ts';
-import { didYouMean, listed } from '../suggest.ts';
+import { didYouMean, formatNameList } from '../suggest.ts';
 import type { Document, LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
-import { warningsOf } from './diagnostics.ts';
+import { filterWarnings } from './diagnostics.ts';
 import { STACK_NAME } from './file-names.ts';
 import type { Project } from './project.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
@@ -41,14 +41,14 @@ export function buildComposeStack(
     diagnostics.push(...job.diagnostics);
     if (!job.value) continue;
     jobs.set(getJobName(job), job.value);
-    diagnostics.push(...jobNameMistakes(getJobName(job), job.value, job));
+    diagnostics.push(...checkJobName(getJobName(job), job.value, job));
     const { service } = job.value;
     if (service !== undefined && project.services && !project.services.includes(service))
-      diagnostics.push(unknownService(service, project.services, job.place(['service']), 'error'));
+      diagnostics.push(unknownServiceDiagnostic(service, project.services, job.place(['service']), 'error'));
   }
   if (document && doc)
     diagnostics.push(
-      ...hookMistakes(doc.hooks, new Set(declaration.jobs.map(getJobName)), jobs, document, project.services),
+      ...checkHookActions(doc.hooks, new Set(declaration.jobs.map(getJobName)), jobs, document, project.services),
       ...checkSettings(doc, document),
       ...checkAgainstProject(ctx, doc, document, project),
     );
@@ -77,7 +77,7 @@ export function buildComposeStack(
     hooks: (doc?.hooks ?? {}) as LoadedStack['hooks'],
     jobs: Object.fromEntries(jobs),
     extensions: project.extensions,
-    warnings: warningsOf(diagnostics),
+    warnings: filterWarnings(diagnostics),
   };
   return { ...declaration, stack, diagnostics };
 }
@@ -105,7 +105,7 @@ function checkAgainstProject(
           severity: 'error',
           code: 'SERVICE_UNKNOWN',
           summary: `unknown service \`${service}\` in \`${key}\``,
-          detail: `expected one of ${listed(project.services)}`,
+          detail: `expected one of ${formatNameList(project.services)}`,
           ...didYouMean(service, project.services),
           place: document.place([key, service], 'key'),
         });

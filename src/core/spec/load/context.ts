@@ -6,7 +6,7 @@ import type { Kind } from '../kind.ts';
 import type { LoadInput, Text } from '../loaded.ts';
 import { type Reading, readText } from '../together.ts';
 import { Tree } from '../tree.ts';
-import { checkNotEncrypted, unreadable, wholeFile } from './diagnostics.ts';
+import { checkNotEncrypted, unreadableFileDiagnostic, wholeFile } from './diagnostics.ts';
 
 /** Parsed parts of earlier commits, keyed by what they were parsed from. A Map will do. */
 export interface LoadCache {
@@ -69,7 +69,7 @@ export class LoadContext {
       ? yield* readText(file)
       : { refused: 'not-a-file' };
     const unread = { file, text: null, writtenVars: {}, value: null, raw: null, place: () => wholeFile(file) };
-    if (typeof text !== 'string') return { ...unread, diagnostics: [unreadable(file, text)] };
+    if (typeof text !== 'string') return { ...unread, diagnostics: [unreadableFileDiagnostic(file, text)] };
     const encrypted = checkNotEncrypted(file, text);
     if (encrypted) return { ...unread, diagnostics: [encrypted] };
     const checked = checkText(kind, file, text);

@@ -7,7 +7,7 @@ export const wholeFile = (file: string): Place => ({ file, line: 0, column: 0 })
 
 export const isMissing = (text: Text): boolean => typeof text !== 'string' && text.refused === 'missing';
 
-export const warningsOf = (diagnostics: readonly Diagnostic[]): Diagnostic[] =>
+export const filterWarnings = (diagnostics: readonly Diagnostic[]): Diagnostic[] =>
   diagnostics.filter(({ severity }) => severity === 'warning');
 
 /** Compose files and Windlass's own documents must be plaintext. */
@@ -24,7 +24,7 @@ export function checkNotEncrypted(file: string, text: string): Diagnostic | null
 }
 
 /** The diagnostic for a text that could not be read. */
-export function unreadable(file: string, text: Exclude<Text, string>): Diagnostic {
+export function unreadableFileDiagnostic(file: string, text: Exclude<Text, string>): Diagnostic {
   if (text.refused === 'failed')
     return {
       severity: 'error',

@@ -2,10 +2,10 @@
 import { parseDocuments } from '../document.ts';
 import { matchGlobs } from '../glob.ts';
 import { basename, dirname, join } from '../repository-path.ts';
-import { type Reading, together } from '../together.ts';
+import { batchReads, type Reading } from '../together.ts';
 import type { Document, LoadContext } from './context.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
-import { composeFileOf, normaliseName, STACK_NAME, stackFileOf } from './file-names.ts';
+import { findComposeFile, findStackFile, normaliseName, STACK_NAME } from './file-names.ts';
 import { followLinks } from './links.ts';
 import { reportSkipped } from './skipped.ts';
 
@@ -24,7 +24,7 @@ export function* discoverStacks(ctx: LoadContext): Reading<Declaration[]> {
     const name = /^stacks\/([^/]+)\.ya?ml$/.exec(path)?.[1];
     if (name === undefined || path.endsWith('.job.yaml')) continue;
     const folder = `stacks/${name}`;
-    const isPaired = tree.hasFolder(folder) && stackFileOf(tree, folder) === null;
+    const isPaired = tree.hasFolder(folder) && findStackFile(tree, folder) === null;
     if (isPaired) paired.add(folder);
     readings.push(readStacksFile(ctx, path, name, isPaired ? folder : null));
   }
@@ -32,7 +32,7 @@ export function* discoverStacks(ctx: LoadContext): Reading<Declaration[]> {
     const isApp = /^apps\/[^/]+$/.test(folder) && tree.entry(`${folder}/app.yaml`);
     if (!paired.has(folder) && !isApp) readings.push(readFolder(ctx, folder));
   }
-  return (yield* together(readings)).flat();
+  return (yield* batchReads(readings)).flat();
 }
 
 /** Reads `stacks/NAME.yaml`, together with `stacks/NAME/` if `folder` is given. */
@@ -46,12 +46,12 @@ function* readStacksFile(ctx: LoadContext, file: string, name: string, folder: s
   const defaultName = normaliseName(name);
   if (document.value?.app === undefined) return yield* readDeclaration(ctx, { document, folder, defaultName });
   const app = yield* readDeclaration(ctx, { document, folder: null, defaultName: name });
-  if (composeFileOf(ctx.tree, folder) === null) return [...app, ...(yield* readFolder(ctx, folder))];
+  if (findComposeFile(ctx.tree, folder) === null) return [...app, ...(yield* readFolder(ctx, folder))];
   return [...app, ...(yield* readDeclaration(ctx, { document: null, folder, defaultName }))];
 }
 
 function* readFolder(ctx: LoadContext, folder: string): Reading<Declaration[]> {
-  const file = stackFileOf(ctx.tree, folder);
+  const file = findStackFile(ctx.tree, folder);
   if (!isDiscovered(ctx, folder) && !(file !== null && isStackFolder(folder))) return [];
   if (file === null && !mayHoldProject(ctx, folder)) return [];
   const defaultName = folder === '' ? defaultRootName(ctx) : normaliseName(basename(folder));
@@ -65,7 +65,7 @@ function* readFolder(ctx: LoadContext, folder: string): Reading<Declaration[]> {
 }
 
 function mayHoldProject({ tree, input }: LoadContext, folder: string): boolean {
-  if (composeFileOf(tree, folder) !== null || tree.entry(join(folder, '.env'))) return true;
+  if (findComposeFile(tree, folder) !== null || tree.entry(join(folder, '.env'))) return true;
   // COMPOSE_FILE in an untracked `.env` can select any YAML file.
   return !!input.hasOverlay && tree.below(folder).some(({ path }) => /\.ya?ml$/.test(path));
 }
@@ -102,7 +102,7 @@ function* isStackDocument(ctx: LoadContext, document: Document<'Stack'>, name: s
   }
   if (text?.includes('windlass/v')) return true;
   if (text !== null && parseDocuments(document.file, text).diagnostics.length === 0) return false;
-  if (composeFileOf(ctx.tree, dirname(document.file)) !== null || ctx.isDeployed(name)) return true;
+  if (findComposeFile(ctx.tree, dirname(document.file)) !== null || ctx.isDeployed(name)) return true;
   if (
     ctx.tree.entry(join(dirname(document.file), '.env')) ||
     ctx.input.deployed?.some(({ directory }) => directory === dirname(document.file))

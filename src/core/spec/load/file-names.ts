@@ -16,10 +16,10 @@ export const STACK_NAME = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 export const findTracked = (tree: Tree, folder: string, names: readonly string[]): string[] =>
   names.map((name) => join(folder, name)).filter((path) => tree.entry(path));
 
-export const composeFileOf = (tree: Tree, folder: string): string | null =>
+export const findComposeFile = (tree: Tree, folder: string): string | null =>
   findTracked(tree, folder, COMPOSE_FILES)[0] ?? null;
 
-export const stackFileOf = (tree: Tree, folder: string): string | null =>
+export const findStackFile = (tree: Tree, folder: string): string | null =>
   findTracked(tree, folder, ['stack.yaml', 'stack.yml'])[0] ?? null;
 
 /** The YAML paths in a text that cannot be parsed. */

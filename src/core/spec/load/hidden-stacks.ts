@@ -8,7 +8,7 @@ import type { LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
 import { wholeFile } from './diagnostics.ts';
 import { isDiscovered, isStackFolder } from './discover.ts';
-import { composeFileOf, normaliseName } from './file-names.ts';
+import { findComposeFile, normaliseName } from './file-names.ts';
 import { findLinkOrSubmodule, followLinks } from './links.ts';
 import { reportSkipped } from './skipped.ts';
 
@@ -47,7 +47,7 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
       const mayHoldStacks =
         real === null
           ? isParent || isStackFolder(path)
-          : composeFileOf(tree, real) !== null || (isParent && tree.hasFolder(real));
+          : findComposeFile(tree, real) !== null || (isParent && tree.hasFolder(real));
       if (!mayHoldStacks) continue;
     }
     const name = normaliseName(basename(path));

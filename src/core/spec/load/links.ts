@@ -1,5 +1,5 @@
 // Follows symbolic links inside a commit.
-import { linkTarget } from '../hygiene.ts';
+import { resolveLinkTarget } from '../hygiene.ts';
 import { join } from '../repository-path.ts';
 import { type Reading, readText } from '../together.ts';
 import type { Tree } from '../tree.ts';
@@ -25,7 +25,7 @@ export function* followLinks(tree: Tree, path: string, visit?: (path: string) =>
     visit?.(link);
     if (tree.entry(link)?.mode === '160000') return null;
     const text = yield* readText(link);
-    const target = typeof text === 'string' ? linkTarget(link, text) : null;
+    const target = typeof text === 'string' ? resolveLinkTarget(link, text) : null;
     if (!target || 'error' in target) return null;
     const rest = current.slice(link.length + 1);
     current = rest === '' ? target.path : join(target.path, rest);

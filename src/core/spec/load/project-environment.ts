@@ -5,7 +5,7 @@ import { parseDotenv } from '../dotenv.ts';
 import { detectEncryption } from '../encrypted-file.ts';
 import type { Text } from '../loaded.ts';
 import type { Reading } from '../together.ts';
-import { isMissing, unreadable, wholeFile } from './diagnostics.ts';
+import { isMissing, unreadableFileDiagnostic, wholeFile } from './diagnostics.ts';
 import type { ProjectFiles } from './project-files.ts';
 
 /** Replaces a secret reference: the loader resolves no secrets, and names and paths are public. */
@@ -56,7 +56,7 @@ export class ProjectEnvironment {
             help: 'correct the path, commit the file, or put it into the overlay',
             place: requiredBy,
           }
-        : unreadable(path, text),
+        : unreadableFileDiagnostic(path, text),
     );
     return [];
   }
@@ -140,7 +140,7 @@ export class ProjectEnvironment {
   }
 
   #fail(place: Place, failure: Failure): string {
-    if (this.isCertain) this.#files.diagnostics.push({ ...unreadable(place.file, failure), place });
+    if (this.isCertain) this.#files.diagnostics.push({ ...unreadableFileDiagnostic(place.file, failure), place });
     this.isCertain = false;
     return '';
   }

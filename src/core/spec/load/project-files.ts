@@ -1,7 +1,7 @@
 // Collects the repository entries of one Compose project: its folder, and what it references elsewhere.
 import type { TreeEntry } from '../../state/listing.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
-import { inspect } from '../hygiene.ts';
+import { inspectTreeEntries } from '../hygiene.ts';
 import type { Query, Text, UnusableEntry } from '../loaded.ts';
 import { dirname, isBelow } from '../repository-path.ts';
 import { type Reading, readText } from '../together.ts';
@@ -90,7 +90,7 @@ export class ProjectFiles {
       const found = new Set(pending.flatMap((path) => tree.entry(path) ?? tree.below(path)));
       const fresh = [...found].filter(({ path }) => !entries.has(path));
       for (const entry of fresh) entries.set(entry.path, entry);
-      const inspected = yield* inspect(fresh);
+      const inspected = yield* inspectTreeEntries(fresh);
       for (const { path, diagnostic } of inspected.unusable)
         unusable.push({ path, diagnostic: this.#placeAtReference(diagnostic) });
       pending = [];

@@ -2,7 +2,7 @@
 import type { TreeEntry } from '../../state/listing.ts';
 import type { Extension } from '../compose-scan.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
-import { listOf } from '../dotenv.ts';
+import { splitEnvList } from '../dotenv.ts';
 import type { Layout, UnusableEntry } from '../loaded.ts';
 import { dirname, isBelow, join, resolvePath } from '../repository-path.ts';
 import { type Reading, readText } from '../together.ts';
@@ -105,7 +105,7 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
   const graph = new ComposeGraph(files);
   yield* graph.walk(paths, directory, selected[0]?.place ?? place);
   const name = options.name ?? ((yield* readName(environment, graph, place)) || options.defaultName);
-  const profiles = options.profiles ?? listOf(yield* environment.readSetting('COMPOSE_PROFILES', place), ',');
+  const profiles = options.profiles ?? splitEnvList(yield* environment.readSetting('COMPOSE_PROFILES', place), ',');
   yield* graph.walkDeferred(environment, directory, name);
   const collected = yield* files.collect();
   for (const { path, diagnostic } of collected.unusable) {
@@ -158,7 +158,7 @@ function* readName(environment: ProjectEnvironment, graph: ComposeGraph, place: 
 /** The files of COMPOSE_FILE, or else the default file and its override. */
 function* selectFiles(files: ProjectFiles, environment: ProjectEnvironment, varsPlace: Place): Reading<PlacedPath[]> {
   const separator = (yield* environment.readSetting('COMPOSE_PATH_SEPARATOR', varsPlace)) || ':';
-  const listed = listOf(yield* environment.readSetting('COMPOSE_FILE', varsPlace), separator);
+  const listed = splitEnvList(yield* environment.readSetting('COMPOSE_FILE', varsPlace), separator);
   if (listed.length === 0) return (yield* selectDefaultFiles(files)).map((path) => ({ path, place: wholeFile(path) }));
   const source = environment.findSource('COMPOSE_FILE');
   const place = source ? wholeFile(source.path) : varsPlace;

@@ -1,6 +1,6 @@
 // The settings that app stacks and plain Compose stacks share.
 import { createHash } from 'node:crypto';
-import { scheduleMistakes } from '../backup.ts';
+import { checkBackupSchedules } from '../backup.ts';
 import type { Checked } from '../check.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
@@ -68,7 +68,7 @@ export function checkSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic
   const diagnostics: Diagnostic[] = [];
   for (const [index, window] of (doc.windows ?? []).entries())
     diagnostics.push(...checkTimezone(window.timezone, checked.place(['windows', index, 'timezone'])));
-  if (doc.backup) diagnostics.push(...scheduleMistakes(doc.backup, (path) => checked.place(['backup', ...path])));
+  if (doc.backup) diagnostics.push(...checkBackupSchedules(doc.backup, (path) => checked.place(['backup', ...path])));
   if (doc.suspend?.until !== undefined && Number.isNaN(Date.parse(doc.suspend.until)))
     diagnostics.push({
       severity: 'error',

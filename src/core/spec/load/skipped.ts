@@ -4,7 +4,7 @@ import { basename, dirname, isBelow } from '../repository-path.ts';
 import type { LoadContext } from './context.ts';
 import type { Declaration } from './declaration.ts';
 import { wholeFile } from './diagnostics.ts';
-import { composeFileOf } from './file-names.ts';
+import { findComposeFile } from './file-names.ts';
 
 /** Also matches `docker-compose.prod.yml` and `wiki.compose.yaml`. */
 const COMPOSE_LIKE = /(?:^|[._-])compose(?:[._-].*)?\.ya?ml$/;
@@ -72,13 +72,13 @@ export function reportUndiscoveredProjects(ctx: LoadContext, declarations: reado
   for (const { path } of tree.listing.entries) {
     if (used.has(path)) continue;
     const folder = dirname(path);
-    if (ctx.composeFilesAtStackPaths.has(path) && path !== composeFileOf(tree, folder)) {
+    if (ctx.composeFilesAtStackPaths.has(path) && path !== findComposeFile(tree, folder)) {
       reportUnlisted(path);
       continue;
     }
     if (!COMPOSE_LIKE.test(basename(path)) || projectFolders.has(folder) || folder === '.github/workflows') continue;
     if (path.startsWith('apps/') && tree.entry(`apps/${path.split('/')[1]}/app.yaml`)) continue;
-    const main = composeFileOf(tree, folder);
+    const main = findComposeFile(tree, folder);
     if (main !== null && main !== path) continue;
     const exclusion = exclusions.find((glob) => matchGlob(glob.slice(1), folder));
     if (exclusion)

@@ -1,7 +1,7 @@
 // Parses an OpenSSH allowed_signers file (ssh-keygen(1), ALLOWED SIGNERS) and indexes its lines by key.
 
 import { decodeBase64 } from './armor.ts';
-import { fitsPatternList, isLiteral } from './pattern.ts';
+import { isLiteral, matchesSshPatternList } from './pattern.ts';
 import { quote, Refusal } from './refusal.ts';
 import { isCertificateType } from './ssh-certificate.ts';
 import { parseSshKey, type SshKey } from './ssh-key.ts';
@@ -202,16 +202,16 @@ function parseTime(text: string, offsetMinutes: LocalOffset): number {
 }
 
 /** Returns the line's first literal principal that no negation excludes, or null if there is none. */
-export function principalOfLine(line: SignerLine): string | null {
-  return line.patterns.find((pattern) => isLiteral(pattern) && fitsPatternList(pattern, line.patterns)) ?? null;
+export function findLinePrincipal(line: SignerLine): string | null {
+  return line.patterns.find((pattern) => isLiteral(pattern) && matchesSshPatternList(pattern, line.patterns)) ?? null;
 }
 
 /** The first principal of a certificate that the line allows, in the order of the line's patterns. */
-export function principalOfCertificate(line: SignerLine, principals: readonly string[]): string | null {
+export function findCertificatePrincipal(line: SignerLine, principals: readonly string[]): string | null {
   for (const pattern of line.patterns) {
     if (pattern.startsWith('!')) continue;
     const principal = principals.find(
-      (name) => fitsPatternList(name, [pattern]) && fitsPatternList(name, line.patterns),
+      (name) => matchesSshPatternList(name, [pattern]) && matchesSshPatternList(name, line.patterns),
     );
     if (principal !== undefined) return principal;
   }
@@ -219,5 +219,5 @@ export function principalOfCertificate(line: SignerLine, principals: readonly st
 }
 
 export function allowsGit(line: SignerLine): boolean {
-  return line.namespaces === null || fitsPatternList('git', line.namespaces);
+  return line.namespaces === null || matchesSshPatternList('git', line.namespaces);
 }

@@ -18,7 +18,7 @@ export const ANCHOR_PATH = 'trust/anchor.yaml';
 
 const KEYS = ['fleet', 'ref', 'environment', 'genesis', 'policy'] as const;
 
-export const ANCHOR_FORM: Readonly<Record<keyof AnchorHint, RegExp>> = {
+export const ANCHOR_PATTERNS: Readonly<Record<keyof AnchorHint, RegExp>> = {
   fleet: /^[0-9a-zA-Z-]{8,64}$/,
   ref: /^refs\/[^\s~^:?*[\\\x00-\x1f\x7f]{1,250}$/,
   environment: /^[^\s\x00-\x1f\x7f](?:[^\x00-\x1f\x7f]{0,98}[^\s\x00-\x1f\x7f])?$/,
@@ -37,7 +37,7 @@ export function readAnchorHint(bytes: Uint8Array): { readonly hint: AnchorHint }
     return { error: 'expected `kind: TrustAnchor`' };
   const invalidKey = KEYS.find((key) => {
     const field = value[key];
-    return typeof field !== 'string' || !ANCHOR_FORM[key].test(field);
+    return typeof field !== 'string' || !ANCHOR_PATTERNS[key].test(field);
   });
   if (invalidKey !== undefined) return { error: `\`${invalidKey}\` is missing or malformed` };
   const getField = (key: keyof AnchorHint): string => value[key] as string;

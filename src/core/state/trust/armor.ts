@@ -18,7 +18,7 @@ export type Unarmored =
   | { readonly format: 'openpgp'; readonly bytes: Buffer };
 
 /** Detects the format from the first line, without validating the armor. */
-export function signatureFormat(armor: Buffer): 'ssh' | 'openpgp' | 'none' {
+export function detectSignatureFormat(armor: Buffer): 'ssh' | 'openpgp' | 'none' {
   const start = armor.toString('latin1', 0, 40);
   if (start.startsWith(SSH_BEGIN)) return 'ssh';
   return start.startsWith(PGP_BEGIN) || start.startsWith('-----BEGIN PGP MESSAGE-----') ? 'openpgp' : 'none';

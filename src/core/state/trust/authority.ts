@@ -1,14 +1,14 @@
 // Lists the authorisation codes for requests, policies and statements, each with its scope and help text.
-import { REASONS, type ReasonCode } from './reason.ts';
+import { type ReasonCode, SIGNATURE_REASONS } from './reason.ts';
 
 /**
  * `state` codes describe a request's progress. The others explain a refused `request`, an ignored `statement` or a
  * `policy` version that is not in effect. Signature codes are in `SIGNATURE_REASONS`.
  */
-export type AuthorityScope = 'state' | 'request' | 'statement' | 'policy';
+export type AuthorisationScope = 'state' | 'request' | 'statement' | 'policy';
 
 interface CodeDefinition {
-  readonly scope: AuthorityScope;
+  readonly scope: AuthorisationScope;
   readonly help: string;
 }
 
@@ -17,7 +17,7 @@ const request = (help: string) => ({ scope: 'request', help }) as const;
 const statement = (help: string) => ({ scope: 'statement', help }) as const;
 const policy = (help: string) => ({ scope: 'policy', help }) as const;
 
-export const AUTHORITY = {
+export const AUTHORISATION_CODES = {
   // The progress of a request.
   authorised: state('The request meets the policy and is ready to run.'),
   'approvals-missing': state('The request needs more approvals; the listed approvers can run `windlass approve ID`.'),
@@ -176,11 +176,11 @@ export const AUTHORITY = {
   'not-about-requests': statement('The statement signs a policy version, not a request.'),
 } as const satisfies Record<string, CodeDefinition>;
 
-export type AuthorityCode = keyof typeof AUTHORITY;
+export type AuthorisationCode = keyof typeof AUTHORISATION_CODES;
 
-type Scoped<S extends AuthorityScope> = {
-  [K in AuthorityCode]: (typeof AUTHORITY)[K]['scope'] extends S ? K : never;
-}[AuthorityCode];
+type Scoped<S extends AuthorisationScope> = {
+  [K in AuthorisationCode]: (typeof AUTHORISATION_CODES)[K]['scope'] extends S ? K : never;
+}[AuthorisationCode];
 
 export type RequestStateCode = Scoped<'state'>;
 export type RequestRefusalCode = Scoped<'request'>;
@@ -191,5 +191,7 @@ export type PolicyRefusalCode = Scoped<'policy'>;
 export type IgnoredCode = StatementRefusalCode | Exclude<ReasonCode, 'ok'>;
 
 /** Returns the help text of an authorisation or signature code. */
-export const helpOf = (code: AuthorityCode | ReasonCode): string =>
-  Object.hasOwn(AUTHORITY, code) ? AUTHORITY[code as AuthorityCode].help : REASONS[code as ReasonCode].help;
+export const getTrustHelp = (code: AuthorisationCode | ReasonCode): string =>
+  Object.hasOwn(AUTHORISATION_CODES, code)
+    ? AUTHORISATION_CODES[code as AuthorisationCode].help
+    : SIGNATURE_REASONS[code as ReasonCode].help;

@@ -2,20 +2,20 @@
 import { MAX_TEXT_BYTES } from '../../spec/document.ts';
 import { formatInstant } from '../../spec/request.ts';
 import type { IgnoredCode, RequestRefusalCode, RequestStateCode, StatementRefusalCode } from './authority.ts';
-import { type PolicyVersion, sha256Of } from './policy-file.ts';
-import { delayMs, type HoldingRule } from './policy-rule.ts';
+import { hashFileBytes, type PolicyVersion } from './policy-file.ts';
+import { getMinDelayMs, type MatchingRule } from './policy-rule.ts';
 import type {
+  CountedSignature,
   EvaluateRequestInput,
+  EvaluationState,
   IgnoredStatement,
   RequestEvaluation,
-  RequestStanding,
   SeenStatement,
-  Signature,
 } from './request-evaluation.ts';
-import { idOfPath, type RequestFile, readRequest } from './request-file.ts';
-import { rulesFor } from './request-rules.ts';
-import type { Statement, StatementReading } from './statement.ts';
-import { inOneLine } from './unseen.ts';
+import { parseRequestPath, type RequestFile, readRequest } from './request-file.ts';
+import { findRequestRules } from './request-rules.ts';
+import type { Statement, StatementVerification } from './statement.ts';
+import { toSafeLine } from './unseen.ts';
 
 /**
  * Never throws: an internal error refuses the request. Archive contents are not checked here, so the runner must verify
@@ -56,13 +56,13 @@ interface VerifiedStatement {
 }
 
 /** Limits the statements per request. All must be verified on every evaluation, because any may be a rejection. */
-export const MOST_STATEMENTS = 1_000;
+export const MAX_STATEMENTS = 1_000;
 
 /** Limits how many duplicate files a message lists. */
 const MAX_LISTED_DUPLICATES = 5;
 
 /** Statements about other files are irrelevant, even if they are invalid. */
-const refersToSubject = (reading: StatementReading, subject: string): boolean =>
+const refersToSubject = (reading: StatementVerification, subject: string): boolean =>
   reading.kind === 'statement'
     ? reading.statement.subject === subject
     : reading.kind === 'refused' && reading.mentions.includes(subject);
@@ -74,7 +74,7 @@ const compareFirstSeen = (a: VerifiedStatement, b: VerifiedStatement): number =>
   a.statement.datedMs - b.statement.datedMs ||
   (a.statement.id < b.statement.id ? -1 : 1);
 
-const toSignature = ({ statement, firstSeenMs }: VerifiedStatement): Signature => ({
+const toSignature = ({ statement, firstSeenMs }: VerifiedStatement): CountedSignature => ({
   principal: statement.principal,
   statementId: statement.id,
   oid: statement.oid,
@@ -93,7 +93,7 @@ class Evaluation {
   }
 
   #buildResult(
-    state: RequestStanding,
+    state: EvaluationState,
     reason: RequestStateCode | RequestRefusalCode,
     overrides: Partial<RequestEvaluation> = {},
   ): RequestEvaluation {
@@ -106,7 +106,7 @@ class Evaluation {
 
   run(): RequestEvaluation {
     const { path, bytes, tip, policy, anchor, spent, nowMs } = this.#input;
-    const id = idOfPath(path);
+    const id = parseRequestPath(path);
     this.#partialResult = { id };
     if (!Number.isFinite(nowMs)) return this.#refuse('clock-unusable');
     if (policy === null) return this.#refuse('policy-absent');
@@ -115,18 +115,18 @@ class Evaluation {
     if (tip.isRegularBlob !== true) return this.#refuse('request-not-regular', path);
     if (bytes.length > MAX_TEXT_BYTES) return this.#refuse('request-too-large', `${bytes.length} bytes`);
     // A claimed ID stays used, regardless of later changes to the branch or the file.
-    if (spent.ids.has(id)) return this.#refuse('request-claimed', id, { isFinal: true, subject: sha256Of(bytes) });
+    if (spent.ids.has(id)) return this.#refuse('request-claimed', id, { isFinal: true, subject: hashFileBytes(bytes) });
     if (tip.descendsFromGenesis !== true) return this.#refuse('tip-not-from-genesis', tip.tip);
     if (tip.descendsFromAccepted !== true) return this.#refuse('history-rewritten', tip.tip);
     const { file, diagnostics } = readRequest(path, bytes);
     this.#partialResult = { id, diagnostics };
-    if (file === null) return this.#refuse('request-invalid', inOneLine(diagnostics[0]?.summary ?? ''));
+    if (file === null) return this.#refuse('request-invalid', toSafeLine(diagnostics[0]?.summary ?? ''));
     this.#partialResult = { id, diagnostics, request: file.request, subject: file.sha256 };
     if (spent.subjects.has(file.sha256))
-      return this.#refuse('request-replayed', this.#input.ran ?? file.sha256, { isFinal: true });
+      return this.#refuse('request-replayed', this.#input.earlierClaim ?? file.sha256, { isFinal: true });
     if (nowMs >= file.expiresMs) return this.#buildResult('expired', 'request-expired', { isFinal: true });
     const statements = this.#input.statements.filter(({ reading }) => refersToSubject(reading, file.sha256));
-    if (statements.length > MOST_STATEMENTS) return this.#refuse('too-many-statements', `more than ${MOST_STATEMENTS}`);
+    if (statements.length > MAX_STATEMENTS) return this.#refuse('too-many-statements', `more than ${MAX_STATEMENTS}`);
     return this.#refuseDuplicates(this.#applyRules(file, policy, statements));
   }
 
@@ -134,7 +134,7 @@ class Evaluation {
    * Blocks all identical request files. Otherwise anyone with push access could run an approved request under a new ID.
    */
   #refuseDuplicates(evaluation: RequestEvaluation): RequestEvaluation {
-    const duplicates = this.#input.twins ?? [];
+    const duplicates = this.#input.duplicates ?? [];
     const isPending = ['awaitingApprovals', 'scheduled', 'ready'].includes(evaluation.state);
     if (duplicates.length === 0 || !isPending) return evaluation;
     const listedPaths = duplicates.slice(0, MAX_LISTED_DUPLICATES).join(', ');
@@ -153,10 +153,10 @@ class Evaluation {
     }
 
     const {
-      holding: rules,
-      without: unmatchedStacks,
-      mostMs: maxLifetimeMs,
-    } = rulesFor(file.request, policy, this.#input.anchor.maxLifetimeMs);
+      matching: rules,
+      unmatchedStacks,
+      maxLifetimeMs,
+    } = findRequestRules(file.request, policy, this.#input.anchor.maxLifetimeMs);
     if (unmatchedStacks.length > 0 || rules.length === 0)
       return this.#refuse('rule-absent', unmatchedStacks.join(', '), { requester: toSignature(requests[0]!) });
     this.#partialResult = { ...this.#partialResult, rules: rules.map(({ index }) => index) };
@@ -296,7 +296,7 @@ class Evaluation {
     const spent = ignoredRequests.find(({ reason }) => reason === 'nonce-spent');
     if (spent !== undefined) return this.#refuse('nonce-replayed', spent.oid);
     const requestStatement = ignoredRequests[0];
-    const { earlier } = this.#input;
+    const { signedVersion: earlier } = this.#input;
     if (requestStatement === undefined && earlier !== undefined) return this.#refuse('request-altered', earlier);
     return this.#refuse(
       'request-unsigned',
@@ -307,7 +307,7 @@ class Evaluation {
   /** Returns the final result if an approver rejected the request or the requester withdrew it. */
   #findCancellation(
     cancellations: readonly VerifiedStatement[],
-    rules: readonly HoldingRule[],
+    rules: readonly MatchingRule[],
     requester: string,
   ): RequestEvaluation | null {
     const isApprover = (name: string) => rules.some(({ rule }) => (rule.approvers ?? []).includes(name));
@@ -329,7 +329,7 @@ class Evaluation {
   #countApprovals(
     file: RequestFile,
     facts: {
-      readonly rules: readonly HoldingRule[];
+      readonly rules: readonly MatchingRule[];
       readonly requestStatement: VerifiedStatement;
       readonly requesters: ReadonlySet<string>;
       readonly maxLifetimeMs: number;
@@ -341,7 +341,7 @@ class Evaluation {
     const { anchor, nowMs } = this.#input;
     const withdrawals = cancellations.filter(({ statement }) => statement.type === 'withdraw');
     const approvals = new Map<string, VerifiedStatement>();
-    const mayApprove = ({ rule }: HoldingRule, name: string) =>
+    const mayApprove = ({ rule }: MatchingRule, name: string) =>
       (rule.approvers ?? []).includes(name) && (rule.requesterMayApprove === true || !requesters.has(name));
     for (const entry of supporting) {
       const { statement } = entry;
@@ -379,7 +379,7 @@ class Evaluation {
       return {
         missing: Math.max(0, threshold - eligible.length),
         mayStillSign: (match.rule.approvers ?? []).filter((name) => mayApprove(match, name) && !approvals.has(name)),
-        untilMs: last === undefined ? Number.POSITIVE_INFINITY : last.firstSeenMs + delayMs(match.rule),
+        untilMs: last === undefined ? Number.POSITIVE_INFINITY : last.firstSeenMs + getMinDelayMs(match.rule),
       };
     });
     const unmet = counts.filter(({ missing }) => missing > 0);
@@ -421,7 +421,7 @@ function explainExtraRequest(
 }
 
 /** Policy validation already rejects incomplete rules. This is a second line of defence. */
-const isCompleteRule = ({ requesters, approvers = [], threshold = 0 }: HoldingRule['rule']): boolean =>
+const isCompleteRule = ({ requesters, approvers = [], threshold = 0 }: MatchingRule['rule']): boolean =>
   requesters.length > 0 && approvers.length > 0 && Number.isInteger(threshold) && threshold >= 1;
 
 /** Returns the value of the first row whose condition is true. */

@@ -4,19 +4,19 @@ import { createHash } from 'node:crypto';
 import {
   type AllowedSigners,
   allowsGit,
-  principalOfCertificate,
-  principalOfLine,
+  findCertificatePrincipal,
+  findLinePrincipal,
   type SignerLine,
 } from './allowed-signers.ts';
-import { signatureFormat, unarmor } from './armor.ts';
+import { detectSignatureFormat, unarmor } from './armor.ts';
 import { type GitCommit, type GitTag, objectId, parseCommit, parseTag } from './git-object.ts';
-import { judgeOpenPgp, type OpenPgpAnswer } from './openpgp.ts';
-import { REASONS, type ReasonCode, type RefusalCode, type Verdict } from './reason.ts';
+import { type OpenPgpVerifyResult, verifyOpenPgpSignature } from './openpgp.ts';
+import { type ReasonCode, type RefusalCode, SIGNATURE_REASONS, type Verdict } from './reason.ts';
 import { Refusal } from './refusal.ts';
 import { isCertificateRevoked, isKeyRevoked, type RevocationList } from './revocation.ts';
 import type { TrustRoots } from './roots.ts';
 import { checkCertificate, type SshCertificate } from './ssh-certificate.ts';
-import { weaknessOf } from './ssh-key.ts';
+import { findSshKeyWeakness } from './ssh-key.ts';
 import { parseSshSignature, type SshSignature, verifySshSignature } from './ssh-signature.ts';
 
 export interface RawGitObject {
@@ -27,7 +27,7 @@ export interface RawGitObject {
   readonly bytes: Uint8Array;
 }
 
-export interface JudgeOptions {
+export interface VerifySignatureOptions {
   /** Applies the stricter format rules for statements. Defaults to false. */
   readonly strict?: boolean;
   /** Security keys must have checked a PIN or a fingerprint; default false. */
@@ -35,10 +35,10 @@ export interface JudgeOptions {
   /** How far in the future a date may be. Defaults to 300. */
   readonly skewSeconds?: number;
   /** The object size limit. Defaults to 64 MiB. */
-  readonly largestBytes?: number;
+  readonly maxBytes?: number;
 }
 
-export interface Judgement {
+export interface SignatureVerification {
   readonly oid: string | null;
   readonly verdict: Verdict;
   readonly format: 'ssh' | 'openpgp' | 'none';
@@ -59,14 +59,14 @@ const MAX_OBJECT_BYTES = 64 * 1024 * 1024;
 /** Collects facts during verification, so that a refusal can report them. */
 interface Findings {
   readonly oid: string | null;
-  format: Judgement['format'];
+  format: SignatureVerification['format'];
   fingerprint: string | null;
   payloadSha256: string | null;
 }
 
 interface Clock {
   /** Seconds since the epoch. */
-  readonly at: number;
+  readonly now: number;
   readonly skewSeconds: number;
 }
 
@@ -77,12 +77,12 @@ interface Outcome {
 }
 
 /** Never throws or rejects: any error gives an `invalid` verdict. Only OpenPGP verification is asynchronous. */
-export function judge(
+export function verifyObjectSignature(
   object: RawGitObject,
   roots: TrustRoots,
   now: Date,
-  options: JudgeOptions = {},
-): Promise<Judgement> {
+  options: VerifySignatureOptions = {},
+): Promise<SignatureVerification> {
   const findings: Findings = { oid: null, format: 'none', fingerprint: null, payloadSha256: null };
   try {
     Object.assign(findings, { oid: typeof object.oid === 'string' ? object.oid : null });
@@ -98,7 +98,11 @@ export function judge(
 }
 
 /** Builds the result for an object that could not be read, such as an unknown revision. */
-export function refuseUnread(reason: RefusalCode, detail: string, oid: string | null = null): Judgement {
+export function refuseUnreadableObject(
+  reason: RefusalCode,
+  detail: string,
+  oid: string | null = null,
+): SignatureVerification {
   return buildResult(
     { oid, format: 'none', fingerprint: null, payloadSha256: null },
     { reason, principal: null, detail },
@@ -111,8 +115,8 @@ function errorToOutcome(error: unknown): Outcome {
 }
 
 /** Every verdict is derived here from the reason table, so that the two cannot disagree. */
-function buildResult(findings: Findings, outcome: Outcome): Judgement {
-  const { verdict } = REASONS[outcome.reason];
+function buildResult(findings: Findings, outcome: Outcome): SignatureVerification {
+  const { verdict } = SIGNATURE_REASONS[outcome.reason];
   return {
     oid: findings.oid,
     verdict,
@@ -129,18 +133,18 @@ function checkObject(
   object: RawGitObject,
   roots: TrustRoots,
   now: Date,
-  options: JudgeOptions,
+  options: VerifySignatureOptions,
   findings: Findings,
 ): Outcome | Promise<Outcome> {
   if (roots.refusal) throw new Refusal(roots.refusal.code, roots.refusal.detail);
-  const clock = { at: now.getTime() / 1000, skewSeconds: options.skewSeconds ?? SKEW_SECONDS };
+  const clock = { now: now.getTime() / 1000, skewSeconds: options.skewSeconds ?? SKEW_SECONDS };
   if (!Number.isFinite(clock.at) || !Number.isFinite(clock.skewSeconds)) throw new Refusal('bad-time');
   const strict = options.strict === true;
 
-  const parsed = parseObject(object, strict, options.largestBytes ?? MAX_OBJECT_BYTES);
+  const parsed = parseObject(object, strict, options.maxBytes ?? MAX_OBJECT_BYTES);
   findings.payloadSha256 = createHash('sha256').update(parsed.payload).digest('hex');
   if (!parsed.signature) throw new Refusal('no-signature');
-  findings.format = signatureFormat(parsed.signature);
+  findings.format = detectSignatureFormat(parsed.signature);
   const person = parsed.kind === 'commit' ? parsed.committer : parsed.tagger;
   if (!person) throw new Refusal('no-date');
   const unarmored = unarmor(parsed.signature, { strict });
@@ -153,16 +157,16 @@ function checkObject(
     findings.fingerprint = signature.key.fingerprint;
     return checkSshSigner(signature, roots, person.seconds, clock);
   }
-  return judgeOpenPgp(roots.keyring, {
+  return verifyOpenPgpSignature(roots.keyring, {
     signature: unarmored.bytes,
     payload: parsed.payload,
-    dated: person.seconds,
+    objectTime: person.seconds,
     ...clock,
     revoked: roots.revocations.openpgp,
   }).then((result) => openPgpToOutcome(result, findings));
 }
 
-function openPgpToOutcome(result: OpenPgpAnswer, findings: Findings): Outcome {
+function openPgpToOutcome(result: OpenPgpVerifyResult, findings: Findings): Outcome {
   findings.fingerprint = result.fingerprint;
   return { reason: result.reason, principal: null, detail: result.detail };
 }
@@ -179,17 +183,17 @@ function parseObject(object: RawGitObject, strict: boolean, maxBytes: number): G
 /** Checks key strength, certificate, revocation, identity and dates, after the cryptographic check has passed. */
 function checkSshSigner(signature: SshSignature, roots: TrustRoots, objectTime: number, clock: Clock): Outcome {
   const { key, certificate } = signature;
-  const weakness = weaknessOf(key);
+  const weakness = findSshKeyWeakness(key);
   if (weakness !== null) throw new Refusal('weak-key', weakness);
   if (certificate) checkCertificate(certificate);
   refuseRevoked(signature, roots.revocations);
   const lines = findLines(signature, roots.signers);
-  if (objectTime > clock.at + clock.skewSeconds) throw new Refusal('dated-in-future');
+  if (objectTime > clock.now + clock.skewSeconds) throw new Refusal('dated-in-future');
 
   // Prefer a line that is valid now, then one that was valid at signing time. Otherwise report the first line's
   // failure.
-  const outcomes = lines.map((line) => checkSignerLine(line, certificate, objectTime, clock.at));
-  const pick = (verdict: Verdict) => outcomes.find(({ reason }) => REASONS[reason].verdict === verdict);
+  const outcomes = lines.map((line) => checkSignerLine(line, certificate, objectTime, clock.now));
+  const pick = (verdict: Verdict) => outcomes.find(({ reason }) => SIGNATURE_REASONS[reason].verdict === verdict);
   return pick('valid') ?? pick('valid-history-only') ?? outcomes[0]!;
 }
 
@@ -228,7 +232,7 @@ function checkSignerLine(
     detail: line.place,
   });
   if (!allowsGit(line)) return toOutcome('namespace-not-allowed');
-  const principal = certificate ? principalOfCertificate(line, certificate.principals) : principalOfLine(line);
+  const principal = certificate ? findCertificatePrincipal(line, certificate.principals) : findLinePrincipal(line);
   if (principal === null) return toOutcome(certificate ? 'principal-mismatch' : 'wildcard-principal');
 
   const moments = [objectTime, now];

@@ -3,7 +3,7 @@ import { stringifyDocument } from '../../spec/document.ts';
 import { decodeUtf8, type PolicyVersion, policyPath, readPolicy } from './policy-file.ts';
 
 /** Preserves comments if the fields can be edited line by line. Otherwise it serialises the policy again. */
-export function nextPolicy({ version, sha256, bytes, policy }: PolicyVersion): string {
+export function draftNextPolicy({ version, sha256, bytes, policy }: PolicyVersion): string {
   const next = version + 1;
   const lines = (decodeUtf8(bytes) ?? '').split('\n').filter((line) => !/^previous[ \t]*:/.test(line));
   const edited = lines

@@ -15,8 +15,8 @@ import {
   type KeyringPackets,
   readKeyring,
   readSignature,
+  SIGNATURE_TYPE,
   type SignatureFields,
-  TYPE,
 } from './openpgp-packet.ts';
 
 /** These revocation reasons (superseded, retired) leave earlier signatures valid as history. */
@@ -172,12 +172,12 @@ async function verifyKey(openpgp: OpenPgpLibrary, block: KeyBlock, ring: Keyring
   const key = primary.packet;
   const notes = { unusable: null as string | null };
 
-  const revocations = await collectRevocations(openpgp, ring.loose, primary, TYPE.keyRevocation, { key });
+  const revocations = await collectRevocations(openpgp, ring.loose, primary, SIGNATURE_TYPE.keyRevocation, { key });
   const direct = await collectSelfSignatures(
     openpgp,
     block.direct,
     primary,
-    (type) => type === TYPE.direct,
+    (type) => type === SIGNATURE_TYPE.direct,
     { key },
     notes,
   );
@@ -186,7 +186,7 @@ async function verifyKey(openpgp: OpenPgpLibrary, block: KeyBlock, ring: Keyring
     const data = { key, userID: { write: () => user.id } };
     users.push({
       selfSignatures: await collectSelfSignatures(openpgp, user.signatures, primary, isCertification, data, notes),
-      revocations: await collectRevocations(openpgp, user.signatures, primary, TYPE.userRevocation, data),
+      revocations: await collectRevocations(openpgp, user.signatures, primary, SIGNATURE_TYPE.userRevocation, data),
     });
   }
   const subkeys: Subkey[] = [];
@@ -197,14 +197,14 @@ async function verifyKey(openpgp: OpenPgpLibrary, block: KeyBlock, ring: Keyring
     subkeys.push({
       material,
       bindings: await collectBindings(openpgp, signatures, primary, material, data),
-      revocations: await collectRevocations(openpgp, signatures, primary, TYPE.subkeyRevocation, data),
+      revocations: await collectRevocations(openpgp, signatures, primary, SIGNATURE_TYPE.subkeyRevocation, data),
     });
   }
   return { primary, revocations, direct, users, subkeys, unusable: notes.unusable };
 }
 
 function isCertification(type: number): boolean {
-  return type >= TYPE.certificationFirst && type <= TYPE.certificationLast;
+  return type >= SIGNATURE_TYPE.certificationFirst && type <= SIGNATURE_TYPE.certificationLast;
 }
 
 function toSelfSignature(fields: SignatureFields, hasBackSignature: boolean): SelfSignature {
@@ -276,13 +276,27 @@ async function collectBindings(
 ): Promise<SelfSignature[]> {
   const bindings: SelfSignature[] = [];
   for (const body of bodies) {
-    const checked = await checkKeySignature(openpgp, body, primary, (type) => type === TYPE.subkeyBinding, data, false);
+    const checked = await checkKeySignature(
+      openpgp,
+      body,
+      primary,
+      (type) => type === SIGNATURE_TYPE.subkeyBinding,
+      data,
+      false,
+    );
     // Like GnuPG, ignore a signature that is older than either key.
     const isOlder = (fields: SignatureFields) => fields.created! < Math.max(primary.created, subkey.created);
     if (checked.kind !== 'valid' || isOlder(checked.fields)) continue;
     let hasBackSignature = false;
     for (const embedded of checked.fields.embedded) {
-      const back = await checkKeySignature(openpgp, embedded, subkey, (type) => type === TYPE.keyBinding, data, false);
+      const back = await checkKeySignature(
+        openpgp,
+        embedded,
+        subkey,
+        (type) => type === SIGNATURE_TYPE.keyBinding,
+        data,
+        false,
+      );
       hasBackSignature ||=
         back.kind === 'valid' && HASH_ALGORITHMS.has(back.fields.hashAlgorithm) && !isOlder(back.fields);
     }

@@ -9,7 +9,7 @@ export interface OpenPgpPacket {
   readonly body: Buffer;
 }
 
-export const TAG = {
+export const PACKET_TAG = {
   signature: 2,
   secretKey: 5,
   publicKey: 6,
@@ -279,7 +279,7 @@ function splitKeybox(bytes: Buffer): Buffer[] {
 }
 
 /** Trust, marker and padding packets. */
-const IGNORED_TAGS: ReadonlySet<number> = new Set([TAG.trust, 10, 21]);
+const IGNORED_TAGS: ReadonlySet<number> = new Set([PACKET_TAG.trust, 10, 21]);
 
 function isKeyRevocation(body: Buffer): boolean {
   return body[0] === 3 ? body[2] === 0x20 : body[1] === 0x20;
@@ -294,24 +294,25 @@ function groupPackets(packets: readonly OpenPgpPacket[], blocks: KeyBlock[], loo
   } | null = null;
   let signatures = loose;
   for (const { tag, body } of packets) {
-    if (tag === TAG.secretKey || tag === TAG.secretSubkey) throw new Error('the keyring contains a secret key');
-    if (tag === TAG.publicKey) {
+    if (tag === PACKET_TAG.secretKey || tag === PACKET_TAG.secretSubkey)
+      throw new Error('the keyring contains a secret key');
+    if (tag === PACKET_TAG.publicKey) {
       block = { primary: body, direct: [], users: [], subkeys: [] };
       blocks.push(block);
       signatures = block.direct;
-    } else if (tag === TAG.signature) {
+    } else if (tag === PACKET_TAG.signature) {
       signatures.push(body);
       // A revocation certificate applies at any position, even after a subkey or before the first key.
       if (signatures !== loose && isKeyRevocation(body)) loose.push(body);
-    } else if (tag === TAG.userId && block) {
+    } else if (tag === PACKET_TAG.userId && block) {
       block.users.push({ id: body, signatures: [] });
       signatures = block.users.at(-1)!.signatures;
-    } else if (tag === TAG.publicSubkey && block) {
+    } else if (tag === PACKET_TAG.publicSubkey && block) {
       block.subkeys.push({ body, signatures: [] });
       signatures = block.subkeys.at(-1)!.signatures;
     } else if (IGNORED_TAGS.has(tag)) {
       // These packets do not affect verification.
-    } else if (tag === TAG.userAttribute && block) {
+    } else if (tag === PACKET_TAG.userAttribute && block) {
       signatures = []; // Signatures on photo IDs are discarded.
     } else {
       throw new Error(`unexpected packet type ${tag} in the keyring`);
@@ -319,7 +320,7 @@ function groupPackets(packets: readonly OpenPgpPacket[], blocks: KeyBlock[], loo
   }
 }
 
-export const TYPE = {
+export const SIGNATURE_TYPE = {
   binary: 0x00,
   certificationFirst: 0x10,
   certificationLast: 0x13,

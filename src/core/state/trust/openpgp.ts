@@ -2,7 +2,7 @@
 
 import { DSA, HASH_ALGORITHMS, isIssuedBy, KEY_ALGORITHMS, type KeyMaterial, verifyPacket } from './openpgp-crypto.ts';
 import type { Keyring, OpenPgpKey, SelfSignature, Subkey } from './openpgp-keyring.ts';
-import { readSignature, type SignatureFields, splitPackets, TAG, TYPE } from './openpgp-packet.ts';
+import { PACKET_TAG, readSignature, SIGNATURE_TYPE, type SignatureFields, splitPackets } from './openpgp-packet.ts';
 import type { ReasonCode, RefusalCode } from './reason.ts';
 import { Refusal } from './refusal.ts';
 
@@ -10,20 +10,20 @@ import { Refusal } from './refusal.ts';
 const DATE_TOLERANCE_SECONDS = 300;
 const SIGN_FLAG = 0x02;
 
-export interface OpenPgpQuestion {
+export interface OpenPgpVerifyInput {
   /** The bytes inside the armor. */
   readonly signature: Buffer;
   readonly payload: Buffer;
   /** Date of the committer or tagger; seconds since the epoch. */
-  readonly dated: number;
+  readonly objectTime: number;
   /** The verification time, in seconds since the epoch. */
-  readonly at: number;
+  readonly now: number;
   readonly skewSeconds: number;
   /** Fingerprints of the local revocation list. */
   readonly revoked: ReadonlySet<string>;
 }
 
-export interface OpenPgpAnswer {
+export interface OpenPgpVerifyResult {
   readonly reason: ReasonCode;
   readonly detail: string;
   /** The primary fingerprint in upper-case hex, once the cryptographic check has passed. */
@@ -31,7 +31,10 @@ export interface OpenPgpAnswer {
 }
 
 /** Throws Refusal unless the cryptographic check passes. Later failures are returned with the key's fingerprint. */
-export async function judgeOpenPgp(keyring: Keyring, input: OpenPgpQuestion): Promise<OpenPgpAnswer> {
+export async function verifyOpenPgpSignature(
+  keyring: Keyring,
+  input: OpenPgpVerifyInput,
+): Promise<OpenPgpVerifyResult> {
   const fields = readSingleSignature(input.signature);
   checkForm(fields);
   const candidates = findCandidates(keyring, fields);
@@ -39,7 +42,7 @@ export async function judgeOpenPgp(keyring: Keyring, input: OpenPgpQuestion): Pr
     throw new Refusal(isIssuerUnreadable(keyring, fields) ? 'key-unusable' : 'unknown-key', formatIssuer(fields));
   const openpgp = keyring.library!;
   const literal = { text: null, getBytes: () => input.payload };
-  const results: OpenPgpAnswer[] = [];
+  const results: OpenPgpVerifyResult[] = [];
   for (const candidate of candidates) {
     if ((await verifyPacket(openpgp, fields, candidate.material, literal, false)) !== 'good') continue;
     const { reason, detail } = applyKeyRules(candidate, fields, input);
@@ -61,7 +64,7 @@ function readSingleSignature(bytes: Buffer): SignatureFields {
   }
   const [first] = packets;
   if (!first) throw new Refusal('malformed-openpgp', 'empty');
-  if (packets.some(({ tag }) => tag !== TAG.signature))
+  if (packets.some(({ tag }) => tag !== PACKET_TAG.signature))
     throw new Refusal('not-detached', `packets ${packets.map(({ tag }) => tag).join(' ')}`);
   if (packets.length > 1) throw new Refusal('several-signature-packets', `${packets.length} packets`);
   if (first.body[0] !== 4) throw new Refusal('signature-version', `version ${first.body[0] ?? 0}`);
@@ -73,7 +76,7 @@ function readSingleSignature(bytes: Buffer): SignatureFields {
 }
 
 function checkForm(fields: SignatureFields): void {
-  if (fields.type !== TYPE.binary) throw new Refusal('not-binary-signature', `type ${fields.type}`);
+  if (fields.type !== SIGNATURE_TYPE.binary) throw new Refusal('not-binary-signature', `type ${fields.type}`);
   if (!KEY_ALGORITHMS.has(fields.keyAlgorithm)) {
     throw new Refusal(
       fields.keyAlgorithm === DSA ? 'weak-key' : 'key-type-refused',
@@ -119,9 +122,9 @@ interface Decision {
 }
 
 /** Checks revocation, strength, binding and dates, in that order, after the cryptographic check has passed. */
-function applyKeyRules(candidate: Candidate, fields: SignatureFields, input: OpenPgpQuestion): Decision {
+function applyKeyRules(candidate: Candidate, fields: SignatureFields, input: OpenPgpVerifyInput): Decision {
   const { key, material, subkey } = candidate;
-  const { at: now, dated: objectTime, skewSeconds } = input;
+  const { now, objectTime, skewSeconds } = input;
   const signedAt = fields.created!;
   const refuse = (reason: RefusalCode, detail = ''): Decision => ({ reason, detail });
 

@@ -1,7 +1,7 @@
 // Matches case-sensitive OpenSSH patterns: `*`, `?`, and lists with `!` negation.
 
 /** Matches the whole text in O(text × pattern) time, without exponential backtracking. */
-export function fitsPattern(text: string, pattern: string): boolean {
+export function matchesSshPattern(text: string, pattern: string): boolean {
   let textIndex = 0;
   let patternIndex = 0;
   let starIndex = -1;
@@ -26,12 +26,12 @@ export function fitsPattern(text: string, pattern: string): boolean {
 }
 
 /** Returns true if at least one pattern matches and no negated pattern does. */
-export function fitsPatternList(text: string, patterns: readonly string[]): boolean {
+export function matchesSshPatternList(text: string, patterns: readonly string[]): boolean {
   let matches = false;
   for (const pattern of patterns) {
     if (pattern.startsWith('!')) {
-      if (fitsPattern(text, pattern.slice(1))) return false;
-    } else if (fitsPattern(text, pattern)) {
+      if (matchesSshPattern(text, pattern.slice(1))) return false;
+    } else if (matchesSshPattern(text, pattern)) {
       matches = true;
     }
   }

@@ -2,13 +2,20 @@
 import type { Policy } from '../../spec/policy.ts';
 import type { PolicyRefusalCode } from './authority.ts';
 import type { RawGitObject } from './judge.ts';
-import { type PolicyFile, type PolicyVersion, policyPath, readPolicy, sha256Of, versionOfPath } from './policy-file.ts';
-import { type PolicySigners, signersOf } from './policy-signers.ts';
+import {
+  hashFileBytes,
+  type PolicyFile,
+  type PolicyVersion,
+  parsePolicyPath,
+  policyPath,
+  readPolicy,
+} from './policy-file.ts';
+import { loadPolicySigners, type PolicySigners } from './policy-signers.ts';
 import { parseStatement, type Statement, verifyStatement } from './statement.ts';
 import type { TrustAnchor } from './trust-anchor.ts';
 
 /** The ledger's copy of the policy version that was last in effect. */
-export interface PolicyMemory {
+export interface StoredPolicy {
   /** The `policySha256` of the anchor at the time. The copy is ignored under a different anchor. */
   readonly anchor: string;
   readonly version: number;
@@ -38,7 +45,7 @@ export interface PolicyChainInput {
   readonly anchor: TrustAnchor;
   /** The files under `trust/policy/` at the branch tip. */
   readonly files: readonly PolicyFile[];
-  readonly last: PolicyMemory | null;
+  readonly last: StoredPolicy | null;
   /**
    * Set by a controller without a stored policy. A version with expired signatures may once have been in effect, so
    * falling back to its predecessor would be a rollback.
@@ -53,23 +60,26 @@ export interface PolicyChainInput {
  * Each version needs the next number, its predecessor's hash and enough distinct admin signatures. Otherwise it is
  * reported as drift and its predecessor stays in effect. The chain never rolls back, and the promise never rejects.
  */
-export function effectivePolicy(input: PolicyChainInput): Promise<PolicyChain> {
+export function resolvePolicyChain(input: PolicyChainInput): Promise<PolicyChain> {
   let start: PolicyChain;
   try {
     start = findStartingVersion(input);
   } catch (error) {
-    start = { effective: null, drift: drift(0, 'policy-error', error instanceof Error ? error.message : '') };
+    start = {
+      effective: null,
+      drift: createPolicyDrift(0, 'policy-error', error instanceof Error ? error.message : ''),
+    };
   }
   if (start.effective === null || start.drift !== null) return Promise.resolve(start);
   return advanceChain(input, start.effective);
 }
 
-export function drift(version: number, reason: PolicyRefusalCode, detail = ''): PolicyDrift {
+export function createPolicyDrift(version: number, reason: PolicyRefusalCode, detail = ''): PolicyDrift {
   return { version, reason, detail, signed: [], mayStillSign: [], missing: 0 };
 }
 
 const findVersionFiles = (input: PolicyChainInput, version: number): readonly PolicyFile[] =>
-  input.files.filter(({ path }) => versionOfPath(path) === version);
+  input.files.filter(({ path }) => parsePolicyPath(path) === version);
 
 /** Starts from the stored version if there is one, and otherwise from the version 1 that the anchor pins. */
 function findStartingVersion(input: PolicyChainInput): PolicyChain {
@@ -77,23 +87,27 @@ function findStartingVersion(input: PolicyChainInput): PolicyChain {
   const last = input.last?.anchor === anchor.policySha256 ? input.last : null;
   if (last === null) {
     const [file] = findVersionFiles(input, 1);
-    if (!file) return { effective: null, drift: drift(1, 'policy-file-absent', policyPath(1)) };
-    if (sha256Of(file.bytes) !== anchor.policySha256)
-      return { effective: null, drift: drift(1, 'policy-not-anchored', `found ${sha256Of(file.bytes)}`) };
+    if (!file) return { effective: null, drift: createPolicyDrift(1, 'policy-file-absent', policyPath(1)) };
+    if (hashFileBytes(file.bytes) !== anchor.policySha256)
+      return {
+        effective: null,
+        drift: createPolicyDrift(1, 'policy-not-anchored', `found ${hashFileBytes(file.bytes)}`),
+      };
     const checked = checkVersionFile(file, 1, anchor);
     return checked.version ? { effective: checked.version, drift: null } : { effective: null, drift: checked.drift };
   }
   const path = policyPath(last.version);
   const stored = readPolicy({ path, bytes: last.bytes }).version;
   if (stored === null || stored.sha256 !== last.sha256 || (last.version === 1 && last.sha256 !== anchor.policySha256))
-    return { effective: null, drift: drift(last.version, 'policy-memory-damaged', path) };
+    return { effective: null, drift: createPolicyDrift(last.version, 'policy-memory-damaged', path) };
   if (stored.policy.fleet !== anchor.fleetId)
-    return { effective: null, drift: drift(last.version, 'policy-other-fleet', stored.policy.fleet) };
+    return { effective: null, drift: createPolicyDrift(last.version, 'policy-other-fleet', stored.policy.fleet) };
   // The stored version stays in effect even if its file was removed or modified, but the chain cannot advance.
   const files = findVersionFiles(input, last.version);
-  if (files.length === 0) return { effective: stored, drift: drift(last.version, 'policy-rolled-back', path) };
-  if (files.some(({ bytes }) => sha256Of(bytes) !== last.sha256))
-    return { effective: stored, drift: drift(last.version, 'policy-altered', path) };
+  if (files.length === 0)
+    return { effective: stored, drift: createPolicyDrift(last.version, 'policy-rolled-back', path) };
+  if (files.some(({ bytes }) => hashFileBytes(bytes) !== last.sha256))
+    return { effective: stored, drift: createPolicyDrift(last.version, 'policy-altered', path) };
   return { effective: stored, drift: null };
 }
 
@@ -105,7 +119,7 @@ type VersionCheck =
 export function checkVersionFile(file: PolicyFile, number: number, anchor: TrustAnchor): VersionCheck {
   const refuse = (reason: PolicyRefusalCode, detail: string) => ({
     version: null,
-    drift: drift(number, reason, detail),
+    drift: createPolicyDrift(number, reason, detail),
   });
   const { version, diagnostics } = readPolicy(file);
   if (version === null) {
@@ -125,33 +139,40 @@ function advanceChain(input: PolicyChainInput, effective: PolicyVersion): Promis
     const candidates = findVersionFiles(input, number);
     const [file] = candidates;
     if (!file) {
-      const higher = input.files.map(({ path }) => versionOfPath(path) ?? 0).filter((version) => version > number);
+      const higher = input.files.map(({ path }) => parsePolicyPath(path) ?? 0).filter((version) => version > number);
       return Promise.resolve(
         keepCurrent(
-          higher.length === 0 ? null : drift(Math.min(...higher), 'policy-gap', `${policyPath(number)} is missing`),
+          higher.length === 0
+            ? null
+            : createPolicyDrift(Math.min(...higher), 'policy-gap', `${policyPath(number)} is missing`),
         ),
       );
     }
-    if (candidates.length > 1) return Promise.resolve(keepCurrent(drift(number, 'policy-altered', file.path)));
+    if (candidates.length > 1)
+      return Promise.resolve(keepCurrent(createPolicyDrift(number, 'policy-altered', file.path)));
     const { version: next, drift: policyDrift } = checkVersionFile(file, number, input.anchor);
     if (next === null) return Promise.resolve(keepCurrent(policyDrift));
     if (next.policy.previous !== effective.sha256)
-      return Promise.resolve(keepCurrent(drift(number, 'policy-back-hash', `expected ${effective.sha256}`)));
+      return Promise.resolve(
+        keepCurrent(createPolicyDrift(number, 'policy-back-hash', `expected ${effective.sha256}`)),
+      );
     return checkAdminSignatures(input, effective, next)
       .then((unsignedDrift) => {
         if (unsignedDrift === null) return advanceChain(input, next);
         if (input.refusesExpired !== true) return keepCurrent(unsignedDrift);
         return checkAdminSignatures(input, effective, next, true).then((driftIgnoringExpiry) =>
           driftIgnoringExpiry === null
-            ? { effective: null, drift: drift(number, 'policy-signatures-expired') }
+            ? { effective: null, drift: createPolicyDrift(number, 'policy-signatures-expired') }
             : keepCurrent(unsignedDrift),
         );
       })
       .catch((error: unknown) =>
-        keepCurrent(drift(number, 'policy-error', error instanceof Error ? error.message : '')),
+        keepCurrent(createPolicyDrift(number, 'policy-error', error instanceof Error ? error.message : '')),
       );
   } catch (error) {
-    return Promise.resolve(keepCurrent(drift(number, 'policy-error', error instanceof Error ? error.message : '')));
+    return Promise.resolve(
+      keepCurrent(createPolicyDrift(number, 'policy-error', error instanceof Error ? error.message : '')),
+    );
   }
 }
 
@@ -172,7 +193,7 @@ function checkAdminSignatures(
   const signingVersions = [effective, ...(hasSameAdmins(effective.policy, next.policy) ? [] : [next])];
   return Promise.all(
     signingVersions.map((version) =>
-      signersOf(version, anchor.revoked)
+      loadPolicySigners(version, anchor.revoked)
         .then((signers) => findSigners(input, objects, signers, effective, includeExpired))
         .then((names) => {
           const { members, threshold } = version.policy.admins;

@@ -1,7 +1,7 @@
 // Parses a policy file and validates its schema, keys, principal names and thresholds.
 import { createHash } from 'node:crypto';
 import { checkText } from '../../spec/check.ts';
-import { type Diagnostic, hasErrors, sorted } from '../../spec/diagnostic.ts';
+import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnostic.ts';
 import { MAX_TEXT_BYTES, type Path } from '../../spec/document.ts';
 import { parseDuration } from '../../spec/duration.ts';
 import type { Policy, PolicyRule } from '../../spec/policy.ts';
@@ -9,7 +9,7 @@ import { didYouMean } from '../../spec/suggest.ts';
 import { parseKeyLine } from './allowed-signers.ts';
 import { fingerprintV4, readKeyring } from './openpgp-packet.ts';
 import { Refusal } from './refusal.ts';
-import { type SshKey, weaknessOf } from './ssh-key.ts';
+import { findSshKeyWeakness, type SshKey } from './ssh-key.ts';
 
 export interface PolicyFile {
   /** Path in the repository. */
@@ -25,7 +25,7 @@ export interface PolicyVersion {
   readonly policy: Policy;
 }
 
-export interface PolicyReading {
+export interface PolicyParseResult {
   /** Null when there are errors. */
   readonly version: PolicyVersion | null;
   readonly diagnostics: readonly Diagnostic[];
@@ -40,12 +40,12 @@ const GIT_HOST_KEYS: ReadonlySet<string> = new Set([
   '968479A1AFF927E37D1A566BB5690EEEBB952194',
 ]);
 
-export const sha256Of = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
+export const hashFileBytes = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 export const policyPath = (version: number): string => `trust/policy/v${String(version).padStart(4, '0')}.yaml`;
 
 /** Returns the version number in a policy file's path, or null for any other path. */
-export function versionOfPath(path: string): number | null {
+export function parsePolicyPath(path: string): number | null {
   const match = /^trust\/policy\/v([0-9]{4,7})\.yaml$/.exec(path);
   const version = match ? Number(match[1]) : 0;
   return version > 0 && policyPath(version) === path ? version : null;
@@ -60,12 +60,12 @@ export function decodeUtf8(bytes: Uint8Array): string | null {
   }
 }
 
-export const openPgpKeys = (policy: Policy, principal: string): readonly string[] =>
+export const listOpenPgpKeys = (policy: Policy, principal: string): readonly string[] =>
   (policy.principals[principal]?.openpgp ?? []).map((key) => (typeof key === 'string' ? key : key.key));
 
 /** Never throws: errors are returned as diagnostics with file, line and column. */
-export function readPolicy({ path, bytes }: PolicyFile): PolicyReading {
-  const fileError = (summary: string): PolicyReading => ({
+export function readPolicy({ path, bytes }: PolicyFile): PolicyParseResult {
+  const fileError = (summary: string): PolicyParseResult => ({
     version: null,
     diagnostics: [{ severity: 'error', code: 'POLICY_INVALID', summary, place: { file: path, line: 0, column: 0 } }],
   });
@@ -78,11 +78,11 @@ export function readPolicy({ path, bytes }: PolicyFile): PolicyReading {
   checkVersionFields(checked.value, path, report);
   checkKeys(checked.value, report);
   checkPrincipals(checked.value, report);
-  const diagnostics = sorted([...checked.diagnostics, ...report.diagnostics]);
+  const diagnostics = sortDiagnostics([...checked.diagnostics, ...report.diagnostics]);
   if (hasErrors(diagnostics)) return { version: null, diagnostics };
   const version = {
     version: checked.value.version,
-    sha256: sha256Of(bytes),
+    sha256: hashFileBytes(bytes),
     bytes: Uint8Array.from(bytes),
     policy: checked.value,
   };
@@ -157,7 +157,7 @@ function checkKeys(policy: Policy, report: PolicyDiagnostics): void {
       const path = ['principals', principal, 'ssh', index];
       attempt(path, () => {
         const key = parseKeyLine(line);
-        const weakness = weaknessOf(key);
+        const weakness = findSshKeyWeakness(key);
         if (weakness !== null) report.add(path, 'the key is too weak', { detail: weakness });
         registerKeys(principal, path, [{ fingerprint: key.fingerprint, material: getSshMaterial(key) }]);
       });
@@ -224,7 +224,7 @@ function getOpenPgpMaterial(body: Buffer): string {
   } catch {
     // The body is truncated. Verification rejects such a key later; the hash below is enough to detect duplicates.
   }
-  return `other:${algorithm}:${sha256Of(rest)}`;
+  return `other:${algorithm}:${hashFileBytes(rest)}`;
 }
 
 function checkPrincipals(policy: Policy, report: PolicyDiagnostics): void {

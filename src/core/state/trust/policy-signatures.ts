@@ -2,7 +2,7 @@
 import type { RawGitObject } from './judge.ts';
 import { checkVersionFile, findSigners, hasSameAdmins } from './policy-chain.ts';
 import { type PolicyVersion, policyPath } from './policy-file.ts';
-import { signersOf } from './policy-signers.ts';
+import { loadPolicySigners } from './policy-signers.ts';
 import { parseStatement } from './statement.ts';
 import type { TrustAnchor } from './trust-anchor.ts';
 
@@ -10,7 +10,7 @@ import type { TrustAnchor } from './trust-anchor.ts';
  * A policy signature that was valid when it was made. It may since have expired or been revoked, so it shows when a
  * version took effect but authorises nothing.
  */
-export interface PolicyProof {
+export interface PolicySignature {
   readonly oid: string;
   /** The signer's name in the previous version (`before`) and in the signed version (`own`). */
   readonly before: string | null;
@@ -18,18 +18,18 @@ export interface PolicyProof {
 }
 
 /** Finds the signatures of `next` that were valid at their own dates. Never rejects. */
-export function provedFor(
+export function findPolicySignatures(
   anchor: TrustAnchor,
   objects: readonly RawGitObject[],
   before: PolicyVersion,
   next: PolicyVersion,
-): Promise<readonly PolicyProof[]> {
+): Promise<readonly PolicySignature[]> {
   const dated = objects.flatMap((object) => {
     const parse = parseStatement(object);
     const signsNext = parse.kind === 'claims' && parse.claims.type === 'policy' && parse.claims.subject === next.sha256;
     return signsNext ? [{ object, date: new Date(parse.datedMs) }] : [];
   });
-  return Promise.all([before, next].map((version) => signersOf(version, new Uint8Array()))).then((signerSets) =>
+  return Promise.all([before, next].map((version) => loadPolicySigners(version, new Uint8Array()))).then((signerSets) =>
     Promise.all(
       dated.map(({ object, date }) =>
         Promise.all(
@@ -47,7 +47,11 @@ export function provedFor(
 }
 
 /** Reports whether these signatures met the thresholds for `next` to replace `before`. */
-export function wereEnough(before: PolicyVersion, next: PolicyVersion, proofs: readonly PolicyProof[]): boolean {
+export function meetsPolicyThresholds(
+  before: PolicyVersion,
+  next: PolicyVersion,
+  proofs: readonly PolicySignature[],
+): boolean {
   const names = (field: 'before' | 'own') => new Set(proofs.map((proof) => proof[field]));
   return (
     meetsAdminThreshold(before, names('before')) &&
@@ -59,25 +63,25 @@ const meetsAdminThreshold = ({ policy }: PolicyVersion, names: ReadonlySet<strin
   policy.admins.members.filter((name) => names.has(name)).length >= policy.admins.threshold;
 
 /** A signature on a proposed successor of a policy version, identified by its digest alone. */
-export interface NextProof {
+export interface SuccessorSignature {
   readonly subject: string;
   readonly oid: string;
   readonly principal: string;
 }
 
 /** Finds the signatures on any successor of `before` that were valid at their own dates. Never rejects. */
-export function provedAfter(
+export function findSuccessorSignatures(
   anchor: TrustAnchor,
   objects: readonly RawGitObject[],
   before: PolicyVersion,
-): Promise<readonly NextProof[]> {
+): Promise<readonly SuccessorSignature[]> {
   const dated = objects.flatMap((object) => {
     const parse = parseStatement(object);
     const follows = parse.kind === 'claims' && parse.claims.type === 'policy' && parse.claims.policy === before.sha256;
     return follows ? [{ object, subject: parse.claims.subject, now: new Date(parse.datedMs) }] : [];
   });
   if (dated.length === 0) return Promise.resolve([]);
-  return signersOf(before, new Uint8Array()).then((signers) =>
+  return loadPolicySigners(before, new Uint8Array()).then((signers) =>
     Promise.all(
       dated.map(({ object, subject, now }) =>
         findSigners({ anchor, now, files: [], last: null, objects: [] }, [object], signers, before, true).then(
@@ -92,11 +96,11 @@ export function provedAfter(
  * Groups signatures by digest and keeps the successors that met the admin threshold of `before`. Only a successor's
  * content shows whether its own admins had to sign too.
  */
-export function signedEnough(
+export function findApprovedSuccessors(
   before: PolicyVersion,
-  proofs: readonly NextProof[],
-): ReadonlyMap<string, readonly NextProof[]> {
-  const bySubject = new Map<string, NextProof[]>();
+  proofs: readonly SuccessorSignature[],
+): ReadonlyMap<string, readonly SuccessorSignature[]> {
+  const bySubject = new Map<string, SuccessorSignature[]>();
   for (const proof of proofs) {
     const known = bySubject.get(proof.subject);
     if (known) known.push(proof);
@@ -108,7 +112,11 @@ export function signedEnough(
 }
 
 /** Parses the bytes as the successor of `before`, or returns null if they are not a valid successor. */
-export function followerOf(anchor: TrustAnchor, before: PolicyVersion, bytes: Uint8Array): PolicyVersion | null {
+export function parsePolicySuccessor(
+  anchor: TrustAnchor,
+  before: PolicyVersion,
+  bytes: Uint8Array,
+): PolicyVersion | null {
   const number = before.version + 1;
   const { version } = checkVersionFile({ path: policyPath(number), bytes }, number, anchor);
   return version !== null && version.policy.previous === before.sha256 ? version : null;

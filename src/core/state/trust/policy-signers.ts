@@ -1,8 +1,8 @@
 // Builds trust roots from a policy version and maps keys to principals. Only the key determines a signer's identity.
 import { parseKeyLine } from './allowed-signers.ts';
-import type { Judgement } from './judge.ts';
+import type { SignatureVerification } from './judge.ts';
 import { fingerprintV4, readKeyring } from './openpgp-packet.ts';
-import { openPgpKeys, type PolicyVersion } from './policy-file.ts';
+import { listOpenPgpKeys, type PolicyVersion } from './policy-file.ts';
 import { parseTrustRoots, type TrustRoots } from './roots.ts';
 
 export interface PolicySigners {
@@ -16,7 +16,7 @@ export interface PolicySigners {
 /**
  * Returns the key's owner if the signature is valid now and any allowed_signers name agrees. Otherwise returns null.
  */
-export function principalOf(signers: PolicySigners, verification: Judgement): string | null {
+export function findSignerPrincipal(signers: PolicySigners, verification: SignatureVerification): string | null {
   const { verdict, fingerprint, principal } = verification;
   if (verdict !== 'valid' || fingerprint === null) return null;
   const owner = signers.principals.get(fingerprint) ?? null;
@@ -24,7 +24,7 @@ export function principalOf(signers: PolicySigners, verification: Judgement): st
 }
 
 /** Never rejects. `revoked` is the local revocation list; null means unreadable, and invalidates every signature. */
-export function signersOf(
+export function loadPolicySigners(
   { policy, sha256 }: Pick<PolicyVersion, 'policy' | 'sha256'>,
   revoked: Uint8Array | null,
 ): Promise<PolicySigners> {
@@ -38,7 +38,7 @@ export function signersOf(
         registerOwner(principals, key.fingerprint, name);
         lines.push(`${name} namespaces="git" ${key.type} ${key.blob.toString('base64')}`);
       }
-      for (const armored of openPgpKeys(policy, name)) {
+      for (const armored of listOpenPgpKeys(policy, name)) {
         for (const { primary } of readKeyring(Buffer.from(armored, 'latin1')).blocks)
           registerOwner(principals, fingerprintV4(primary).toUpperCase(), name);
         armors.push(armored);

@@ -2,7 +2,7 @@
 import type { Policy, PolicyRule } from '../../spec/policy.ts';
 import { parseKeyLine } from './allowed-signers.ts';
 import { fingerprintV4, readKeyring } from './openpgp-packet.ts';
-import { openPgpKeys } from './policy-file.ts';
+import { listOpenPgpKeys } from './policy-file.ts';
 
 export interface PolicyChange {
   readonly sign: '+' | '-' | '~';
@@ -10,7 +10,7 @@ export interface PolicyChange {
 }
 
 /** Formats a rule, for example `restore of *: requested by anna; approved by 2 of bert, cleo; valid for at most 7d`. */
-export function ruleInWords(rule: PolicyRule): string {
+export function describePolicyRule(rule: PolicyRule): string {
   const { operation, stacks, requesters, approvers = [], threshold = 0 } = rule;
   const scope = `${operation} of ${stacks.join(', ')}`;
   if (operation === 'deploy') return `${scope}: signed by one of ${requesters.join(', ')}`;
@@ -23,9 +23,9 @@ export function ruleInWords(rule: PolicyRule): string {
 }
 
 /** Lists a principal's keys as `ssh SHA256:…` or `openpgp FINGERPRINT`. */
-export function keysInWords(policy: Policy, principal: string): readonly string[] {
+export function describePrincipalKeys(policy: Policy, principal: string): readonly string[] {
   const ssh = (policy.principals[principal]?.ssh ?? []).map((line) => `ssh ${parseKeyLine(line).fingerprint}`);
-  const openpgp = openPgpKeys(policy, principal).flatMap((armored) =>
+  const openpgp = listOpenPgpKeys(policy, principal).flatMap((armored) =>
     readKeyring(Buffer.from(armored, 'latin1')).blocks.map(
       ({ primary }) => `openpgp ${fingerprintV4(primary).toUpperCase()}`,
     ),
@@ -34,15 +34,15 @@ export function keysInWords(policy: Policy, principal: string): readonly string[
 }
 
 /** Lists the changes in file order. The list is empty if only comments differ. */
-export function policyChanges(before: Policy, after: Policy): readonly PolicyChange[] {
+export function diffPolicies(before: Policy, after: Policy): readonly PolicyChange[] {
   return [...diffPrincipals(before, after), ...diffAdmins(before, after), ...diffRules(before, after)];
 }
 
 function diffPrincipals(before: Policy, after: Policy): PolicyChange[] {
   const names = [...new Set([...Object.keys(before.principals), ...Object.keys(after.principals)])].sort();
   return names.flatMap((name): PolicyChange[] => {
-    const oldKeys = Object.hasOwn(before.principals, name) ? keysInWords(before, name) : null;
-    const newKeys = Object.hasOwn(after.principals, name) ? keysInWords(after, name) : null;
+    const oldKeys = Object.hasOwn(before.principals, name) ? describePrincipalKeys(before, name) : null;
+    const newKeys = Object.hasOwn(after.principals, name) ? describePrincipalKeys(after, name) : null;
     if (oldKeys === null) return [{ sign: '+', text: `principal ${name} with ${(newKeys ?? []).join(', ')}` }];
     if (newKeys === null) return [{ sign: '-', text: `principal ${name} with ${oldKeys.join(', ')}` }];
     return [
@@ -63,8 +63,8 @@ function diffAdmins({ admins: before }: Policy, { admins: after }: Policy): Poli
 }
 
 function diffRules(before: Policy, after: Policy): PolicyChange[] {
-  const oldRules = before.rules.map(ruleInWords);
-  const newRules = after.rules.map(ruleInWords);
+  const oldRules = before.rules.map(describePolicyRule);
+  const newRules = after.rules.map(describePolicyRule);
   const joinShared = (list: readonly string[], other: readonly string[]) =>
     list.filter((entry) => other.includes(entry)).join('\n');
   return [

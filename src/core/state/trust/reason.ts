@@ -11,7 +11,7 @@ const invalid = (help: string) => ({ verdict: 'invalid', help }) as const;
 const history = (help: string) => ({ verdict: 'valid-history-only', help }) as const;
 
 /** Every code that a verification result can have, with its help text. */
-export const REASONS = {
+export const SIGNATURE_REASONS = {
   ok: { verdict: 'valid', help: 'The signature is valid and its key is currently trusted.' },
 
   // The signature was valid when it was made, but no longer authorises anything.
@@ -150,9 +150,9 @@ export const REASONS = {
   ),
 } as const satisfies Record<string, Reason>;
 
-export type ReasonCode = keyof typeof REASONS;
+export type ReasonCode = keyof typeof SIGNATURE_REASONS;
 
 /** The codes with an `invalid` verdict. Parsers may throw only these. */
 export type RefusalCode = {
-  [K in ReasonCode]: (typeof REASONS)[K]['verdict'] extends 'invalid' ? K : never;
+  [K in ReasonCode]: (typeof SIGNATURE_REASONS)[K]['verdict'] extends 'invalid' ? K : never;
 }[ReasonCode];

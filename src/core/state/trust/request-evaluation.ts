@@ -3,7 +3,7 @@ import type { Diagnostic } from '../../spec/diagnostic.ts';
 import type { Request } from '../../spec/request.ts';
 import type { IgnoredCode, RequestRefusalCode, RequestStateCode } from './authority.ts';
 import type { PolicyVersion } from './policy-file.ts';
-import type { StatementReading } from './statement.ts';
+import type { StatementVerification } from './statement.ts';
 import type { TrustAnchor } from './trust-anchor.ts';
 
 /** Describes the branch tip that contains the request. */
@@ -17,7 +17,7 @@ export interface TipFacts {
 }
 
 export interface SeenStatement {
-  readonly reading: StatementReading;
+  readonly reading: StatementVerification;
   /** When the ledger first saw a verified statement with this ID, or null if it has no record. */
   readonly firstSeenMs: number | null;
   /**
@@ -47,16 +47,16 @@ export interface EvaluateRequestInput {
   readonly anchor: TrustAnchor;
   readonly spent: SpentFacts;
   /** Describes the earlier claim of the same content under another ID, if one is known. */
-  readonly ran?: string | undefined;
+  readonly earlierClaim?: string | undefined;
   /** The paths of identical request files. Statements sign content, not names, so duplicates are ambiguous. */
-  readonly twins?: readonly string[];
+  readonly duplicates?: readonly string[];
   /** For an unsigned file, describes an earlier signed version at the same path, if one is known. */
-  readonly earlier?: string | undefined;
+  readonly signedVersion?: string | undefined;
   readonly nowMs: number;
 }
 
 /** A verified statement that counts towards the request. */
-export interface Signature {
+export interface CountedSignature {
   readonly principal: string;
   readonly statementId: string;
   readonly oid: string;
@@ -74,7 +74,7 @@ export interface IgnoredStatement {
   readonly detail: string;
 }
 
-export type RequestStanding =
+export type EvaluationState =
   | 'awaitingApprovals'
   | 'scheduled'
   | 'ready'
@@ -84,7 +84,7 @@ export type RequestStanding =
   | 'refused';
 
 export interface RequestEvaluation {
-  readonly state: RequestStanding;
+  readonly state: EvaluationState;
   readonly reason: RequestStateCode | RequestRefusalCode;
   /** A human-readable explanation. */
   readonly detail: string;
@@ -97,9 +97,9 @@ export interface RequestEvaluation {
   readonly subject: string | null;
   readonly request: Request | null;
   readonly diagnostics: readonly Diagnostic[];
-  readonly requester: Signature | null;
+  readonly requester: CountedSignature | null;
   /** The approvals that count for at least one matching rule. */
-  readonly approvals: readonly Signature[];
+  readonly approvals: readonly CountedSignature[];
   /** The eligible approvers who have not approved yet. */
   readonly mayStillSign: readonly string[];
   /** The largest number of approvals that any matching rule still needs. */

@@ -1,10 +1,10 @@
 // Parses and validates a request file, and derives its ID and digest.
 import { checkText } from '../../spec/check.ts';
-import { type Diagnostic, hasErrors, sorted } from '../../spec/diagnostic.ts';
+import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnostic.ts';
 import { MAX_TEXT_BYTES, type Path, parseDocument } from '../../spec/document.ts';
 import { parseInstant, REQUEST_KINDS, type Request, type RequestKind } from '../../spec/request.ts';
-import { didYouMean, listed } from '../../spec/suggest.ts';
-import { decodeUtf8, sha256Of } from './policy-file.ts';
+import { didYouMean, formatNameList } from '../../spec/suggest.ts';
+import { decodeUtf8, hashFileBytes } from './policy-file.ts';
 
 export interface RequestFile {
   readonly id: string;
@@ -15,7 +15,7 @@ export interface RequestFile {
   readonly notBeforeMs: number | null;
 }
 
-export interface RequestReading {
+export interface RequestParseResult {
   /** Null when there are errors. */
   readonly file: RequestFile | null;
   readonly diagnostics: readonly Diagnostic[];
@@ -24,28 +24,28 @@ export interface RequestReading {
 export const requestPath = (id: string): string => `requests/${id}.yaml`;
 
 /** Returns the ID in a request file's path, or null for any other path. */
-export const idOfPath = (path: string): string | null =>
+export const parseRequestPath = (path: string): string | null =>
   /^requests\/([a-z0-9][a-z0-9_-]{0,62})\.yaml$/.exec(path)?.[1] ?? null;
 
 /**
  * Detects a file that looks like a request but is ignored because of its subdirectory, extension or name. The name may
  * contain a line break.
  */
-export const isMisnamed = (path: string): boolean =>
-  /^requests\/.+\.(?:ya?ml|json)$/is.test(path) && idOfPath(path) === null;
+export const isMisnamedRequest = (path: string): boolean =>
+  /^requests\/.+\.(?:ya?ml|json)$/is.test(path) && parseRequestPath(path) === null;
 
 /** Never throws: errors are returned as diagnostics with file, line and column. */
-export function readRequest(path: string, bytes: Uint8Array): RequestReading {
+export function readRequest(path: string, bytes: Uint8Array): RequestParseResult {
   const invalid = (
     summary: string,
     place: Diagnostic['place'],
     overrides: Partial<Diagnostic> = {},
-  ): RequestReading => ({
+  ): RequestParseResult => ({
     file: null,
     diagnostics: [{ severity: 'error', code: 'REQUEST_INVALID', summary, ...overrides, ...(place ? { place } : {}) }],
   });
   const filePlace = { file: path, line: 0, column: 0 };
-  const id = idOfPath(path);
+  const id = parseRequestPath(path);
   if (id === null)
     return invalid(`${path} is not a valid request path`, filePlace, { detail: 'expected requests/ID.yaml' });
   if (bytes.length > MAX_TEXT_BYTES) return invalid(`${path} is larger than 1 MiB`, filePlace);
@@ -61,7 +61,7 @@ export function readRequest(path: string, bytes: Uint8Array): RequestReading {
       declaredKind === undefined ? '`kind` is missing' : `unknown request kind \`${declaredKind}\``,
       parsed.place(['kind']),
       {
-        detail: `expected one of ${listed(REQUEST_KINDS)}`,
+        detail: `expected one of ${formatNameList(REQUEST_KINDS)}`,
         ...(declaredKind === undefined ? {} : didYouMean(declaredKind, REQUEST_KINDS)),
       },
     );
@@ -79,9 +79,9 @@ export function readRequest(path: string, bytes: Uint8Array): RequestReading {
   if (expiresMs !== null && notBeforeMs !== null && notBeforeMs >= expiresMs)
     addError(['notBefore'], 'the request expires before it may run', 'expected `notBefore` before `expires`');
   checkTargets(request, addError);
-  const allDiagnostics = sorted([...checked.diagnostics, ...errors]);
+  const allDiagnostics = sortDiagnostics([...checked.diagnostics, ...errors]);
   if (expiresMs === null || hasErrors(allDiagnostics)) return { file: null, diagnostics: allDiagnostics };
-  return { file: { id, sha256: sha256Of(bytes), request, expiresMs, notBeforeMs }, diagnostics: allDiagnostics };
+  return { file: { id, sha256: hashFileBytes(bytes), request, expiresMs, notBeforeMs }, diagnostics: allDiagnostics };
 }
 
 function readKind(value: unknown): string | undefined {
@@ -107,7 +107,11 @@ function checkTargets(request: Request, addError: (fieldPath: Path, summary: str
       for (const [field, byStack] of Object.entries({ rename, ports }))
         for (const from of Object.keys(byStack))
           if (!stacks.includes(from))
-            addError([field, from], `\`${from}\` is not listed in \`stacks\``, `expected one of ${listed(stacks)}`);
+            addError(
+              [field, from],
+              `\`${from}\` is not listed in \`stacks\``,
+              `expected one of ${formatNameList(stacks)}`,
+            );
       for (const stack of stacks) {
         const name = Object.hasOwn(rename, stack) ? rename[stack]! : stack;
         const other = names.get(name);

@@ -1,7 +1,14 @@
 // Parses and checks OpenSSH user certificates (PROTOCOL.certkeys). The caller checks dates, principals and CA trust.
 
 import { quote, Refusal } from './refusal.ts';
-import { fingerprintOf, parseSshKey, readKeyFields, type SshKey, verifyWithSshKey, weaknessOf } from './ssh-key.ts';
+import {
+  computeSshFingerprint,
+  findSshKeyWeakness,
+  parseSshKey,
+  readKeyFields,
+  type SshKey,
+  verifyWithSshKey,
+} from './ssh-key.ts';
 import { SshWire, sshString } from './ssh-wire.ts';
 
 export interface SshCertificate {
@@ -55,7 +62,7 @@ export function parseSshCertificate(blob: Buffer): { readonly key: SshKey; reado
   const authoritySignature = wire.string();
   wire.end('the certificate');
   return {
-    key: { ...fields, blob: keyBlob, fingerprint: fingerprintOf(keyBlob) },
+    key: { ...fields, blob: keyBlob, fingerprint: computeSshFingerprint(keyBlob) },
     certificate: {
       serial,
       keyId,
@@ -118,7 +125,7 @@ export function checkCertificate(certificate: SshCertificate): void {
       mismatch: 'certificate-bad-signature',
     },
   });
-  const weakness = weaknessOf(authority);
+  const weakness = findSshKeyWeakness(authority);
   if (weakness !== null) throw new Refusal('weak-authority', weakness);
   if (certificate.kind !== USER) throw new Refusal('certificate-type', `type ${certificate.kind}`);
   if (certificate.criticalOptions.length > 0) {

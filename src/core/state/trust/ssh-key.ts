@@ -55,10 +55,10 @@ export function parseSshKey(blob: Buffer, code: RefusalCode = 'malformed-key'): 
   const type = wire.name();
   const key = readKeyFields(wire, type, code);
   wire.end('the key');
-  return { ...key, blob, fingerprint: fingerprintOf(blob) };
+  return { ...key, blob, fingerprint: computeSshFingerprint(blob) };
 }
 
-export function fingerprintOf(blob: Uint8Array): string {
+export function computeSshFingerprint(blob: Uint8Array): string {
   return `SHA256:${createHash('sha256').update(blob).digest('base64').replace(/=+$/, '')}`;
 }
 
@@ -130,7 +130,7 @@ export function bitLength(magnitude: Uint8Array): number {
 }
 
 /** Returns why the key is too weak to use, or null if it is strong enough. */
-export function weaknessOf(key: SshKey): string | null {
+export function findSshKeyWeakness(key: SshKey): string | null {
   if (key.algorithm.kind !== 'rsa') return null;
   if (key.algorithm.bits < MIN_RSA_BITS) return `rsa of ${key.algorithm.bits} bits`;
   return key.algorithm.isSound ? null : 'rsa with an unsound exponent or modulus';

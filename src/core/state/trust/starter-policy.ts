@@ -16,7 +16,7 @@ export interface StarterAdmin {
 const ARMOR = /-----BEGIN PGP PUBLIC KEY BLOCK-----[\s\S]*?-----END PGP PUBLIC KEY BLOCK-----/;
 
 /** Returns the single public key in a file, or a validation error. */
-export function publicKeyOf(text: string): { readonly key: PublicKey } | { readonly error: string } {
+export function parsePublicKeyFile(text: string): { readonly key: PublicKey } | { readonly error: string } {
   if (/PRIVATE KEY/.test(text)) return { error: 'the file contains a secret key; use the public key instead' };
   try {
     const armored = ARMOR.exec(text)?.[0];
@@ -62,16 +62,16 @@ function formatPrincipal({ name, keys }: StarterAdmin): string {
 }
 
 /** Reports whether there are too few admins to meet the threshold without the requester's own approval. */
-export const mustApproveOwn = (admins: number, threshold: number): boolean => threshold > admins - 1;
+export const needsSelfApproval = (admins: number, threshold: number): boolean => threshold > admins - 1;
 
-export function starterPolicy(input: {
+export function generateStarterPolicy(input: {
   readonly fleet: string;
   readonly admins: readonly StarterAdmin[];
   readonly threshold: number;
 }): string {
   const { fleet, admins, threshold } = input;
   const allAdmins = `[${admins.map(({ name }) => formatName(name)).join(', ')}]`;
-  const allowSelfApproval = mustApproveOwn(admins.length, threshold);
+  const allowSelfApproval = needsSelfApproval(admins.length, threshold);
   const requests = REQUEST_KINDS.map((kind) => kind.toLowerCase()).map(
     (operation) =>
       `  - operation: ${operation}

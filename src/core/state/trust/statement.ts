@@ -2,11 +2,11 @@
 import { formatInstant, parseInstant } from '../../spec/request.ts';
 import type { IgnoredCode, StatementRefusalCode } from './authority.ts';
 import { readGitObject } from './git-object.ts';
-import { type Judgement, judge, type RawGitObject } from './judge.ts';
+import { type RawGitObject, type SignatureVerification, verifyObjectSignature } from './judge.ts';
 import { decodeUtf8 } from './policy-file.ts';
-import { type PolicySigners, principalOf } from './policy-signers.ts';
+import { findSignerPrincipal, type PolicySigners } from './policy-signers.ts';
 import { quote } from './refusal.ts';
-import { inOneLine } from './unseen.ts';
+import { toSafeLine } from './unseen.ts';
 
 export const STATEMENT_TYPES = ['request', 'approve', 'reject', 'withdraw', 'policy'] as const;
 export type StatementType = (typeof STATEMENT_TYPES)[number];
@@ -50,7 +50,7 @@ export type StatementParse =
     }
   | { readonly kind: 'refused'; readonly reason: IgnoredCode; readonly detail: string };
 
-export type StatementReading =
+export type StatementVerification =
   | { readonly kind: 'none'; readonly oid: string }
   | {
       readonly kind: 'statement';
@@ -197,7 +197,7 @@ export function parseStatement(object: Pick<RawGitObject, 'type' | 'bytes'>): St
 const MAX_MENTIONS = 20;
 
 /** Finds subject trailers anywhere in the object, including positions where they are not valid. */
-export function mentionsOf({ bytes }: Pick<RawGitObject, 'bytes'>): readonly string[] {
+export function findMentionedSubjects({ bytes }: Pick<RawGitObject, 'bytes'>): readonly string[] {
   if (!(bytes instanceof Uint8Array) || bytes.length > MAX_STATEMENT_BYTES) return [];
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
   const subjects = new Set<string>();
@@ -209,7 +209,7 @@ export function mentionsOf({ bytes }: Pick<RawGitObject, 'bytes'>): readonly str
 }
 
 /** Returns the message's `Reason: …` paragraph as one escaped, length-limited line, or null if there is none. */
-export function reasonOf({ type, bytes }: Pick<RawGitObject, 'type' | 'bytes'>): string | null {
+export function readStatementReason({ type, bytes }: Pick<RawGitObject, 'type' | 'bytes'>): string | null {
   if ((type !== 'commit' && type !== 'tag') || bytes.length > MAX_STATEMENT_BYTES) return null;
   const parsed = readGitObject(type, bytes, { strict: true });
   const text = parsed.kind === 'parsed' ? decodeUtf8(parsed.object.message) : null;
@@ -218,7 +218,7 @@ export function reasonOf({ type, bytes }: Pick<RawGitObject, 'type' | 'bytes'>):
   if (reasonParagraph === undefined) return null;
   // Trim line by line. A regular expression could take hours on a long run of spaces, which anyone can push.
   const lines = reasonParagraph.slice('Reason: '.length).split('\n');
-  return inOneLine(
+  return toSafeLine(
     lines
       .map((line) => line.trim())
       .filter((line) => line !== '')
@@ -232,11 +232,11 @@ export function verifyStatement(
   signers: PolicySigners,
   now: Date,
   clockSkewMs: number,
-): Promise<StatementReading> {
+): Promise<StatementVerification> {
   const refuse = (
     reason: IgnoredCode,
     detail: string,
-    verification?: Judgement,
+    verification?: SignatureVerification,
     claims: StatementClaims | null = null,
   ) => ({
     kind: 'refused' as const,
@@ -245,21 +245,21 @@ export function verifyStatement(
     reason,
     detail,
     claims,
-    mentions: mentionsOf(object),
+    mentions: findMentionedSubjects(object),
   });
   const parse = parseStatement(object);
   if (parse.kind === 'none') return Promise.resolve({ kind: 'none', oid: object.oid });
   if (parse.kind === 'refused') return Promise.resolve(refuse(parse.reason, parse.detail));
   const { claims, carrier, datedMs } = parse;
-  return judge(object, signers.roots, now, {
+  return verifyObjectSignature(object, signers.roots, now, {
     strict: true,
     skewSeconds: clockSkewMs / 1000,
-    largestBytes: MAX_STATEMENT_BYTES,
+    maxBytes: MAX_STATEMENT_BYTES,
   })
-    .then((verification): StatementReading => {
+    .then((verification): StatementVerification => {
       const { reason, detail, fingerprint, payloadSha256 } = verification;
       if (reason !== 'ok') return refuse(reason, detail, verification, claims);
-      const principal = principalOf(signers, verification);
+      const principal = findSignerPrincipal(signers, verification);
       if (principal === null || fingerprint === null || payloadSha256 === null)
         return refuse('signer-unnamed', fingerprint ?? '', verification, claims);
       const statement = {

@@ -7,12 +7,12 @@ const EMOJI_OR_CHARACTER = /\p{Extended_Pictographic}(?:\ufe0f|\u200d(?=\p{Exten
 const escapeCodePoint = (match: string): string => `\\u{${match.codePointAt(0)?.toString(16)}}`;
 
 /** Escapes all invisible characters, including line breaks and tabs, without truncating the text. */
-export const writtenOut = (text: string): string =>
+export const escapeInvisible = (text: string): string =>
   text.replace(EMOJI_OR_CHARACTER, (match) =>
     /^\p{Extended_Pictographic}/u.test(match) ? match : match.replace(INVISIBLE_CHARACTERS, escapeCodePoint),
   );
 
-export function inOneLine(text: string, maxLength = 500): string {
+export function toSafeLine(text: string, maxLength = 500): string {
   const shown = text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
   return shown.replace(INVISIBLE_CHARACTERS, escapeCodePoint);
 }

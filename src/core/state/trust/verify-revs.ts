@@ -1,6 +1,12 @@
 // Verifies a list of revisions for `windlass trust verify`, parsing the trust roots only once.
 
-import { type Judgement, type JudgeOptions, judge, type RawGitObject, refuseUnread } from './judge.ts';
+import {
+  type RawGitObject,
+  refuseUnreadableObject,
+  type SignatureVerification,
+  type VerifySignatureOptions,
+  verifyObjectSignature,
+} from './judge.ts';
 import type { RefusalCode } from './reason.ts';
 import { parseTrustRoots, type TrustRoots, type TrustRootsInput } from './roots.ts';
 
@@ -9,11 +15,11 @@ export type ReadOutcome =
   | ({ readonly kind: 'object' } & RawGitObject)
   | { readonly kind: 'refused'; readonly reason: RefusalCode; readonly detail: string; readonly oid: string | null };
 
-export interface RevJudgement extends Judgement {
+export interface RevVerification extends SignatureVerification {
   readonly rev: string;
 }
 
-export interface VerifyRevsInput extends TrustRootsInput, JudgeOptions {
+export interface VerifyRevsInput extends TrustRootsInput, VerifySignatureOptions {
   readonly gitDir: string;
   readonly at: Date;
   readonly revs: readonly string[];
@@ -24,10 +30,10 @@ export interface VerifyRevsInput extends TrustRootsInput, JudgeOptions {
 }
 
 /** Yields one result per revision, in order. Never throws. */
-export function verifyRevs(input: VerifyRevsInput): AsyncIterableIterator<RevJudgement> {
+export function verifyRevs(input: VerifyRevsInput): AsyncIterableIterator<RevVerification> {
   const revs = [...input.revs];
   let roots: Promise<TrustRoots> | undefined;
-  const iterator: AsyncIterableIterator<RevJudgement> = {
+  const iterator: AsyncIterableIterator<RevVerification> = {
     [Symbol.asyncIterator]: () => iterator,
     next: () => {
       const rev = revs.shift();
@@ -38,23 +44,25 @@ export function verifyRevs(input: VerifyRevsInput): AsyncIterableIterator<RevJud
       });
       return roots
         .then((parsed) => verifyRevision(input, rev, parsed))
-        .catch((error: unknown) => refuseUnread('internal-error', error instanceof Error ? error.message : ''))
+        .catch((error: unknown) =>
+          refuseUnreadableObject('internal-error', error instanceof Error ? error.message : ''),
+        )
         .then((verification) => ({ done: false, value: { rev, ...verification } }));
     },
   };
   return iterator;
 }
 
-function verifyRevision(input: VerifyRevsInput, rev: string, roots: TrustRoots): Promise<Judgement> {
+function verifyRevision(input: VerifyRevsInput, rev: string, roots: TrustRoots): Promise<SignatureVerification> {
   return Promise.resolve(input.readObject(input.gitDir, rev)).then((outcome) =>
     outcome.kind === 'object'
-      ? judge(outcome, roots, input.at, input)
-      : refuseUnread(outcome.reason, outcome.detail, outcome.oid),
+      ? verifyObjectSignature(outcome, roots, input.at, input)
+      : refuseUnreadableObject(outcome.reason, outcome.detail, outcome.oid),
   );
 }
 
 /** Formats one line of `windlass trust verify --json`. The seven fields and their order are a public format. */
-export function formatRevJudgement(verification: RevJudgement): string {
+export function formatRevVerification(verification: RevVerification): string {
   const { rev, oid, verdict, format, principal, fingerprint, reason } = verification;
   return JSON.stringify({ rev, oid, verdict, format, principal, fingerprint, reason });
 }
